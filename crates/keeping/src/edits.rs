@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_keeper::step::sources_needed;
+use dynamo_maintenance::step::sources_needed;
 use dynamo_ring::{
     Member, NodeId, Ring,
     charter::{Charter, Move, Proposed},

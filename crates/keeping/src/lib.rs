@@ -24,7 +24,7 @@ pub mod view;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_keeper::{StoreAsk, StoreDone, collect::Item, registry};
+use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item, registry};
 use dynamo_ring::Partition;
 use dynamo_storage::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
@@ -34,15 +34,15 @@ use dynamo_version::Mode;
 const PAGE_MAX: usize = 4096;
 
 /// The keys of the keeper's values. The driver passes these values to the keeper at its start, in the order of
-/// [`dynamo_keeper::Kept`] and of what follows it.
+/// [`dynamo_maintenance::Kept`] and of what follows it.
 pub const KEYS: [&str; 7] = [
     registry::STATE_KEY,
     registry::KNOWN_KEY,
     registry::LIVES_KEY,
-    dynamo_keeper::WHOLE_KEY,
-    dynamo_keeper::STARTS_KEY,
-    dynamo_keeper::CLEAR_KEY,
-    dynamo_keeper::LOTS_KEY,
+    dynamo_maintenance::WHOLE_KEY,
+    dynamo_maintenance::STARTS_KEY,
+    dynamo_maintenance::CLEAR_KEY,
+    dynamo_maintenance::LOTS_KEY,
 ];
 
 /// The key under which the store keeps a value of the keeper.

@@ -1,8 +1,8 @@
 //! What is asked of the store, and what the keeper is told about it: several operations as one, and nonsense of peers.
 
 use bytes::Bytes;
-use dynamo_keeper::{StoreAsk, StoreDone, collect::Item};
 use dynamo_keeping::{Asked, Task};
+use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item};
 use dynamo_ring::Partition;
 use dynamo_storage::{Applied, Op, Outcome, RecordKey, ScanEntry, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};

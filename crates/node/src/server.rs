@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
 use dynamo_gossip::{Gossip, NodeInfo, Phase, Settings as GossipSettings};
-use dynamo_keeper::Started;
+use dynamo_maintenance::Started;
 use dynamo_process::metrics::Metrics;
 use dynamo_quorum::Durability;
 use dynamo_ring::{

@@ -2,7 +2,7 @@
 //! encoding.
 
 use bytes::Bytes;
-use dynamo_keeper::{Answer as KeepAnswer, Question};
+use dynamo_maintenance::{Answer as KeepAnswer, Question};
 use dynamo_quorum::Refusal;
 use dynamo_ring::NodeId;
 use dynamo_version::Mode;

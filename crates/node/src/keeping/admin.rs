@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_keeper::{ChangeError, CollectStatus, Keeper, StepProgress};
+use dynamo_maintenance::{ChangeError, CollectStatus, Keeper, StepProgress};
 use dynamo_ring::{NodeId, charter::Charter};
 use tokio::sync::oneshot;
 

@@ -16,7 +16,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use dynamo_keeper::{
+use dynamo_maintenance::{
     Answer, ChangeError, Effect, Effects, Found, Keeper, Question, Settings, Situation, Started, StoreDone, Superseded,
 };
 use dynamo_ring::{NodeId, charter::Charter, register::Value};

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_keeper::{Kept, StoreAsk, StoreDone, Trees, registry};
 use dynamo_keeping::{Asked, KEYS, Task, meta_key};
+use dynamo_maintenance::{Kept, StoreAsk, StoreDone, Trees, registry};
 use dynamo_merkle::Tree;
 use dynamo_ring::{Partition, charter::Charter};
 use dynamo_storage::{Outcome, Read, StoreError};

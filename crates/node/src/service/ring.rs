@@ -8,11 +8,11 @@ use std::{
 
 use arc_swap::ArcSwap;
 use dynamo_gossip::PeerState;
-use dynamo_keeper::ChangeError;
 use dynamo_keeping::{
     edits::{self, Edit, EditError, Edits, Known, Next, Wanted},
     receipt::Receipt,
 };
+use dynamo_maintenance::ChangeError;
 use dynamo_ring::{NodeId, Ring, charter::Charter, planner};
 use dynamo_wire::v1::{
     ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, PlanRequest, PlanResponse, PlannedNode, PlannedZone,
@@ -190,7 +190,7 @@ pub fn change_under_way(status: &KeeperStatus, known: &[Known]) -> Option<RingCh
     let change = status.charter.change()?;
     let progress = status.progress.clone().unwrap_or_default();
     let (done, left) = (change.undo.len() as u32, change.steps.len() as u32);
-    let copies: usize = dynamo_keeper::step::copies(&status.charter);
+    let copies: usize = dynamo_maintenance::step::copies(&status.charter);
     Some(RingChange {
         change: change.id,
         what: change.what.clone(),

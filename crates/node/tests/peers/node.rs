@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_frames::{Call, Exchange, Incoming, Opened, Queue};
-use dynamo_keeper::{Answer, Question};
+use dynamo_maintenance::{Answer, Question};
 use dynamo_node::config::{Config, Setting, load};
 use dynamo_ring::{NodeId, charter::Charter, register::Value};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};

@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_frames::{Exchange, Incoming, Limits, Pending, Queue, is_ours};
-use dynamo_keeper::Answer;
+use dynamo_maintenance::Answer;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     EXCHANGE_PATH, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA,

@@ -3,10 +3,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dynamo_keeper::{
+use dynamo_keeping::{KEYS, Task, meta_key};
+use dynamo_maintenance::{
     Answer, Effect, Effects, Found, Keeper, Kept, Question, Settings, Situation, Started, Trees, registry,
 };
-use dynamo_keeping::{KEYS, Task, meta_key};
 use dynamo_merkle::Tree;
 use dynamo_ring::{
     NodeId, Partition,

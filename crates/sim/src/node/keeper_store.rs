@@ -1,7 +1,7 @@
 //! Carries out what maintenance (`Keeper`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
 
-use dynamo_keeper::{StoreAsk, StoreDone, collect::Item, registry};
 use dynamo_keeping::{Asked, Task};
+use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item, registry};
 use dynamo_storage::{Outcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;
@@ -37,7 +37,7 @@ impl Node {
             StoreAsk::Put { key: registry::LIVES_KEY, value } if value.iter().take(8).any(|byte| *byte != 0) => {
                 cover!("ring.life_attested");
             }
-            StoreAsk::Put { key: dynamo_keeper::CLEAR_KEY, .. } => self.note_clear(kernel),
+            StoreAsk::Put { key: dynamo_maintenance::CLEAR_KEY, .. } => self.note_clear(kernel),
             StoreAsk::Fence { partitions, epoch, .. } => {
                 say!(kernel, "node-{} seals {partitions:?} for requests before epoch {epoch}", self.me);
                 cover!("ring.fenced");

@@ -28,7 +28,7 @@ mod store;
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_gossip::Gossip;
-use dynamo_keeper::Superseded;
+use dynamo_maintenance::Superseded;
 use dynamo_ring::charter::Gone;
 use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;

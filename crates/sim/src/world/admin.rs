@@ -1,7 +1,7 @@
 //! Simulated administrators. Each asks a node for a change of the ring. If the node refuses, the administrator tries
 //! another one.
 
-use dynamo_keeper::ChangeError;
+use dynamo_maintenance::ChangeError;
 
 use super::{
     World,

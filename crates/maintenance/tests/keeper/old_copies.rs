@@ -1,7 +1,7 @@
 //! Disks that are put back to an old copy, or started twice. The other nodes notice, and no promise is broken.
 
 use crate::world::{Weather, World, id, member};
-use dynamo_keeper::Superseded;
+use dynamo_maintenance::Superseded;
 
 const S: u64 = 1_000_000;
 

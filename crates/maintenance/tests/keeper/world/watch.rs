@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_keeper::{Effect, Effects, Question};
+use dynamo_maintenance::{Effect, Effects, Question};
 use dynamo_ring::NodeId;
 use dynamo_transfer::{Record, Reply, Stored};
 
@@ -18,8 +18,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub(super) fn answered(&mut self, now: u64, node: NodeId, answer: &dynamo_keeper::Answer) {
-        let dynamo_keeper::Answer::Compare(compared) = answer else { return };
+    pub(super) fn answered(&mut self, now: u64, node: NodeId, answer: &dynamo_maintenance::Answer) {
+        let dynamo_maintenance::Answer::Compare(compared) = answer else { return };
         let bytes: u64 = match &compared.reply {
             Reply::Fetched(found) => found.iter().map(Stored::set_bytes).sum(),
             Reply::Page(page) => page.records.iter().map(Record::bytes).sum(),

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_keeper::{
+use dynamo_maintenance::{
     Effect, Effects, Found, Keeper, Kept, Question, Settings, Situation, Started, StoreDone, Superseded, registry,
 };
 use dynamo_merkle::Shape;
@@ -272,7 +272,7 @@ impl World {
                 known: get(registry::KNOWN_KEY),
                 lives: get(registry::LIVES_KEY),
             },
-            whole: get(dynamo_keeper::WHOLE_KEY),
+            whole: get(dynamo_maintenance::WHOLE_KEY),
             fences: (0..Q).map(|partition| entry.disk.fence(partition)).collect(),
         };
         let mut keeper =
@@ -282,9 +282,9 @@ impl World {
         entry.lot = random | 1 << 63;
         let Disk { incarnation: life, generation, .. } = entry.disk;
         let started = Started { life, generation, lot: entry.lot, found, durable: found };
-        let (starts, clear) = (get(dynamo_keeper::STARTS_KEY), get(dynamo_keeper::CLEAR_KEY));
+        let (starts, clear) = (get(dynamo_maintenance::STARTS_KEY), get(dynamo_maintenance::CLEAR_KEY));
         let first = generation == 1;
-        let lots = get(dynamo_keeper::LOTS_KEY);
+        let lots = get(dynamo_maintenance::LOTS_KEY);
         let found =
             Found { born: first, empty: first, starts: starts.as_ref(), clear: clear.as_ref(), lots: lots.as_ref() };
         keeper.started(started, found, self.now).unwrap();
@@ -367,7 +367,7 @@ impl World {
                 let Some(&(to, _, life, _)) = self.calls.get(&call) else { panic!("an answer to nothing") };
                 self.watch.answered(self.now, node, &answer);
                 let bytes = Bytes::from(answer.encode());
-                assert_eq!(dynamo_keeper::Answer::decode(&bytes).unwrap(), answer);
+                assert_eq!(dynamo_maintenance::Answer::decode(&bytes).unwrap(), answer);
                 match self.link(node, to) {
                     Some(delay) => self.at(delay, Event::Answer { to, life, call, answer: Some(bytes) }),
                     None => self.at(500 * MS, Event::Answer { to, life, call, answer: None }),
@@ -420,7 +420,7 @@ impl World {
             Event::Answer { to, life, call, answer } => {
                 let Some((_, _, _, own)) = self.calls.get(&call).copied() else { return };
                 if self.nodes[&to].life == life {
-                    let answer = answer.map(|bytes| dynamo_keeper::Answer::decode(&bytes).unwrap());
+                    let answer = answer.map(|bytes| dynamo_maintenance::Answer::decode(&bytes).unwrap());
                     self.drive(to, |keeper, at, effects| keeper.on_answer(own, answer, at, effects));
                 }
             }

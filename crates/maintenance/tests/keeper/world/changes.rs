@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_keeper::{Keeper, registry};
+use dynamo_maintenance::{Keeper, registry};
 use dynamo_ring::charter::{Charter, Move, Proposed};
 use dynamo_ring::{Member, NodeId};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_keeper::{StoreAsk, StoreDone, Trees};
+use dynamo_maintenance::{StoreAsk, StoreDone, Trees};
 use dynamo_merkle::{Entry, Tree};
 use dynamo_ring::NodeId;
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};

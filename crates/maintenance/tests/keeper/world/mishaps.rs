@@ -1,7 +1,7 @@
 //! Faults of nodes and their disks.
 
 use bytes::Bytes;
-use dynamo_keeper::{Keeper, Superseded};
+use dynamo_maintenance::{Keeper, Superseded};
 use dynamo_ring::NodeId;
 
 use super::{Disk, Event, MS, Q, World, id};

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_keeper::collect::Item;
-use dynamo_keeper::{StoreAsk, StoreDone};
+use dynamo_maintenance::collect::Item;
+use dynamo_maintenance::{StoreAsk, StoreDone};
 use dynamo_ring::{NodeId, Partition};
 
 use super::{Event, MS, Q, State, World, digest};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_keeper::fill::Fill;
-use dynamo_keeper::report::{FillReport, Report};
-use dynamo_keeper::step::{Affected, Step};
-use dynamo_keeper::steward::{Decision, Steward};
+use dynamo_maintenance::fill::Fill;
+use dynamo_maintenance::report::{FillReport, Report};
+use dynamo_maintenance::step::{Affected, Step};
+use dynamo_maintenance::steward::{Decision, Steward};
 use dynamo_ring::NodeId;
 use dynamo_transfer::Ended;
 
@@ -187,7 +187,7 @@ fn one_lost_home_is_allowed_and_a_second_only_where_enough_are_left() {
     ];
     for (needed, homes, lost, wanted) in cases {
         assert_eq!(
-            dynamo_keeper::step::sources_needed(needed, homes, lost),
+            dynamo_maintenance::step::sources_needed(needed, homes, lost),
             wanted,
             "{needed} of {homes}, {lost} lost"
         );

@@ -160,7 +160,7 @@ fn a_loss_that_was_accepted_is_not_waited_for() {
         world.settled() && world.newest().ring().member(id(4)).is_none()
     });
     world.run_until(20 * S, "the empty disk was filled, and votes again", |world| {
-        world.settled() && world.keeper(2).is_some_and(dynamo_keeper::Keeper::votes)
+        world.settled() && world.keeper(2).is_some_and(dynamo_maintenance::Keeper::votes)
     });
 }
 
@@ -254,7 +254,7 @@ fn a_damaged_record_is_had_again_and_strict_reads_are_refused_meanwhile() {
     let mut world = World::new(8, 3);
     world.run_for(3 * S);
     assert!(world.damage(2));
-    assert_eq!(world.keeper(2).map(dynamo_keeper::Keeper::refilling), Some(1));
+    assert_eq!(world.keeper(2).map(dynamo_maintenance::Keeper::refilling), Some(1));
     world.run_until(20 * S, "it is whole again", World::settled);
     world.clients = false;
     world.run_until(20 * S, "all homes are equal", World::equal);

@@ -1,7 +1,7 @@
 //! Operators that are known to be wrong, to test the judge. Each of them believes something that is not true, and the
 //! judge has to notice what it then does.
 
-use dynamo_planner::{Observed, PodId, Wanted};
+use dynamo_operator_planner::{Observed, PodId, Wanted};
 
 /// The wrong belief of an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_planner::{
+use dynamo_operator_planner::{
     PodId, Wanted,
     turn::{NOTICED_S, VALID_S},
 };

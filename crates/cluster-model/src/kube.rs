@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_planner::{Founders, HostView, Mark, PodId, Uid, Version, turn::TurnRecord};
+use dynamo_operator_planner::{Founders, HostView, Mark, PodId, Uid, Version, turn::TurnRecord};
 
 use crate::{chance::Chance, sets::Set};
 

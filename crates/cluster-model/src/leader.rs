@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use dynamo_planner::{Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, plan, turn::VALID_S};
+use dynamo_operator_planner::{Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, plan, turn::VALID_S};
 
 use crate::{Asked, Store, Told, World, kube::Kube};
 

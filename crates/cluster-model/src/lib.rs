@@ -28,7 +28,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::{Action, HostView, Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted, plan};
+use dynamo_operator_planner::{Action, HostView, Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted, plan};
 
 pub use bad::Bad;
 pub use chance::Chance;

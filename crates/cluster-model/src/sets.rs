@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::{PARKED, PodId, Uid, Version};
+use dynamo_operator_planner::{PARKED, PodId, Uid, Version};
 
 use crate::{
     chance::Chance,

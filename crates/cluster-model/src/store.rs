@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::{Edit, PodId, ReceiptView, RingView, Uid};
+use dynamo_operator_planner::{Edit, PodId, ReceiptView, RingView, Uid};
 
 use crate::chance::Chance;
 

@@ -1,6 +1,6 @@
 //! Accidents, and what people do by hand. Never more disks are lost at once than a store with N replicas can bear.
 
-use dynamo_planner::{PARKED, PodId, Reclaim};
+use dynamo_operator_planner::{PARKED, PodId, Reclaim};
 
 use crate::{Store, Weather, World, zones};
 

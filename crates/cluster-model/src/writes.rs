@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::{Action, Mark, PARKED, PodId, ZoneWanted};
+use dynamo_operator_planner::{Action, Mark, PARKED, PodId, ZoneWanted};
 
 use crate::{Store, World, kube::Kube, sets::Set};
 

@@ -100,7 +100,7 @@ fn reasons(path: &str) -> BTreeSet<String> {
 #[test]
 fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     let page = text("docs/OPERATIONS.md");
-    let why = text("crates/planner/src/why.rs");
+    let why = text("crates/operator-planner/src/why.rs");
     let (_, variants) = why.split_once("pub enum Why {\n").expect("the waits");
     let (variants, _) = variants.split_once("\n}\n").expect("their end");
     let mut names: BTreeSet<String> =

@@ -10,7 +10,7 @@ use std::{
 };
 
 use dynamo_crd::DynamoCluster;
-use dynamo_planner::{Memory, PodId};
+use dynamo_operator_planner::{Memory, PodId};
 use kube::{Api, Client, ResourceExt};
 
 use crate::{

@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_crd::{DynamoCluster, names};
-use dynamo_planner::{Observed, Plan, conditions, plan};
+use dynamo_operator_planner::{Observed, Plan, conditions, plan};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use kube::{
     Resource, ResourceExt,
@@ -321,7 +321,7 @@ fn reason(error: &TendError) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_planner::{NodeView, PodId, PodView, RingView};
+    use dynamo_operator_planner::{NodeView, PodId, PodView, RingView};
 
     use super::*;
 

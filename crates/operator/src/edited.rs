@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::Why;
+use dynamo_operator_planner::Why;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use crate::observe::owns_template;

@@ -14,7 +14,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
     status::{ConditionKind, DiskState, NodeState, NodeStatus, RotationPhase},
 };
-use dynamo_planner::{Action, certificates::Step, turn::Work};
+use dynamo_operator_planner::{Action, certificates::Step, turn::Work};
 use k8s_openapi::{
     api::events::v1::{Event, EventSeries},
     apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},

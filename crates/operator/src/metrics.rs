@@ -23,7 +23,7 @@ use axum::{
     routing::get,
 };
 use dynamo_crd::DynamoCluster;
-use dynamo_planner::{Observed, Plan, PodId, Why};
+use dynamo_operator_planner::{Observed, Plan, PodId, Why};
 use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
 use kube::ResourceExt;
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
@@ -104,7 +104,7 @@ pub fn seen(cluster: &DynamoCluster, observed: &Observed, plan: &Plan) {
     for reason in reasons {
         gauge!("dynamo_cluster_waits", &with(&labels, "reason", reason)).set(1.0);
     }
-    for condition in dynamo_planner::conditions(observed, plan) {
+    for condition in dynamo_operator_planner::conditions(observed, plan) {
         let labels = with(&labels, "condition", condition.kind.to_owned());
         gauge!("dynamo_cluster_condition", &labels).set(if condition.holds { 1.0 } else { 0.0 });
     }

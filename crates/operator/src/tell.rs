@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_crd::{DynamoCluster, DynamoClusterStatus, quantity, status::DiskState};
-use dynamo_planner::{Plan, PodId};
+use dynamo_operator_planner::{Plan, PodId};
 use dynamo_wire::v1::{ViewChange, ViewNode};
 
 use crate::{

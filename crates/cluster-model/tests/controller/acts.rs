@@ -2,7 +2,7 @@
 //! claims.
 
 use dynamo_cluster_model::Chance;
-use dynamo_planner::PARKED;
+use dynamo_operator_planner::PARKED;
 
 use crate::model::Model;
 

@@ -1,7 +1,7 @@
 //! The side of the model.
 
 use dynamo_cluster_model::{Chance, Claim, Kube, Pod, Set};
-use dynamo_planner::{HostView, PodId};
+use dynamo_operator_planner::{HostView, PodId};
 
 use crate::{
     acts::Act,
@@ -83,7 +83,7 @@ impl Model {
             }
             Act::Scale(to) => self.kube.edit_set(&name, |set| set.replicas = to),
             Act::Template(to) => self.kube.edit_set(&name, |set| {
-                (set.template, set.partition) = (to.to_owned(), dynamo_planner::PARKED);
+                (set.template, set.partition) = (to.to_owned(), dynamo_operator_planner::PARKED);
             }),
             Act::ByHand(to) => self.kube.edit_set(&name, |set| set.template = to.to_owned()),
             Act::Partition(to) => self.kube.edit_set(&name, |set| set.partition = to),

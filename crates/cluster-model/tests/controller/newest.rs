@@ -7,7 +7,7 @@
 //! at once.
 
 use dynamo_cluster_model::{Chance, Kube, Pod, Set};
-use dynamo_planner::{PARKED, PodId};
+use dynamo_operator_planner::{PARKED, PodId};
 
 /// Runs one step of everything, with this controller instead of the model's.
 pub fn step(kube: &mut Kube, name: &str, now: u64, chance: &mut Chance) {

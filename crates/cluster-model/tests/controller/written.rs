@@ -1,6 +1,6 @@
 //! Cases that random acts rarely reach. Their names say what each is about.
 
-use dynamo_planner::PARKED;
+use dynamo_operator_planner::PARKED;
 
 use crate::acts::Act::{self, *};
 

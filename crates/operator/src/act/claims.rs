@@ -1,7 +1,7 @@
 //! Writes to volume claims: marks, sizes and deletions.
 
 use dynamo_crd::names;
-use dynamo_planner::{Mark, PodId};
+use dynamo_operator_planner::{Mark, PodId};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 //! The kubelet updates a mounted ConfigMap or Secret after a minute or two, or as soon as somebody writes to the pod.
 //! A rotation waits for such updates three times. So the operator writes an annotation to the pods that are behind.
 
-use dynamo_planner::{NodeView, PodId, certificates::Authorities};
+use dynamo_operator_planner::{NodeView, PodId, certificates::Authorities};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;

@@ -27,7 +27,7 @@ use std::{
 };
 
 use dynamo_crd::DynamoCluster;
-use dynamo_planner::{Action, Plan, PodId, turn::VALID_S};
+use dynamo_operator_planner::{Action, Plan, PodId, turn::VALID_S};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
 
@@ -57,7 +57,7 @@ pub struct Done {
     pub actions: Vec<Action>,
     /// Why the rest of the plan was dropped, if it was.
     pub dropped: Option<Dropped>,
-    /// How many writes the API server refused. [`dynamo_planner::Memory`] reports those of the plan.
+    /// How many writes the API server refused. [`dynamo_operator_planner::Memory`] reports those of the plan.
     pub refused: usize,
     /// Why edits by others could not be undone.
     pub not_mended: Vec<ActError>,
@@ -231,7 +231,9 @@ impl Hand<'_> {
             Action::DeleteSet { set, uid, version, orphan } => self.delete_set(set, uid, version, *orphan).await,
             Action::SetTemplate { set, version, .. } => self.set_template(set, version).await,
             Action::LowerPartition { set, to, version, .. } => self.partition(set, *to, version).await,
-            Action::ParkPartition { set, version } => self.partition(set, dynamo_planner::PARKED, version).await,
+            Action::ParkPartition { set, version } => {
+                self.partition(set, dynamo_operator_planner::PARKED, version).await
+            }
             Action::CheckSets(generations) => self.check_sets(generations).await,
             Action::DeletePod { pod, uid, .. } => self.delete_pod(pod, uid).await,
             Action::MarkClaim { pod, version, mark, .. } => self.mark_claim(pod, version, *mark).await,

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_crd::{DynamoCluster, ReclaimPolicy, names, status::ZoneStatus};
-use dynamo_planner::{Founders, PodId, certificates::Step, record, turn::Turn};
+use dynamo_operator_planner::{Founders, PodId, certificates::Step, record, turn::Turn};
 use k8s_openapi::{
     api::{
         core::v1::{ConfigMap, PersistentVolumeClaim},

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::names::LABEL_CLUSTER;
-use dynamo_planner::PARKED;
+use dynamo_operator_planner::PARKED;
 use k8s_openapi::api::apps::v1::{RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetUpdateStrategy};
 use kube::{
     Resource, ResourceExt,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{GROUP, ReclaimPolicy, names};
-use dynamo_planner::PARKED;
+use dynamo_operator_planner::PARKED;
 use k8s_openapi::{
     api::{apps::v1::StatefulSet, core::v1::ConfigMap},
     apimachinery::pkg::apis::meta::v1::OwnerReference,

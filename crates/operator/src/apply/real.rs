@@ -365,7 +365,7 @@ async fn everything_that_is_rendered_is_taken_under_pod_security_restricted() {
             taken.unwrap_or_else(|error| panic!("{name}: {object}: {error}"));
         }
         for zone in &sample.zones {
-            let set = stateful_set(&sample.basis(), zone, 1, dynamo_planner::PARKED, zone.storage_bytes);
+            let set = stateful_set(&sample.basis(), zone, 1, dynamo_operator_planner::PARKED, zone.storage_bytes);
             let (called, sets) = (set.name_any(), world.api::<StatefulSet>(&namespace));
             let taken = sets.patch(&called, &strict, &Patch::Apply(&set)).await;
             let taken = taken.unwrap_or_else(|error| panic!("{name}: {called}: {error}"));

@@ -2,7 +2,7 @@
 //!
 //! Each cluster has its own authorities. The Secret `<cluster>-ca` has their keys and names the one that signs. No
 //! pod mounts it. The ConfigMap `<cluster>-trust` has the trusted certificates, the signing one first. The planner
-//! decides the next step of a rotation ([`dynamo_planner::certificates`]). Each step is one write, which is refused
+//! decides the next step of a rotation ([`dynamo_operator_planner::certificates`]). Each step is one write, which is refused
 //! if the object has changed since it was read. The operator remembers nothing about a rotation.
 //!
 //! - `state`: what the two objects say, and how a step changes them. It is pure.
@@ -33,7 +33,7 @@ use std::{
 };
 
 use dynamo_crd::{DynamoCluster, TlsMode};
-use dynamo_planner::certificates::{Authorities, Step};
+use dynamo_operator_planner::certificates::{Authorities, Step};
 use kube::ResourceExt;
 
 pub use ca::Unusable;

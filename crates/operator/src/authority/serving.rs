@@ -13,7 +13,7 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use dynamo_crd::names;
-use dynamo_planner::certificates::Life;
+use dynamo_operator_planner::certificates::Life;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{Api, ResourceExt, api::PostParams};
 use rcgen::KeyPair;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_crd::DynamoCluster;
-use dynamo_planner::certificates::{Authorities, Life, Step};
+use dynamo_operator_planner::certificates::{Authorities, Life, Step};
 use kube::ResourceExt;
 
 use super::ca::{Anchor, Ca, Unusable};

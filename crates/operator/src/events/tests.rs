@@ -1,5 +1,5 @@
 use dynamo_crd::status::{PlanStatus, PlannedStep, RingChange, RingStatus, StepState};
-use dynamo_planner::{
+use dynamo_operator_planner::{
     PodId,
     turn::{Turn, Work},
 };

@@ -1,7 +1,7 @@
 //! Checks whether a node's memory limit is enough for its settings.
 
 use dynamo_crd::{DynamoClusterSpec, quantity};
-use dynamo_planner::MemoryShort;
+use dynamo_operator_planner::MemoryShort;
 
 const MIB: u64 = 1 << 20;
 /// What a node needs under load beside its caches and memtables. Measured with release 0.1 and the smallest settings.

@@ -23,7 +23,7 @@ use std::{
 };
 
 use dynamo_crd::{DynamoCluster, names, quantity::QuantityError};
-use dynamo_planner::{
+use dynamo_operator_planner::{
     Founders, HostView, Observed, PodId, Wanted, certificates,
     record::{self, RecordError},
     turn::TurnRecord,
@@ -361,8 +361,8 @@ fn is_bound(claim: &PersistentVolumeClaim) -> bool {
 fn is_of_the_past(
     founders: &ConfigMap,
     cluster: &DynamoCluster,
-    pods: &BTreeMap<PodId, dynamo_planner::PodView>,
-    claims: &BTreeMap<PodId, dynamo_planner::ClaimView>,
+    pods: &BTreeMap<PodId, dynamo_operator_planner::PodView>,
+    claims: &BTreeMap<PodId, dynamo_operator_planner::ClaimView>,
 ) -> bool {
     let other = founders.annotations().get(ANNOTATION_UID).is_some_and(|uid| Some(uid) != cluster.meta().uid.as_ref());
     other && pods.is_empty() && claims.is_empty()

@@ -7,7 +7,7 @@ use dynamo_crd::{
     names::{LABEL_NODE_ZONE, LABEL_ZONE, dns_safe},
     quantity,
 };
-use dynamo_planner::{ClaimView, HostView, PodId, PodView, SetView, record::RecordError};
+use dynamo_operator_planner::{ClaimView, HostView, PodId, PodView, SetView, record::RecordError};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod},

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{ReclaimPolicy, names::dns_safe, quantity};
-use dynamo_planner::{Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted};
+use dynamo_operator_planner::{Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted};
 use kube::ResourceExt;
 
 use crate::{

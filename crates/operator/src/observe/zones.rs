@@ -13,7 +13,7 @@ use dynamo_crd::{
     names::{self, LABEL_NODE_ZONE, dns_safe},
     quantity::QuantityError,
 };
-use dynamo_planner::{HostView, Observed, PodId, zones};
+use dynamo_operator_planner::{HostView, Observed, PodId, zones};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{Pod, PodSpec},

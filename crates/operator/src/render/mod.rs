@@ -27,7 +27,7 @@ mod snapshots;
 use std::collections::BTreeSet;
 
 use dynamo_crd::{DynamoCluster, GROUP, VERSION, names};
-use dynamo_planner::Founders;
+use dynamo_operator_planner::Founders;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt;
 use serde::Serialize;

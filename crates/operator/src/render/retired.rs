@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::PodId;
+use dynamo_operator_planner::PodId;
 
 /// The key that nodes read. No pod has this name, because pods' names end in a number.
 pub(super) const NODES_KEY: &str = "nodes";

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_crd::DynamoCluster;
-use dynamo_planner::Founders;
+use dynamo_operator_planner::Founders;
 use serde_json::{Value, json};
 
 use super::{Basis, Kind, Release, Rendered, ZonePlace, budget, objects, stateful_set};
@@ -74,7 +74,7 @@ impl Sample {
         let mut all: Vec<Value> = objects(&basis).into_iter().map(|rendered| rendered.object).collect();
         for zone in &self.zones {
             let replicas = self.founders.zones[&zone.name];
-            let set = stateful_set(&basis, zone, replicas, dynamo_planner::PARKED, zone.storage_bytes);
+            let set = stateful_set(&basis, zone, replicas, dynamo_operator_planner::PARKED, zone.storage_bytes);
             all.push(serde_json::to_value(set).unwrap());
         }
         let pods: u32 = self.founders.zones.values().sum();

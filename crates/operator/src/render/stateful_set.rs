@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{DynamoCluster, names};
-use dynamo_planner::quantity;
+use dynamo_operator_planner::quantity;
 use k8s_openapi::{
     api::{
         apps::v1::{

@@ -12,7 +12,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use dynamo_planner::PodId;
+use dynamo_operator_planner::PodId;
 use dynamo_wire::{CLUSTER_METADATA, CODE_METADATA, v1::ErrorCode};
 use tonic::{
     Request, Status,

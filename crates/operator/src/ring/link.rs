@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_planner::PodId;
+use dynamo_operator_planner::PodId;
 use hyper_util::rt::TokioIo;
 use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::{

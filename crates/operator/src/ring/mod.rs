@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_planner::{Edit, PodId, ReceiptView};
+use dynamo_operator_planner::{Edit, PodId, ReceiptView};
 use dynamo_wire::v1::{
     ApplyRequest, CancelRequest, JoinEdit, LeaveEdit, ReceiptRequest, RemoveEdit, RingEdit, UpdateEdit, ViewRequest,
     ViewResponse, ring_admin_client::RingAdminClient, ring_edit,

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_planner::{PodId, RingView};
+use dynamo_operator_planner::{PodId, RingView};
 use dynamo_wire::v1::{StatusRequest, StatusResponse, admin_client::AdminClient};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::time::timeout;
@@ -58,7 +58,7 @@ pub fn by_own_word(ring: &mut RingView, mut own: BTreeMap<PodId, Loaded>) {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_planner::{NodeView, Observed, PodView, Why, certificates};
+    use dynamo_operator_planner::{NodeView, Observed, PodView, Why, certificates};
     use dynamo_wire::v1::NodeStatus;
 
     use super::*;
@@ -108,7 +108,7 @@ mod tests {
         let own = |signer: &str| Loaded { signed_by: Some(signer.to_owned()), ..Loaded::default() };
         let ring = observed.ring.as_mut().unwrap();
         by_own_word(ring, [(pod("c-a-0"), own("new")), (pod("c-b-0"), own("old"))].into());
-        let mut plan = dynamo_planner::Plan::default();
+        let mut plan = dynamo_operator_planner::Plan::default();
         certificates::plan(&observed, &mut plan);
         assert_eq!(plan.actions, []);
         let lacks = |why: &Why| matches!(why, Why::CertificatesNotLoaded { pods, .. } if *pods == [pod("c-b-0")]);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_planner::{ChangeView, NodeView, PodId, RingView};
+use dynamo_operator_planner::{ChangeView, NodeView, PodId, RingView};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{ViewChange, ViewNode, ViewResponse};
 

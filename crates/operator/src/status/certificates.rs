@@ -4,7 +4,7 @@ use dynamo_crd::{
     TlsMode,
     status::{CertificateAuthorityStatus, RotationPhase, TlsStatus},
 };
-use dynamo_planner::{NodeView, certificates::Authorities};
+use dynamo_operator_planner::{NodeView, certificates::Authorities};
 
 use super::{Told, time};
 use crate::authority::any_node;

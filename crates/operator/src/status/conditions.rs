@@ -2,7 +2,7 @@
 //! holds.
 
 use dynamo_crd::{DynamoCluster, status::ConditionKind};
-use dynamo_planner::{NODES_ABSENT, conditions as planned};
+use dynamo_operator_planner::{NODES_ABSENT, conditions as planned};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Told, Trouble, cut, time};
@@ -45,7 +45,7 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
         }
         put_before(condition, told.troubles);
     }
-    let condition = |condition: dynamo_planner::Condition| {
+    let condition = |condition: dynamo_operator_planner::Condition| {
         let status = if condition.holds { "True" } else { "False" };
         let former = before.iter().find(|former| former.type_ == condition.kind && former.status == status);
         Condition {
@@ -63,7 +63,7 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
 
 /// Reports a new cluster as starting instead of degraded, as long as its nodes have never served and have not had
 /// much time.
-fn excuse(condition: &mut dynamo_planner::Condition, before: &[Condition], wall_s: u64) {
+fn excuse(condition: &mut dynamo_operator_planner::Condition, before: &[Condition], wall_s: u64) {
     let is_absence = match condition.kind {
         kind if kind == ConditionKind::Available.as_str() => !condition.holds,
         _ => condition.reason == NODES_ABSENT,
@@ -79,7 +79,7 @@ fn excuse(condition: &mut dynamo_planner::Condition, before: &[Condition], wall_
 }
 
 /// Puts these problems before the planner's message.
-fn put_before(condition: &mut dynamo_planner::Condition, troubles: &[Trouble]) {
+fn put_before(condition: &mut dynamo_operator_planner::Condition, troubles: &[Trouble]) {
     let Some(trouble) = troubles.first() else { return };
     let mut message = words(troubles);
     if condition.holds {

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_planner::{PodId, said_of};
+use dynamo_operator_planner::{PodId, said_of};
 use k8s_openapi::{
     api::{
         core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus, PersistentVolumeClaim, Pod},
@@ -61,7 +61,7 @@ enum Hindrance {
 
 impl Hindrance {
     fn of(self, pods: &[&PodId]) -> Trouble {
-        let names = dynamo_planner::listed(pods);
+        let names = dynamo_operator_planner::listed(pods);
         let first = pods.first().expect("it is of somebody");
         let (reason, message) = match self {
             Hindrance::NoClass(Some(class)) => (

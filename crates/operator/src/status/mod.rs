@@ -26,7 +26,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus, GROUP, VERSION, names,
     status::{ConditionKind, DiskState, RingChange, RingStatus, ZoneStatus},
 };
-use dynamo_planner::{Observed, Plan, PodId, Wanted, Why, quantity};
+use dynamo_operator_planner::{Observed, Plan, PodId, Wanted, Why, quantity};
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
     jiff::Timestamp,

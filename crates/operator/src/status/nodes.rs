@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dynamo_crd::status::{NodeState, NodeStatus};
-use dynamo_planner::{PodId, RingView};
+use dynamo_operator_planner::{PodId, RingView};
 
 use super::{NodeFacts, Told, cut};
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::DynamoCluster;
-use dynamo_planner::{Observed, PodId, listed};
+use dynamo_operator_planner::{Observed, PodId, listed};
 use k8s_openapi::api::events::v1::Event;
 use kube::{Api, ResourceExt, api::ListParams};
 

@@ -1,7 +1,7 @@
 //! The plan in the status: what is being done, what waits, and why.
 
 use dynamo_crd::status::{PlanStatus, PlannedStep, StepState};
-use dynamo_planner::{Action, Why};
+use dynamo_operator_planner::{Action, Why};
 
 use super::{Told, cut};
 

@@ -2,7 +2,7 @@ use dynamo_crd::{
     Bucket, BucketMode, DynamoClusterSpec,
     status::{ConditionKind, NodeState, RotationPhase, StepState},
 };
-use dynamo_planner::{
+use dynamo_operator_planner::{
     Action, ChangeView, NODES_ABSENT, NodeView, PodView, Reclaim, RingView, StorageWanted, ZoneWanted,
     certificates::{Authorities, Life},
     turn::{Turn, Work},

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use dynamo_operator::metrics::{self, Ended};
-use dynamo_planner::{Observed, Plan, RingView, Why};
+use dynamo_operator_planner::{Observed, Plan, RingView, Why};
 
 use crate::{signer, stage::Stage};
 

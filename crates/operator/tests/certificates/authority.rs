@@ -89,7 +89,7 @@ async fn who_saw_an_old_authority_writes_nothing_and_what_is_somebody_else_s_sta
     stage.settle(NOW_S).await;
     let (secret, trust) = (stage.secret().await.unwrap(), stage.trust().await.unwrap());
     // An operator slept since before there was an authority.
-    let step = dynamo_planner::certificates::Step::Make;
+    let step = dynamo_operator_planner::certificates::Step::Make;
     let late = stage.authority.step(&stage.cluster, &early, &step, NOW_S).await;
     assert!(matches!(late, Err(AuthorityError::Api { .. })), "{late:?}");
     assert_eq!(stage.secret().await.unwrap().data, secret.data);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dynamo_crd::{ClientRole, TlsClient, TlsMode, names};
 use dynamo_operator::authority::{Authority, AuthorityError, TRUST_KEY};
-use dynamo_planner::certificates::Step;
+use dynamo_operator_planner::certificates::Step;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     ResourceExt,

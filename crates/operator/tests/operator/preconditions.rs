@@ -11,7 +11,7 @@ use dynamo_operator::{
     context::{Clock, Context},
     observe::{self, Seen},
 };
-use dynamo_planner::{Action, Memory, Plan, plan};
+use dynamo_operator_planner::{Action, Memory, Plan, plan};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},

@@ -6,7 +6,7 @@ use dynamo_operator::{
     context::ClusterId,
     ring::{Asker, ChangeError, Target},
 };
-use dynamo_planner::{Edit, Founders, PodId};
+use dynamo_operator_planner::{Edit, Founders, PodId};
 
 use crate::support::{
     plane::Id,

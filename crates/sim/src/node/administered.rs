@@ -9,7 +9,7 @@ use dynamo_keeping::{
     receipt::Receipt,
     view::View,
 };
-use dynamo_planner::{ChangeView, NodeView, ReceiptView, RingView};
+use dynamo_operator_planner::{ChangeView, NodeView, ReceiptView, RingView};
 use dynamo_ring::NodeId;
 
 use super::Node;
@@ -169,13 +169,13 @@ impl Node {
     }
 }
 
-fn edit_of(edit: &dynamo_planner::Edit, shape: &Shape) -> Edit {
+fn edit_of(edit: &dynamo_operator_planner::Edit, shape: &Shape) -> Edit {
     let name = |pod| format!("node-{}", shape.node_of(pod));
     match edit {
-        dynamo_planner::Edit::Join { pod, weight } => Edit::Join { node: name(pod), weight: *weight },
-        dynamo_planner::Edit::Leave { pod } => Edit::Leave { node: name(pod) },
-        dynamo_planner::Edit::Remove { pod } => Edit::Remove { node: name(pod) },
-        dynamo_planner::Edit::Reweigh { pod, weight } => {
+        dynamo_operator_planner::Edit::Join { pod, weight } => Edit::Join { node: name(pod), weight: *weight },
+        dynamo_operator_planner::Edit::Leave { pod } => Edit::Leave { node: name(pod) },
+        dynamo_operator_planner::Edit::Remove { pod } => Edit::Remove { node: name(pod) },
+        dynamo_operator_planner::Edit::Reweigh { pod, weight } => {
             Edit::Update { node: name(pod), weight: *weight, zone: String::new() }
         }
     }

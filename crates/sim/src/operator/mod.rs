@@ -7,7 +7,7 @@ mod nodes;
 
 pub use nodes::{Change, Nodes, Wish};
 
-use dynamo_planner::RingView;
+use dynamo_operator_planner::RingView;
 
 /// This bit marks the numbers of operators' questions. Administrators' questions use the same answers.
 pub const MARK: u64 = 1 << 62;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_cluster_model::{Asked, Chance, Harm, Store, Told};
-use dynamo_planner::{Edit, PodId, Uid};
+use dynamo_operator_planner::{Edit, PodId, Uid};
 
 /// What the model wants from the nodes.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
-use dynamo_planner::PodId;
+use dynamo_operator_planner::PodId;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, charter::Charter};
 use dynamo_storage::RecordKey;
 use dynamo_version::Mode;

@@ -2,7 +2,7 @@
 //! certificates late, and people delete objects. No node may ever be cut off from another.
 
 use dynamo_crd::{DynamoCluster, DynamoClusterSpec};
-use dynamo_planner::{Action, NodeView, Observed, Plan, PodId, PodView, RingView, certificates};
+use dynamo_operator_planner::{Action, NodeView, Observed, Plan, PodId, PodView, RingView, certificates};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::*;

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
 use dynamo_operator::observe::ANNOTATION_NAME;
-use dynamo_planner::{PodId, record};
+use dynamo_operator_planner::{PodId, record};
 use futures_util::{StreamExt, pin_mut, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod, Taint};
 use kube::{

@@ -2,7 +2,7 @@
 
 pub mod faults;
 pub mod kubelet;
-#[path = "../../../../planner/tests/planner/world/nodes.rs"]
+#[path = "../../../../operator-planner/tests/planner/world/nodes.rs"]
 #[allow(dead_code, reason = "the planner's tests use all of it")]
 pub mod nodes;
 pub mod plane;

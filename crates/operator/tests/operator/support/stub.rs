@@ -12,7 +12,7 @@ use std::{
 };
 
 use dynamo_cluster_model::Chance;
-use dynamo_planner::{Edit, Founders, PodId, RingView};
+use dynamo_operator_planner::{Edit, Founders, PodId, RingView};
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     CLUSTER_METADATA, CODE_METADATA,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_planner::{Action, PodId};
+use dynamo_operator_planner::{Action, PodId};
 
 use crate::world::{World, wanted};
 

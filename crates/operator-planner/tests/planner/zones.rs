@@ -1,7 +1,7 @@
 //! Tests zones whose machines take none of the cluster's pods, both at the founding and when a founder was placed
 //! there nevertheless.
 
-use dynamo_planner::{Founders, PodId, Why, plan};
+use dynamo_operator_planner::{Founders, PodId, Why, plan};
 
 use crate::world::{World, wanted, zones};
 
@@ -61,7 +61,7 @@ fn founded_in_a_closed_zone(seed: u64, operators: usize) -> World {
     let zones = ["a", "b", "c", "d"].map(str::to_owned);
     world.kube.zones = zones.to_vec();
     let founders = Founders { zones: zones.map(|zone| (zone, 1)).into() };
-    world.write(&dynamo_planner::Action::CreateFounders(founders)).expect("nobody else writes");
+    world.write(&dynamo_operator_planner::Action::CreateFounders(founders)).expect("nobody else writes");
     (0..operators).for_each(|at| world.refresh(at));
     world
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_planner::{
+use dynamo_operator_planner::{
     Founders, Mark, PodId,
     record::{founders_of_data, founders_to_data, turn_of_data, turn_to_data},
     turn::{Turn, Work},

@@ -1,7 +1,7 @@
 //! Tests that a refused write stops nothing else. A quota, an admission webhook or a missing right may be the cause.
 
 use crate::world::{World, wanted, zones};
-use dynamo_planner::{Action, Memory, PodId, Why, plan, turn::Work};
+use dynamo_operator_planner::{Action, Memory, PodId, Why, plan, turn::Work};
 
 fn settled(replicas: u32) -> World {
     let mut world = World::new(7, wanted(replicas, 3), "abc", 1);
@@ -175,7 +175,7 @@ fn a_refused_write_is_told_once_for_all_like_it_and_tried_again_later_each_time(
     assert_eq!(why.name(), "Refused");
     assert_eq!(why.to_string(), "grow the disk of c-a-0 to 5: exceeded quota: small; 2 others were refused like it");
     // The size was set back, so the refused writes are not wanted any more.
-    let mut settled = dynamo_planner::Plan::default();
+    let mut settled = dynamo_operator_planner::Plan::default();
     memory.tell_refusals(&mut settled, now);
     assert_eq!(settled.waits, []);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_planner::{
+use dynamo_operator_planner::{
     Action, ChangeView, ClaimView, Edit, Founders, HostView, Mark, Memory, NodeView, Observed, PARKED, Plan, PodId,
     PodView, ReceiptView, Reclaim, RingView, SetView, StorageWanted, Wanted, Why, ZoneWanted,
     certificates::{Authorities, Life, Step},

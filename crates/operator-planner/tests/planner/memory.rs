@@ -1,6 +1,6 @@
 //! Tests memory limits that are too small.
 
-use dynamo_planner::{MemoryShort, PodId, Why, conditions, plan};
+use dynamo_operator_planner::{MemoryShort, PodId, Why, conditions, plan};
 
 use crate::world::{World, wanted};
 

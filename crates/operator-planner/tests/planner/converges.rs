@@ -6,7 +6,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::world::{World, wanted, zones};
-use dynamo_planner::{Action, PodId};
+use dynamo_operator_planner::{Action, PodId};
 use proptest::prelude::*;
 
 /// A random life: so many seconds of edits and accidents, then calm.
@@ -52,7 +52,7 @@ fn live(life: &Life) {
 }
 
 /// Each run draws other lives, but only a few in a debug build. You can have as many as you like: `PROPTEST_CASES=400
-/// cargo test --release -p dynamo-planner --test planner converges`. A life that fails is printed as a `Life`. Add it
+/// cargo test --release -p dynamo-operator-planner --test planner converges`. A life that fails is printed as a `Life`. Add it
 /// to `lives_that_once_failed`.
 fn chosen_at_random() -> ProptestConfig {
     let told = ProptestConfig::default();

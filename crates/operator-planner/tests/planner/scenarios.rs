@@ -1,7 +1,7 @@
 //! Tests what people do to a cluster, one thing after the other and without accidents.
 
 use crate::world::{World, wanted, zones};
-use dynamo_planner::{Action, HostView, Mark, PARKED, PodId, Reclaim, Why, plan, turn::Work};
+use dynamo_operator_planner::{Action, HostView, Mark, PARKED, PodId, Reclaim, Why, plan, turn::Work};
 
 fn settled(replicas: u32) -> World {
     let mut world = World::new(7, wanted(replicas, 3), "abc", 1);

@@ -62,7 +62,7 @@ witness_has() {
 witness_ends() {
   local code=0
   begins "the witness reads everything back, through every node"
-  report=$(k exec witness -- dynamo-witness finish -o json /history/history) || code=$?
+  report=$(k exec witness -- dynamo-e2e-client finish -o json /history/history) || code=$?
   [ -n "$report" ] || fails "the witness could not tell (exit code $code)"
   jq -r '"\(.seconds | floor) s, \(.keys) keys, \(.reads) reads, failed reads \(.reads_failed)",
     (.buckets | to_entries[] | "\(.key): \(.value.acknowledged) writes, failed \(.value.failed), p99 \(.value.p99_ms) ms, longest pause \(.value.longest_pause_ms | floor) ms at \(.value.longest_pause_at_s | floor) s"),

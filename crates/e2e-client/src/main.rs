@@ -1,4 +1,4 @@
-//! `dynamo-witness`: a test client that writes and reads while parts of a real cluster fail. It records what it did
+//! `dynamo-e2e-client`: a test client that writes and reads while parts of a real cluster fail. It records what it did
 //! and saw in a history file. The simulator's checkers (`crates/history`) then judge that history.
 //!
 //! A client does not see deletes, nor what became of a write without an answer. The simulator knows the truth, but
@@ -167,7 +167,7 @@ mod tests {
     fn a_bundle_makes_it_speak_tls_and_a_token_is_shown_in_tls_only() {
         let endpoint = |more: &[&str]| {
             let line =
-                ["dynamo-witness", "run", "--endpoint", "a:1", "/history"].into_iter().chain(more.iter().copied());
+                ["dynamo-e2e-client", "run", "--endpoint", "a:1", "/history"].into_iter().chain(more.iter().copied());
             super::Cli::try_parse_from(line).map(|cli| match cli.command {
                 super::Command::Run { endpoint, .. } => endpoint.config().unwrap(),
                 other => panic!("{other:?}"),

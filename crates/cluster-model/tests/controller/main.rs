@@ -15,7 +15,7 @@ mod written;
 
 use acts::{Act, draw, fits};
 use dynamo_cluster_model::Chance;
-use dynamo_control_plane::{ControlPlane, Controllers};
+use dynamo_test_apiserver::{ControlPlane, Controllers};
 use kube::Client;
 use looks::Look;
 use model::Model;

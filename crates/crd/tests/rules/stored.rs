@@ -2,8 +2,8 @@
 
 use std::{fs, path::PathBuf};
 
-use dynamo_control_plane::{ControlPlane, Controllers};
 use dynamo_crd::{DynamoCluster, DynamoClusterStatus, definition, definition_yaml_value, names, rules};
+use dynamo_test_apiserver::{ControlPlane, Controllers};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Api,

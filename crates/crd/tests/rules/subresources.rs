@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use dynamo_control_plane::ControlPlane;
 use dynamo_crd::{DynamoCluster, names, rules};
+use dynamo_test_apiserver::ControlPlane;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
 use kube::{
     Api,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_control_plane::Writes;
+use dynamo_test_apiserver::Writes;
 use serde_json::{Value, json};
 
 pub struct Run {

@@ -6,8 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_control_plane::{ControlPlane, Mark, Writes};
 use dynamo_crd::DynamoCluster;
+use dynamo_test_apiserver::{ControlPlane, Mark, Writes};
 use futures_util::{StreamExt, stream};
 use kube::{
     Api,

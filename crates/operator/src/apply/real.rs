@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, fs};
 
-use dynamo_control_plane::{ControlPlane, Controllers, Mark, Writes};
 use dynamo_crd::{DynamoCluster, names};
+use dynamo_test_apiserver::{ControlPlane, Controllers, Mark, Writes};
 use k8s_openapi::{
     api::{
         apps::v1::{ControllerRevision, StatefulSet},

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dynamo_control_plane::{ControlPlane, Controllers};
 use dynamo_crd::{DynamoCluster, DynamoClusterSpec, names};
 use dynamo_operator::authority::{Authority, Serving};
 use dynamo_operator_planner::{Action, NodeView, Observed, Plan, PodId, PodView, RingView, certificates};
+use dynamo_test_apiserver::{ControlPlane, Controllers};
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,

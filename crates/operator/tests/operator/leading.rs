@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use dynamo_control_plane::{ControlPlane, Controllers};
 use dynamo_operator::leader::Leadership;
+use dynamo_test_apiserver::{ControlPlane, Controllers};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
     Api,

@@ -1,6 +1,6 @@
 //! Tests what the operator requests from the API server, by the API server's own log.
 
-use dynamo_control_plane::Writes;
+use dynamo_test_apiserver::Writes;
 use serde_json::json;
 
 use crate::support::{OPERATOR, World};

@@ -8,8 +8,8 @@ use std::{
     process::{Command, Output},
 };
 
-use dynamo_control_plane::{ADMIN, ControlPlane, Controllers};
 use dynamo_crd::DynamoCluster;
+use dynamo_test_apiserver::{ADMIN, ControlPlane, Controllers};
 use k8s_openapi::{
     api::{apps::v1::Deployment, core::v1::ServiceAccount},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,

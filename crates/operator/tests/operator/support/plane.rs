@@ -3,13 +3,13 @@
 
 use std::{borrow::Borrow, collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
-use dynamo_control_plane::{ControlPlane, Controllers};
 use dynamo_crd::{DynamoCluster, definition, status::ConditionKind};
 use dynamo_operator::{
     context::Clock,
     operator,
     settings::{Invocation, Settings},
 };
+use dynamo_test_apiserver::{ControlPlane, Controllers};
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use dynamo_control_plane::{ADMIN, ControlPlane, Controllers};
+use dynamo_test_apiserver::{ADMIN, ControlPlane, Controllers};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, Pod, ServiceAccount},

@@ -2,7 +2,7 @@
 //!
 //! They can only be used with the feature `known-bad`, which no release has.
 
-use dynamo_cluster_model::Bad;
+use dynamo_kube_model::Bad;
 
 /// A missing rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! Runs random lives of clusters. Whatever is edited, whatever breaks, and wherever operators die: in the end
 //! everything is as the spec wants it, and stays so without a write. On the way, the operator takes no range's quorum
-//! away, and deletes no pod and no disk that is needed. The judge (`cluster-model/src/judge.rs`) checks this at each
+//! away, and deletes no pod and no disk that is needed. The judge (`kube-model/src/judge.rs`) checks this at each
 //! write.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

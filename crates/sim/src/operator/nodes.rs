@@ -6,7 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_cluster_model::{Asked, Chance, Harm, Store, Told};
+use dynamo_kube_model::{Asked, Chance, Harm, Store, Told};
 use dynamo_operator_planner::{Edit, PodId, Uid};
 
 /// What the model wants from the nodes.

@@ -2,6 +2,6 @@
 
 mod nodes;
 
-pub use dynamo_cluster_model::{wanted, zones};
+pub use dynamo_kube_model::{wanted, zones};
 
-pub type World = dynamo_cluster_model::World<nodes::Nodes>;
+pub type World = dynamo_kube_model::World<nodes::Nodes>;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_cluster_model::{Chance, Store, Told};
+use dynamo_kube_model::{Chance, Store, Told};
 use dynamo_operator_planner::{ChangeView, Edit, NodeView, PodId, ReceiptView, RingView, Uid, turn::NOTICED_S};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 

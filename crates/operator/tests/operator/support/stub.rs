@@ -11,7 +11,7 @@ use std::{
     time::Instant,
 };
 
-use dynamo_cluster_model::Chance;
+use dynamo_kube_model::Chance;
 use dynamo_operator_planner::{Edit, Founders, PodId, RingView};
 use dynamo_ring::NodeId;
 use dynamo_wire::{

@@ -14,7 +14,7 @@ mod real;
 mod written;
 
 use acts::{Act, draw, fits};
-use dynamo_cluster_model::Chance;
+use dynamo_kube_model::Chance;
 use dynamo_test_apiserver::{ControlPlane, Controllers};
 use kube::Client;
 use looks::Look;

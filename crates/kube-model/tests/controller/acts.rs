@@ -1,7 +1,7 @@
 //! The acts of the tests: what an operator, people, kubelets and machines do to a StatefulSet, its pods and its
 //! claims.
 
-use dynamo_cluster_model::Chance;
+use dynamo_kube_model::Chance;
 use dynamo_operator_planner::PARKED;
 
 use crate::model::Model;

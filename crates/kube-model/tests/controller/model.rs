@@ -1,6 +1,6 @@
 //! The side of the model.
 
-use dynamo_cluster_model::{Chance, Claim, Kube, Pod, Set};
+use dynamo_kube_model::{Chance, Claim, Kube, Pod, Set};
 use dynamo_operator_planner::{HostView, PodId};
 
 use crate::{

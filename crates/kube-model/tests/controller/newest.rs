@@ -6,7 +6,7 @@
 //! below the partition. While there is one, it deletes no ready pod. It deletes all outdated pods that are not ready
 //! at once.
 
-use dynamo_cluster_model::{Chance, Kube, Pod, Set};
+use dynamo_kube_model::{Chance, Kube, Pod, Set};
 use dynamo_operator_planner::{PARKED, PodId};
 
 /// Runs one step of everything, with this controller instead of the model's.

@@ -6,8 +6,8 @@
 use std::hint::black_box;
 
 use bytes::Bytes;
+use dynamo_bench_micro::{parts, request::Cluster};
 use dynamo_merkle::Tree;
-use dynamo_micro::{parts, request::Cluster};
 use dynamo_ring::Ring;
 use dynamo_storage::RecordKey;
 use dynamo_version::{ContextCodec, SiblingSet};

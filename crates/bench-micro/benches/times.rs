@@ -1,8 +1,8 @@
-//! Measures how long each part takes: `cargo bench -p dynamo-micro --bench times`.
+//! Measures how long each part takes: `cargo bench -p dynamo-bench-micro --bench times`.
 
 use bytes::Bytes;
 use divan::{Bencher, black_box};
-use dynamo_micro::{parts, request::Cluster};
+use dynamo_bench_micro::{parts, request::Cluster};
 
 fn main() {
     divan::main();

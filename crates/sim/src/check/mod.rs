@@ -1,5 +1,0 @@
-//! Checks that happen during a run. `crates/history` judges at the end what clients did and saw.
-
-mod seals;
-
-pub use self::seals::Seals;

@@ -1,0 +1,45 @@
+//! The simulator: runs whole clusters in one thread under virtual time, with a simulated network and simulated disks.
+//! It checks what clients saw. docs/SIMULATOR.md describes its use.
+//!
+//! It drives the same protocol crates as `dynamo-node`. The same seed gives the same run, byte for byte: no part of a
+//! run depends on a real clock, a thread, or the order of a hash map.
+//!
+//! - A [`Scenario`] makes a [`Plan`] from a seed, and [`run`] carries it out.
+//! - [`fault`] lists what can go wrong.
+//! - `crates/testing/history` and `check/` have the rules that must hold.
+//! - `node/` is the simulated node. It does what `crates/node/src` does in a real one.
+
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+mod campaign;
+mod chance;
+mod check;
+mod client;
+pub mod coverage;
+mod disk;
+pub mod edit;
+pub mod fault;
+mod known_bad;
+mod message;
+mod network;
+mod node;
+mod operator;
+pub mod plan;
+mod promise;
+mod run;
+mod scenario;
+mod scenarios;
+mod shrink;
+pub mod tending;
+mod trace;
+mod world;
+
+use dynamo_history as history;
+
+pub use campaign::{Campaign, Failure, Tally};
+pub use history::Violation;
+pub use plan::Plan;
+pub use run::{Report, Telling, Variant, run};
+pub use scenario::Scenario;
+pub use shrink::{Shrunk, shrink};

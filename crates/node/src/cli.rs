@@ -14,12 +14,13 @@ use tokio::{
 
 use crate::{
     config::{self, Config, ENV_PREFIX, Setting, Taken},
-    handover,
-    machine::Machine,
-    prestop,
-    server::{self, Ended},
-    signals::Signals,
-    telemetry,
+    lifecycle::{
+        drain, prestop,
+        run::{self, Ended},
+        signals::Signals,
+    },
+    system::cgroup_limits::Machine,
+    telemetry::log,
 };
 
 /// A storage node of a Dynamo cluster.
@@ -63,7 +64,7 @@ struct Prestop {
     sources: Sources,
     /// For how long at most; some of the time until it is killed has to be left to stop
     #[arg(long, value_name = "SECONDS", default_value_t = 20)]
-    #[arg(value_parser = clap::value_parser!(u64).range(..=handover::PATIENCE_MAX_S))]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=drain_hook::PATIENCE_MAX_S))]
     seconds: u64,
 }
 
@@ -169,7 +170,7 @@ pub fn main_with(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let code = match start(config, (&taken, &warnings), args.exit_with_stdin) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            telemetry::last_words(&format!("{error:#}"));
+            log::last_words(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     };
@@ -225,7 +226,7 @@ fn variables() -> Result<Vec<(String, String)>, config::ConfigError> {
 }
 
 fn start(config: Config, (taken, warnings): (&[Taken], &[String]), exit_with_stdin: bool) -> anyhow::Result<()> {
-    telemetry::init(&config.log).map_err(|message| anyhow::anyhow!(message))?;
+    log::init(&config.log).map_err(|message| anyhow::anyhow!(message))?;
     raise_file_limit();
     refuse_huge_pages();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -248,7 +249,7 @@ fn start(config: Config, (taken, warnings): (&[Taken], &[String]), exit_with_std
     })?;
     let outcome = loop {
         let runtime = runtime(config.runtime.threads)?;
-        let ended = runtime.block_on(server::run(config.clone(), stopped.clone()));
+        let ended = runtime.block_on(run::run(config.clone(), stopped.clone()));
         // Tasks that still serve connections of the old incarnation end with the runtime's threads.
         runtime.shutdown_timeout(Duration::from_secs(2));
         match ended {

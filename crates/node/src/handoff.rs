@@ -24,9 +24,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::{
-    completion::{Done, HandoffAsk},
     coordinator::Coordinator,
-    link::Class,
+    net::link::Class,
+    store::{Done, HandoffAsk},
 };
 
 /// The longest pause between two checks of the deliveries' timers.

@@ -15,42 +15,24 @@
 
 #![forbid(unsafe_code)]
 
-mod buckets;
 pub mod cli;
-mod clock;
 mod cluster;
-mod completion;
 pub mod config;
-mod connections;
 mod coordinator;
-mod files_open;
-pub mod gossip_wire;
 mod handoff;
-mod handover;
-mod http;
-pub mod identity;
-mod keeping;
-pub mod language;
-mod latency;
-mod link;
-mod listen;
-mod lost;
-pub mod machine;
-mod meeting;
-mod membership;
-mod metrics;
-mod namesake;
-mod network;
-mod parting;
-mod ports;
-mod prestop;
+mod lifecycle;
+mod maintenance;
+mod net;
 mod replica;
-mod request;
-mod ring_mark;
-mod server;
 mod service;
-mod signals;
+mod store;
+mod system;
 mod telemetry;
 mod tls;
 
-pub use server::{Ended, run};
+pub use cluster::{gossip_wire, protocol_version};
+pub use lifecycle::{
+    identity,
+    run::{Ended, run},
+};
+pub use system::cgroup_limits;

@@ -14,10 +14,12 @@ use dynamo_wire::v1::{
 use tokio::sync::mpsc::OwnedPermit;
 
 use crate::{
-    completion::Done,
-    coordinator::Coordinator,
-    keeping::{KeeperEvents, KeeperNews},
-    request::{ClientRequest, ReplyTo},
+    coordinator::{
+        Coordinator,
+        reply::{ClientRequest, ReplyTo},
+    },
+    maintenance::{KeeperEvents, KeeperNews},
+    store::Done,
 };
 
 /// Serves peers' requests.

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dynamo_node::machine::Machine;
+use dynamo_node::cgroup_limits::Machine;
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 

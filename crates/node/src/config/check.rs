@@ -5,7 +5,7 @@ use std::{fmt, ops::RangeInclusive};
 use dynamo_ring::{Member, PartitionCount, Ring, RingError};
 
 use super::{ClusterConfig, Config, ConfigError, HIDDEN};
-use crate::telemetry;
+use crate::telemetry::log;
 
 /// A day: what waits longer than that waits for ever.
 const MS: u64 = 24 * 3600 * 1000;
@@ -75,7 +75,7 @@ impl Config {
         self.check_node(&mut found);
         self.check_cluster(&mut found);
         self.check_tls(&mut found);
-        if let Err(error) = telemetry::filter(&self.log.level) {
+        if let Err(error) = log::filter(&self.log.level) {
             found.demand(false, "log.level", error);
         }
         found.0

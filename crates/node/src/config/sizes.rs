@@ -4,7 +4,7 @@
 //! nodes beside it: then modest figures are taken.
 
 use super::Config;
-use crate::machine::Machine;
+use crate::system::cgroup_limits::Machine;
 
 /// MiB of block cache, of records in memory, of one memtable, and threads that read, where no limit says otherwise.
 const CACHE_MIB: u64 = 16;

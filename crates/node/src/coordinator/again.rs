@@ -20,7 +20,11 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use super::{Coordinator, answers::cut_short, put::Write};
-use crate::{buckets::BucketSettings, cluster::View, completion::Done, request::ReplyTo};
+use crate::{
+    cluster::{View, buckets::BucketSettings},
+    coordinator::reply::ReplyTo,
+    store::Done,
+};
 
 /// The shortest pause before the next attempt, in microseconds. Later pauses last a quarter of the time that has
 /// passed.

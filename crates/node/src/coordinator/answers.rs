@@ -6,7 +6,7 @@ use dynamo_storage::StoreError;
 use dynamo_version::ContextError;
 use dynamo_wire::v1::{ErrorCode, ReplicaRefusal, replica_refusal::Reason};
 
-use crate::request::Refused;
+use crate::coordinator::reply::Refused;
 
 /// R or W could not be met.
 pub(super) fn not_enough(error: &NotEnough) -> Refused {

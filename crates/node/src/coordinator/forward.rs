@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use super::{Coordinator, Entry, RequestId, put::Write, table::Ended};
 use crate::{
     cluster::Candidates,
-    request::{Refused, ReplyTo, forwarded_answer},
+    coordinator::reply::{Refused, ReplyTo, forwarded_answer},
 };
 
 /// A write that was forwarded to a home.

@@ -22,10 +22,9 @@ use super::{
     table::Ended,
 };
 use crate::{
-    buckets::BucketSettings,
-    cluster::View,
-    completion::Done,
-    request::{ClientResponse, Refused, ReplyTo},
+    cluster::{View, buckets::BucketSettings},
+    coordinator::reply::{ClientResponse, Refused, ReplyTo},
+    store::Done,
 };
 
 /// A read in flight.

@@ -11,6 +11,7 @@ mod answers;
 mod forward;
 mod get;
 mod put;
+pub mod reply;
 mod table;
 mod ticker;
 
@@ -40,16 +41,17 @@ pub use self::{
     table::RequestId,
 };
 use crate::{
-    buckets::{BucketSettings, Buckets},
-    clock::Clock,
-    cluster::{Cluster, Standing, View},
-    completion::{Done, LocalStore},
+    cluster::{
+        Cluster, Standing, View,
+        buckets::{BucketSettings, Buckets},
+    },
+    coordinator::reply::{ClientRequest, Refused, ReplyTo},
     handoff::HandoffEvents,
-    keeping::{KeeperEvents, KeeperNews},
-    link::Class,
-    lost::Lost,
-    metrics::NodeMetrics,
-    request::{ClientRequest, Refused, ReplyTo},
+    maintenance::{KeeperEvents, KeeperNews},
+    net::{connection_error::Lost, link::Class},
+    store::{Done, LocalStore},
+    system::clock::Clock,
+    telemetry::metrics::NodeMetrics,
 };
 
 /// Limits for clients' requests.

@@ -24,11 +24,10 @@ use super::{
     table::Ended,
 };
 use crate::{
-    buckets::BucketSettings,
-    clock::Clock,
-    cluster::{Candidates, View},
-    completion::{Done, Step},
-    request::{ClientResponse, Refused, ReplyTo},
+    cluster::{Candidates, View, buckets::BucketSettings},
+    coordinator::reply::{ClientResponse, Refused, ReplyTo},
+    store::{Done, Step},
+    system::clock::Clock,
 };
 
 /// A write from a client or a peer.

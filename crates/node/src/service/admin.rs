@@ -12,11 +12,15 @@ use dynamo_wire::v1::{
 use tonic::{Request, Response, Status};
 
 use crate::{
-    buckets::BucketSettings,
-    clock::Clock,
-    coordinator::Coordinator,
-    membership::{self, Membership},
-    request::{Refused, status},
+    cluster::{
+        buckets::BucketSettings,
+        membership::{self, Membership},
+    },
+    coordinator::{
+        Coordinator,
+        reply::{Refused, status},
+    },
+    system::clock::Clock,
 };
 
 /// Serves `dynamo.v1.Admin`.

@@ -15,7 +15,7 @@ use axum::{
 use dynamo_wire::{CLUSTER_METADATA, v1::ErrorCode};
 use tonic::{Status, service::Routes};
 
-use crate::request::{Refused, status};
+use crate::coordinator::reply::{Refused, status};
 
 /// Adds the check to these calls.
 pub fn checked(routes: Routes, cluster: &str) -> Routes {

@@ -7,9 +7,11 @@ use dynamo_wire::v1::{GossipEnvelope, GossipReceipt, gossip_server::Gossip};
 use tonic::{Request, Response, Status};
 
 use crate::{
-    gossip_wire,
-    language::Spoken,
-    membership::{self, Membership},
+    cluster::{
+        gossip_wire,
+        membership::{self, Membership},
+        protocol_version::Versions,
+    },
     tls::Speaker,
 };
 
@@ -39,7 +41,7 @@ impl Gossip for GossipService {
         let from = gossip_wire::id_from_wire(&envelope.from)
             .ok_or_else(|| Status::invalid_argument("the envelope names no sender"))?;
         extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(&self.cluster, from))?;
-        Spoken::said(envelope.protocol_lowest, envelope.protocol).common().map_err(Status::failed_precondition)?;
+        Versions::said(envelope.protocol_lowest, envelope.protocol).common().map_err(Status::failed_precondition)?;
         self.membership.check_namesake(from, &envelope.from_address).await?;
         if let Some(message) = membership::message_of(envelope.message) {
             self.membership.on_message(from, message);

@@ -14,9 +14,11 @@ use tonic::{Request, Response, Status};
 
 use super::admin::describe_ring;
 use crate::{
-    coordinator::Coordinator,
-    membership::Membership,
-    request::{Answer, ClientRequest, ClientResponse, Refused, ReplyTo, failure, status},
+    cluster::membership::Membership,
+    coordinator::{
+        Coordinator,
+        reply::{Answer, ClientRequest, ClientResponse, Refused, ReplyTo, failure, status},
+    },
 };
 
 /// Serves `dynamo.v1.Kv`.

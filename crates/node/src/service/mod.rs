@@ -3,7 +3,9 @@
 pub mod admin;
 pub mod cluster_check;
 pub mod gossip;
+pub mod http;
 pub mod kv;
+pub mod ports;
 pub mod replica;
 pub mod ring;
 pub mod session;

@@ -20,13 +20,13 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::{
-    cluster::Cluster,
-    connections::{Connection, Framed},
-    language::Spoken,
-    link::PEER_MESSAGE_BYTES,
-    parting::{Open, Parting},
+    cluster::{Cluster, protocol_version::Versions, ring_mark::RingMark},
+    net::{
+        connections::{Connection, Framed},
+        graceful_close::{GracefulClose, Open},
+        link::PEER_MESSAGE_BYTES,
+    },
     replica::Replicas,
-    ring_mark::RingMark,
     tls::Speaker,
 };
 
@@ -41,13 +41,13 @@ pub struct ReplicaService {
     me: NodeId,
     ring: Arc<RingMark>,
     replicas: Arc<Replicas>,
-    parting: Parting,
+    closing: GracefulClose,
 }
 
 impl ReplicaService {
     /// The service of a node of this cluster.
-    pub fn new(cluster: &Cluster, replicas: Arc<Replicas>, parting: Parting) -> Self {
-        Self { cluster: cluster.name.clone(), me: cluster.me, ring: cluster.mark.clone(), replicas, parting }
+    pub fn new(cluster: &Cluster, replicas: Arc<Replicas>, closing: GracefulClose) -> Self {
+        Self { cluster: cluster.name.clone(), me: cluster.me, ring: cluster.mark.clone(), replicas, closing }
     }
 
     /// Checks the headers of a caller. Returns its id and the common protocol version.
@@ -61,7 +61,7 @@ impl ReplicaService {
             )));
         }
         let version = |key| text(key).parse().unwrap_or_default();
-        let theirs = Spoken::said(version(PROTOCOL_LOWEST_METADATA), version(PROTOCOL_METADATA));
+        let theirs = Versions::said(version(PROTOCOL_LOWEST_METADATA), version(PROTOCOL_METADATA));
         let common = theirs.common().map_err(Status::failed_precondition)?;
         // Addresses move between nodes. A request for another node must not be acknowledged in its name.
         if headers.contains_key(TARGET_METADATA) && text(TARGET_METADATA).parse() != Ok(self.me) {
@@ -89,7 +89,7 @@ impl Framed for ReplicaService {
     fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status> {
         let (from, common) = self.check(headers)?;
         speaker.check(&self.cluster, from)?;
-        let open = self.parting.admit()?;
+        let open = self.closing.admit()?;
         let spoken = (HeaderName::from_static(PROTOCOL_METADATA), HeaderValue::from(common));
         Ok(((from, open), HeaderMap::from_iter([spoken])))
     }

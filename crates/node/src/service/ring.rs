@@ -23,10 +23,12 @@ use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use crate::{
+    cluster::{
+        membership::{self, Membership},
+        protocol_version,
+    },
     coordinator::Coordinator,
-    keeping::{Asked, KeeperEvents, KeeperNews, KeeperStatus, Looked},
-    language,
-    membership::{self, Membership},
+    maintenance::{Asked, KeeperEvents, KeeperNews, KeeperStatus, Looked},
     service::view::View,
 };
 

@@ -20,10 +20,14 @@ use tonic::Status;
 
 use super::cluster_check::check;
 use crate::{
-    connections::{Connection, Framed},
-    coordinator::Coordinator,
-    parting::{Open, Parting},
-    request::{ClientRequest, Place, Refused, ReplyTo},
+    coordinator::{
+        Coordinator,
+        reply::{ClientRequest, Place, Refused, ReplyTo},
+    },
+    net::{
+        connections::{Connection, Framed},
+        graceful_close::{GracefulClose, Open},
+    },
     tls::{Grant, NodeTls, Speaker, allowed},
 };
 
@@ -35,7 +39,7 @@ const SILENCE: Duration = Duration::from_secs(20);
 /// Serves sessions.
 pub struct SessionService {
     coordinator: Arc<Coordinator>,
-    parting: Parting,
+    closing: GracefulClose,
     tls: Option<Arc<NodeTls>>,
     limits: Limits,
 }
@@ -45,11 +49,11 @@ impl SessionService {
     /// permission.
     pub fn new(
         coordinator: Arc<Coordinator>,
-        parting: Parting,
+        closing: GracefulClose,
         tls: Option<Arc<NodeTls>>,
         message_bytes: usize,
     ) -> Self {
-        Self { coordinator, parting, tls, limits: Limits { message_bytes, silence: SILENCE } }
+        Self { coordinator, closing, tls, limits: Limits { message_bytes, silence: SILENCE } }
     }
 }
 
@@ -69,7 +73,7 @@ impl Framed for SessionService {
         let grant = self.tls.as_ref().map(|tls| allowed(tls, SESSION_PATH, speaker, headers)).transpose()?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
-        Ok((Caller { open: self.parting.admit()?, grant }, ours.into_iter().collect()))
+        Ok((Caller { open: self.closing.admit()?, grant }, ours.into_iter().collect()))
     }
 
     /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.

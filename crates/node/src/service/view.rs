@@ -9,7 +9,7 @@ use dynamo_ring::{NodeId, Ring};
 use dynamo_wire::v1::{GoneLife, PreferenceList, Replacement, ViewChange, ViewNode, ViewResponse};
 
 use crate::{
-    keeping::KeeperStatus,
+    maintenance::KeeperStatus,
     service::{
         admin::{disk_name, state_name},
         ring::{change_under_way, leftovers},

@@ -16,7 +16,7 @@ use metrics::{counter, describe_counter};
 use tonic::{Code, Status, service::Routes};
 
 use super::{Grant, NodeTls, Right, Speaker};
-use crate::request::{Refused, named};
+use crate::coordinator::reply::{Refused, named};
 
 const METRICS: &str = "/metrics";
 

@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch::Receiver;
 
 use crate::{
-    clock::Clock,
     config::{ClientAuth, Config, TlsConfig, TlsMode},
+    system::clock::Clock,
 };
 
 pub use gate::{allowed, gated};

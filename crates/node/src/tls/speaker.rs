@@ -13,7 +13,7 @@ use super::{NodeTls, Socket};
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long a refused caller may take to read the reason.
-const PARTING: Duration = Duration::from_secs(1);
+const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// The caller of a connection, by the names in its certificate.
 #[derive(Debug, Clone, Default)]
@@ -106,10 +106,10 @@ impl Acceptor {
 /// sent its first request. If the connection were closed with unread data, it would be reset, and the alert with the
 /// reason would be lost.
 async fn part(mut stream: TcpStream) {
-    let parting = async {
+    let closing = async {
         stream.shutdown().await?;
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     };
     // The result does not matter: the connection is over in any case.
-    let _ = tokio::time::timeout(PARTING, parting).await;
+    let _ = tokio::time::timeout(CLOSE_WAIT, closing).await;
 }

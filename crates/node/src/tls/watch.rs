@@ -7,7 +7,7 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::sync::watch;
 
 use super::{NodeTls, Report, Trouble};
-use crate::membership::Membership;
+use crate::cluster::membership::Membership;
 
 /// Loads changed files until `stop` turns true, and publishes the result to the other nodes.
 pub async fn watch(tls: Arc<NodeTls>, membership: Arc<Membership>, every: Duration, mut stop: watch::Receiver<bool>) {

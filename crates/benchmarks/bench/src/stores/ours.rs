@@ -14,7 +14,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 use dynamo_client::{CallerFiles, Routing};
-use dynamo_node::machine::Machine;
+use dynamo_node::cgroup_limits::Machine;
 use dynamo_tls::Role;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

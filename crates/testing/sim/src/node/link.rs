@@ -1,4 +1,4 @@
-//! A node's streams to its peers, as `node/src/link.rs` in a real node.
+//! A node's streams to its peers, as `node/src/net/link.rs` in a real node.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Drives gossip (§4.8), as `node/src/membership.rs` does in a real node.
+//! Drives gossip (§4.8), as `node/src/cluster/membership.rs` does in a real node.
 
 use bytes::Bytes;
 use dynamo_gossip::{

@@ -13,8 +13,8 @@ use dynamo_ring::{NodeId, Partition, Ring};
 use smallvec::SmallVec;
 
 use crate::{
-    link::{Class, Link},
-    ring_mark::RingMark,
+    cluster::ring_mark::RingMark,
+    net::link::{Class, Link},
 };
 
 /// The state of a member, as requests use it.

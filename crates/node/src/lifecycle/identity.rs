@@ -95,6 +95,7 @@ impl Home {
         self.discard_store().map_err(failed)?;
         self.begin_life(now_ms, (retired, 0))?;
         tracing::warn!(
+            target: "dynamo_node::identity",
             node = self.identity.name,
             left,
             retired,

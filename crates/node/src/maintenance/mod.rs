@@ -29,8 +29,12 @@ pub use admin::{Asked, KeeperStatus, Looked};
 pub use store::Pending;
 
 use crate::{
-    cluster::View, config::BackgroundConfig, coordinator::Coordinator, keeping::store::LocalTrees, latency::Fared,
-    link::Class, membership::Membership, network::Network,
+    cluster::{View, membership::Membership},
+    config::BackgroundConfig,
+    coordinator::Coordinator,
+    maintenance::store::LocalTrees,
+    net::{link::Class, peers::Network},
+    telemetry::latency::Fared,
 };
 
 /// How often the keeper is told the time.
@@ -340,6 +344,7 @@ impl Keeping {
             KeeperNews::Behind(peer) => self.drive(|keeper, _, effects| keeper.tell_to(peer, effects)),
             KeeperNews::Damaged(key) => {
                 tracing::warn!(
+                    target: "dynamo_node::keeping",
                     partition = key.first_chunk().map(|two| u16::from_be_bytes(*two)),
                     "a record is damaged: it is had again from the other homes"
                 );
@@ -353,7 +358,7 @@ impl Keeping {
         let question = match Question::decode(question) {
             Ok(question) => question,
             Err(error) => {
-                tracing::warn!(%from, %error, "a peer's question can't be read");
+                tracing::warn!(target: "dynamo_node::keeping", %from, %error, "a peer's question can't be read");
                 return answer(id, place, &Answer::Unable);
             }
         };
@@ -449,7 +454,7 @@ impl Keeping {
     fn adopt(&mut self, version: u64, charter: &Charter) {
         let ring = charter.ring().clone();
         let settled = charter.change().is_none();
-        tracing::info!(version, epoch = ring.epoch(), members = ring.members().len(), settled, "the ring has changed");
+        tracing::info!(target: "dynamo_node::keeping", version, epoch = ring.epoch(), members = ring.members().len(), settled, "the ring has changed");
         self.coordinator.cluster.adopt(view(&self.network, &self.membership, charter));
         self.membership.ring_changed(ring.epoch(), version);
         self.coordinator.handoff.ring_changed();

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::watch};
 
 use crate::{
-    clock::Clock,
     cluster::{Links, Peer},
-    link::{Class, Link, LinkEvents, StreamIdentity},
+    net::link::{Class, Link, LinkEvents, StreamIdentity},
+    system::clock::Clock,
 };
 
 /// The peers and their links.

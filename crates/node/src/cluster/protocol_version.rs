@@ -11,14 +11,14 @@ use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_UNSAID};
 
 /// The protocol versions that a node knows, from the oldest to the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Spoken {
+pub struct Versions {
     /// The oldest.
     pub lowest: u32,
     /// The newest.
     pub highest: u32,
 }
 
-impl Spoken {
+impl Versions {
     /// The versions that this program knows.
     pub const HERE: Self = Self { lowest: PEER_PROTOCOL_LOWEST, highest: PEER_PROTOCOL };
 
@@ -76,7 +76,7 @@ impl Spoken {
 /// An older node can still join later. So a feature that stays on for ever has to be noted in the ring configuration,
 /// which such a node refuses.
 pub fn known_by_all<'a>(members: impl IntoIterator<Item = &'a NodeInfo>) -> u32 {
-    let newest = |info: &NodeInfo| Spoken::said(info.protocol_lowest, info.protocol).highest;
+    let newest = |info: &NodeInfo| Versions::said(info.protocol_lowest, info.protocol).highest;
     members.into_iter().map(newest).min().unwrap_or(PEER_PROTOCOL_UNSAID).min(PEER_PROTOCOL)
 }
 
@@ -86,7 +86,7 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     if [member.protocol, newcomer.protocol].contains(&0) {
         return None;
     }
-    let spoken = |info: &NodeInfo| Spoken::said(info.protocol_lowest, info.protocol);
+    let spoken = |info: &NodeInfo| Versions::said(info.protocol_lowest, info.protocol);
     let (theirs, ours) = (spoken(newcomer), spoken(member));
     if ours.with(theirs).is_some() {
         return None;
@@ -99,7 +99,7 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     ))
 }
 
-impl fmt::Display for Spoken {
+impl fmt::Display for Versions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self { lowest, highest } if lowest == highest => write!(f, "version {highest}"),
@@ -112,8 +112,8 @@ impl fmt::Display for Spoken {
 mod tests {
     use super::*;
 
-    fn spoken(lowest: u32, highest: u32) -> Spoken {
-        Spoken { lowest, highest }
+    fn spoken(lowest: u32, highest: u32) -> Versions {
+        Versions { lowest, highest }
     }
 
     #[test]
@@ -154,22 +154,22 @@ mod tests {
     #[test]
     fn who_says_nothing_speaks_the_last_version_before_it_was_said() {
         let unsaid = spoken(PEER_PROTOCOL_UNSAID, PEER_PROTOCOL_UNSAID);
-        assert_eq!((Spoken::said(0, 0), Spoken::said(0, 7)), (unsaid, spoken(7, 7)));
-        assert_eq!(Spoken::answered(None), Ok(PEER_PROTOCOL_UNSAID));
+        assert_eq!((Versions::said(0, 0), Versions::said(0, 7)), (unsaid, spoken(7, 7)));
+        assert_eq!(Versions::answered(None), Ok(PEER_PROTOCOL_UNSAID));
     }
 
     #[test]
     fn a_refusal_names_what_both_speak_and_who_is_to_be_upgraded() {
-        assert_eq!(Spoken::HERE.common(), Ok(PEER_PROTOCOL));
+        assert_eq!(Versions::HERE.common(), Ok(PEER_PROTOCOL));
         let newer = spoken(PEER_PROTOCOL + 1, PEER_PROTOCOL + 2);
         let why = newer.common().unwrap_err();
-        assert!(why.contains(&newer.to_string()) && why.contains(&Spoken::HERE.to_string()), "{why}");
+        assert!(why.contains(&newer.to_string()) && why.contains(&Versions::HERE.to_string()), "{why}");
         assert!(why.contains("upgrade this node first"), "{why}");
         let older = spoken(PEER_PROTOCOL_LOWEST - 1, PEER_PROTOCOL_LOWEST - 1);
         assert!(older.common().unwrap_err().contains("upgrade the caller first"));
         for answer in [&b"99"[..], b"", b"x", b"0"] {
-            assert!(Spoken::answered(Some(answer)).is_err(), "{answer:?}");
+            assert!(Versions::answered(Some(answer)).is_err(), "{answer:?}");
         }
-        assert_eq!(Spoken::answered(Some(PEER_PROTOCOL.to_string().as_bytes())), Ok(PEER_PROTOCOL));
+        assert_eq!(Versions::answered(Some(PEER_PROTOCOL.to_string().as_bytes())), Ok(PEER_PROTOCOL));
     }
 }

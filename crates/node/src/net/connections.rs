@@ -91,7 +91,7 @@ pub fn incoming(
                 // A connection that was reset before it was accepted is no failure of the server.
                 Err(error) if is_of_the_connection(&error) => None,
                 Err(error) => {
-                    tracing::warn!(%error, port, "a connection can't be accepted; trying again");
+                    tracing::warn!(target: "dynamo_node::connections", %error, port, "a connection can't be accepted; trying again");
                     tokio::time::sleep(RETRY).await;
                     None
                 }
@@ -157,7 +157,7 @@ impl<F: Framed> Door<F> {
         }
         let port = self.port;
         if let Err(why) = self.serve(connection).await {
-            tracing::debug!(port, "a connection in frames has ended: {why}");
+            tracing::debug!(target: "dynamo_node::connections", port, "a connection in frames has ended: {why}");
         }
         None
     }
@@ -189,10 +189,14 @@ impl<F: Framed> Door<F> {
         self.failed.increment(1);
         match why {
             NotIn::Refused(why) if is_time(&self.told) => {
-                tracing::warn!(port, from, "a connection was refused (this is told now and then): {why}");
+                tracing::warn!(target: "dynamo_node::connections", port, from, "a connection was refused (this is told now and then): {why}");
             }
-            NotIn::Refused(why) => tracing::debug!(port, from, "a connection was refused: {why}"),
-            NotIn::Left(why) => tracing::debug!(port, from, "a connection ended before TLS was spoken: {why}"),
+            NotIn::Refused(why) => {
+                tracing::debug!(target: "dynamo_node::connections", port, from, "a connection was refused: {why}")
+            }
+            NotIn::Left(why) => {
+                tracing::debug!(target: "dynamo_node::connections", port, from, "a connection ended before TLS was spoken: {why}")
+            }
         }
     }
 }

@@ -12,7 +12,7 @@ use dynamo_wire::v1::GossipReceipt;
 use futures_util::future::join_all;
 use tonic::{Code, Status};
 
-use crate::{gossip_wire, membership::Membership};
+use crate::cluster::{gossip_wire, membership::Membership};
 
 /// How long a node waits for an answer from the known address. A host that is gone may not even refuse, and the caller
 /// waits for this.
@@ -42,7 +42,9 @@ impl Membership {
             };
             match refusal.code() {
                 Code::AlreadyExists => return Err(anyhow::anyhow!("{}", refusal.message())),
-                Code::FailedPrecondition => tracing::error!(address, "refused: {}", refusal.message()),
+                Code::FailedPrecondition => {
+                    tracing::error!(target: "dynamo_node::namesake", address, "refused: {}", refusal.message())
+                }
                 // The node is not up yet or can't be reached. It hears of this node by gossip.
                 _ => {}
             }

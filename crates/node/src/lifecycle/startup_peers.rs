@@ -9,17 +9,16 @@ use dynamo_ring::NodeId;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
-    cluster::{Peer, Standing},
+    cluster::{Peer, Standing, membership::Membership},
     coordinator::Coordinator,
-    keeping::Line,
-    membership::Membership,
+    maintenance::Line,
 };
 
 /// How often the node checks which peers are connected.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// A starting node, and what it knows about its peers.
-pub struct Meeting<'a> {
+pub struct StartupPeers<'a> {
     pub coordinator: &'a Coordinator,
     pub membership: &'a Membership,
     /// The peers that have already answered.
@@ -28,7 +27,7 @@ pub struct Meeting<'a> {
     pub patience: Duration,
 }
 
-impl Meeting<'_> {
+impl StartupPeers<'_> {
     /// Waits for the peers that are up, and for what they remember about this node's disk. If no peer answers, the
     /// node waits for as long as it suspects itself: its machine may not be on the network yet. Until then any other
     /// node serves clients better.
@@ -39,7 +38,7 @@ impl Meeting<'_> {
         if !self.is_alone() {
             return;
         }
-        tracing::info!("nobody answers this node yet: requests are taken once somebody does, or soon without");
+        tracing::info!(target: "dynamo_node::meeting", "nobody answers this node yet: requests are taken once somebody does, or soon without");
         while self.is_alone() {
             tokio::time::sleep(LOOK).await;
         }

@@ -17,14 +17,20 @@ pub fn init(config: &LogConfig) -> Result<(), String> {
         LogFormat::Text => Format::Text,
         LogFormat::Json => Format::Json,
     };
-    log::init(format, filter, |panic, backtrace| tracing::error!(%backtrace, "{panic}"));
+    log::init(
+        format,
+        filter,
+        |panic, backtrace| tracing::error!(target: "dynamo_node::telemetry", %backtrace, "{panic}"),
+    );
     if let Some(doubt) = log::doubt(&config.level) {
-        log::always(|| tracing::warn!("log.level may hold back what you want to see: {doubt}"));
+        log::always(
+            || tracing::warn!(target: "dynamo_node::telemetry", "log.level may hold back what you want to see: {doubt}"),
+        );
     }
     Ok(())
 }
 
 /// Logs why the process ends, even if the filter hides errors.
 pub fn last_words(error: &dyn Display) {
-    log::last_words(|| tracing::error!("{error}"));
+    log::last_words(|| tracing::error!(target: "dynamo_node::telemetry", "{error}"));
 }

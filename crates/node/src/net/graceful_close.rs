@@ -14,18 +14,18 @@ use tonic::Status;
 
 /// The open connections of a port.
 #[derive(Debug, Clone)]
-pub struct Parting {
+pub struct GracefulClose {
     /// Whether the connections are ending. Each open connection holds a receiver.
     ending: Arc<watch::Sender<bool>>,
 }
 
-impl Default for Parting {
+impl Default for GracefulClose {
     fn default() -> Self {
         Self { ending: Arc::new(watch::Sender::new(false)) }
     }
 }
 
-impl Parting {
+impl GracefulClose {
     /// Adds a connection.
     ///
     /// # Errors

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 
 use super::{KeeperEvents, KeeperNews};
 use crate::{
-    completion::{Done, LocalStore},
     coordinator::Coordinator,
+    store::{Done, LocalStore},
 };
 
 /// The hash trees of the engine.
@@ -91,7 +91,7 @@ impl Pending {
     /// The engine has finished one of the operations. Called on the engine's threads.
     pub fn done(&self, result: Result<Outcome, StoreError>) {
         if let Err(error) = &result {
-            tracing::debug!(%error, "the store failed the keeper");
+            tracing::debug!(target: "dynamo_node::keeping::store", %error, "the store failed the keeper");
         }
         let done = self.task.lock().done(result);
         if let Some(done) = done {

@@ -32,7 +32,7 @@ use tonic_health::{
 };
 
 use crate::{
-    handover::{Ends, Handover, PATIENCE_MAX_S},
+    lifecycle::drain::{Drain, Ends, PATIENCE_MAX_S},
     service::{admin::AdminService, kv::KvService, ring::RingService},
 };
 
@@ -110,9 +110,9 @@ impl Connected<IncomingStream<'_, TcpListener>> for Ends {
 }
 
 /// Drains the node, if the caller is on this machine.
-async fn prestop(handover: Arc<Handover>, ends: Ends, query: Option<String>) -> (StatusCode, String) {
+async fn prestop(drain_hook: Arc<Drain>, ends: Ends, query: Option<String>) -> (StatusCode, String) {
     match patience(ends, query.as_deref()) {
-        Ok(patience) => (StatusCode::OK, handover.run(patience).await),
+        Ok(patience) => (StatusCode::OK, drain_hook.run(patience).await),
         Err(refused) => refused,
     }
 }
@@ -136,11 +136,11 @@ fn patience(ends: Ends, query: Option<&str>) -> Result<Duration, (StatusCode, St
 pub async fn serve(
     listener: TcpListener,
     metrics: Option<Metrics>,
-    handover: Handover,
+    drain_hook: Drain,
     mut stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
-    let (readiness, handover) = (handover.readiness.clone(), Arc::new(handover));
-    let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery| prestop(handover, ends, query);
+    let (readiness, drain_hook) = (drain_hook.readiness.clone(), Arc::new(drain_hook));
+    let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery| prestop(drain_hook, ends, query);
     let app = Router::new()
         .route("/metrics", get(move || std::future::ready(figures(metrics.as_ref()))))
         .route("/healthz", get(|| std::future::ready("ok\n")))

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::OwnedPermit;
 use crate::{
     coordinator::{Coordinator, RequestId, refusal_of_store, wire_refusal},
     handoff::{HandoffEvents, HandoffNews},
-    keeping::Pending,
+    maintenance::Pending,
 };
 
 /// The node's store.
@@ -160,7 +160,7 @@ impl Completion for Done {
             Self::KeptHint { coordinator, home } => coordinator.hint_kept(home, result.is_ok()),
             Self::Repaired => {
                 if let Err(error) = result {
-                    tracing::debug!(%error, "this node's own copy was not repaired; the next read tries again");
+                    tracing::debug!(target: "dynamo_node::completion", %error, "this node's own copy was not repaired; the next read tries again");
                 }
             }
             Self::Task(waiting) => drop(waiting.send(result)),

@@ -11,8 +11,10 @@ use dynamo_ring::{
     NodeId,
     charter::{Charter, Gone},
 };
-use dynamo_storage::engine::MemoryEngine;
-use dynamo_storage::{DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings};
+use dynamo_storage::{
+    DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
+    engine::MemoryEngine,
+};
 use dynamo_transfer::DeliverySettings;
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::ReplicaReply;
@@ -20,31 +22,38 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use crate::{
-    buckets::Buckets,
-    clock::Clock,
-    cluster::{Cluster, Standing, View},
-    completion::LocalStore,
+    cluster::{
+        Cluster, Standing, View,
+        buckets::Buckets,
+        membership::{self, Membership},
+        protocol_version::Versions,
+        ring_mark::RingMark,
+    },
     config::{Config, DurabilityKind, EngineKind, MemberConfig},
     coordinator::{Coordinator, Parts, RequestLimits, RequestTimes},
-    files_open::FilesOpen,
     handoff::{self, Handoff, HandoffEvents, HandoffNews},
-    handover::Handover,
-    http::{self, Readiness},
-    identity::{self, Home, Identity},
-    keeping::{self, KeeperEvents, KeeperNews, Keeping, Line},
-    language::Spoken,
-    link::{Class, LinkEvents, StreamIdentity},
-    listen::listen,
-    lost::Lost,
-    meeting::Meeting,
-    membership::{self, Membership},
-    metrics::NodeMetrics,
-    network::Network,
-    parting::Parting,
-    ports::{Clients, serve_clients, serve_peers},
+    lifecycle::{
+        drain::Drain,
+        identity::{self, Home, Identity},
+        startup_peers::StartupPeers,
+    },
+    maintenance::{self, KeeperEvents, KeeperNews, Keeping, Line},
+    net::{
+        connection_error::Lost,
+        graceful_close::GracefulClose,
+        link::{Class, LinkEvents, StreamIdentity},
+        listen::listen,
+        peers::Network,
+    },
     replica::Replicas,
-    ring_mark::RingMark,
-    service::ring::RingService,
+    service::{
+        http::{self, Readiness},
+        ports::{Clients, serve_clients, serve_peers},
+        ring::RingService,
+    },
+    store::LocalStore,
+    system::{clock::Clock, files_open::FilesOpen},
+    telemetry::metrics::NodeMetrics,
     tls::{self, NodeTls, Signer},
 };
 
@@ -94,6 +103,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
         Line::Superseded(superseded) => {
             home.begin_life(Clock::wall_ms(), (superseded.newest_life, superseded.mark.generation))?;
             tracing::error!(
+                target: "dynamo_node::server",
                 node = me.name,
                 life = home.identity.incarnation,
                 "{superseded}: it may have forgotten what it acknowledged and promised, so it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; if another process runs on the newer copy, stop one of them"
@@ -104,6 +114,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
             home.begin_life(Clock::wall_ms(), (0, 0))?;
             home.discard_store().context("emptying a disk that is older than what was collected since")?;
             tracing::error!(
+                target: "dynamo_node::server",
                 node = me.name,
                 life = home.identity.incarnation,
                 "tombstones were collected since this disk was written, so that it would bring back what was deleted: it was emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched from the replicas, and strict reads are refused here until then"
@@ -111,7 +122,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
             Ok(Ended::AsAnOldCopy)
         }
         Line::Asked | Line::Known => {
-            tracing::info!(node = me.name, "stopped");
+            tracing::info!(target: "dynamo_node::server", node = me.name, "stopped");
             Ok(Ended::Stopped)
         }
     }
@@ -131,9 +142,10 @@ fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened)
     }
     if gone {
         let life = home.identity.incarnation;
-        tracing::warn!(life, "there is no store beside this disk's identity: it goes on as a new disk");
+        tracing::warn!(target: "dynamo_node::server", life, "there is no store beside this disk's identity: it goes on as a new disk");
     } else if found.lost_tail {
         tracing::error!(
+            target: "dynamo_node::server",
             found = found.commit,
             expected = found.high_water,
             life = home.identity.incarnation,
@@ -204,7 +216,7 @@ async fn open_store(
         }
     });
     let (store, found) = opened.await.context("opening the store")??;
-    tracing::info!(new = found.new, clean = found.clean, commit = found.commit, "the store is open");
+    tracing::info!(target: "dynamo_node::server", new = found.new, clean = found.clean, commit = found.commit, "the store is open");
     Ok((store, found))
 }
 
@@ -256,7 +268,7 @@ impl Node {
         let peers = network.set(ids, |id| configured_address(config, id));
         let cluster = Cluster::new(name, id, View::new(first.ring().clone(), peers, id), mark);
         let (handoff_events, inbox) = handoff::channel();
-        let (keeper_events, keeper_inbox) = keeping::channel();
+        let (keeper_events, keeper_inbox) = maintenance::channel();
         let coordinator = Coordinator::new(Parts {
             cluster: Arc::new(cluster),
             buckets: Arc::new(Buckets::new()),
@@ -273,9 +285,9 @@ impl Node {
         });
         let (incarnation, background) = (identity.incarnation, config.background.clone());
         let collect_every_us = config.tombstones.collect_every_s * 1_000_000;
-        let start = keeping::Start { incarnation, first, background, collect_every_us, started, born, empty };
-        let keeper = keeping::open(&coordinator, &start)?;
-        let (version, charter, _) = keeping::known(&keeper);
+        let start = maintenance::Start { incarnation, first, background, collect_every_us, started, born, empty };
+        let keeper = maintenance::open(&coordinator, &start)?;
+        let (version, charter, _) = maintenance::known(&keeper);
         let gone = Gone { id, incarnation: identity.incarnation };
         // A member with another incarnation has not left. Its disk is an old copy, and the other nodes will report
         // that.
@@ -289,7 +301,7 @@ impl Node {
         }
         if has_left {
             // Hints that this node keeps for others may be the only copies.
-            tracing::warn!("this node left its cluster, and hands over what it holds still: wait for its receipt");
+            tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and hands over what it holds still: wait for its receipt");
         }
         let info = my_info(me, id, identity, charter.ring().epoch(), version);
         let address = info.peer_addr.clone();
@@ -299,7 +311,7 @@ impl Node {
         let mut machine = Gossip::new(info, identity.generation, config.cluster.seeds.clone(), known, settings);
         machine.restore_buckets(membership::stored_buckets(&store));
         let membership = Membership::new(machine, coordinator.clone(), address, connect_timeout, tls.clone());
-        coordinator.cluster.adopt(keeping::view(&network, &membership, &charter));
+        coordinator.cluster.adopt(maintenance::view(&network, &membership, &charter));
         let delivery = DeliverySettings {
             window: config.handoff.window,
             page: config.handoff.window * 2,
@@ -366,7 +378,7 @@ impl Node {
         let mut servers = JoinSet::new();
         let (readiness, health) = Readiness::starting().await;
         let readiness = Arc::new(readiness);
-        let (sessions, links) = (Parting::default(), Parting::default());
+        let (sessions, links) = (GracefulClose::default(), GracefulClose::default());
         let clients = Clients {
             limits: config.limits.clone(),
             coordinator: coordinator.clone(),
@@ -386,18 +398,21 @@ impl Node {
         ));
         // Served from the first moment, because kubelet checks at once whether the process answers.
         let metrics = tls.is_none().then_some(metrics);
-        let handover =
-            Handover { coordinator: coordinator.clone(), membership: membership.clone(), readiness: readiness.clone() };
-        let http = http::serve(listeners.http, metrics, handover, end.clone());
-        tasks.spawn(async move { http.await.unwrap_or_else(|error| tracing::error!(%error, "the HTTP port failed")) });
+        let drain_hook =
+            Drain { coordinator: coordinator.clone(), membership: membership.clone(), readiness: readiness.clone() };
+        let http = http::serve(listeners.http, metrics, drain_hook, end.clone());
+        tasks.spawn(async move {
+            http.await
+                .unwrap_or_else(|error| tracing::error!(target: "dynamo_node::server", %error, "the HTTP port failed"))
+        });
         // The other nodes are introducing themselves to this one as well.
         let answered = membership.introduce(others(config)).await?;
         network.start(events);
         // Peers that are up soon report what they remember about this disk. The node does not wait for the others.
         let patience = Duration::from_millis(config.timeouts.connect_ms);
-        let meeting = Meeting { coordinator: &coordinator, membership: &membership, answered: &answered, patience };
+        let peers = StartupPeers { coordinator: &coordinator, membership: &membership, answered: &answered, patience };
         tokio::select! {
-            () = meeting.wait(&mut line) => {}
+            () = peers.wait(&mut line) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
         coordinator.open();
@@ -406,6 +421,7 @@ impl Node {
             readiness.ready().await;
         }
         tracing::info!(
+            target: "dynamo_node::server",
             node = config.node.name,
             client = config.node.client_listen,
             peer = config.node.peer_listen,
@@ -422,15 +438,15 @@ impl Node {
                 Err(error) => Err(anyhow::Error::new(error).context("a server failed")),
             },
         };
-        tracing::info!("stopping: finishing requests in flight");
+        tracing::info!(target: "dynamo_node::server", "stopping: finishing requests in flight");
         readiness.draining().await;
         let announced = membership.announce(Phase::Draining);
         let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
         coordinator.stop();
         let drained = drain(&coordinator, Duration::from_millis(config.timeouts.drain_ms));
-        tokio::join!(drained, sessions.end(PARTING));
+        tokio::join!(drained, sessions.end(CLOSE_WAIT));
         // Only now: clients' requests may have needed peers, and the requests of peers are answered by now.
-        links.end(PARTING).await;
+        links.end(CLOSE_WAIT).await;
         servers.shutdown().await;
         network.stop();
         let _ = ended.send(true);
@@ -442,7 +458,7 @@ impl Node {
 }
 
 /// A client or peer that reads its answers closes its connection at once. Others are not waited for.
-const PARTING: Duration = Duration::from_secs(1);
+const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 async fn drain(coordinator: &Coordinator, patience: Duration) {
     let until = tokio::time::Instant::now() + patience;
@@ -451,6 +467,7 @@ async fn drain(coordinator: &Coordinator, patience: Duration) {
     }
     if coordinator.in_flight() > 0 {
         tracing::warn!(
+            target: "dynamo_node::server",
             requests = coordinator.in_flight(),
             "requests were not finished in time; their clients see the connection close"
         );
@@ -513,8 +530,8 @@ fn my_info(me: &MemberConfig, id: NodeId, identity: &Identity, ring_epoch: u64, 
         incarnation: identity.incarnation,
         ring_epoch,
         ring_version,
-        protocol: Spoken::HERE.highest,
-        protocol_lowest: Spoken::HERE.lowest,
+        protocol: Versions::HERE.highest,
+        protocol_lowest: Versions::HERE.lowest,
         ..NodeInfo::default()
     }
 }

@@ -30,10 +30,9 @@ use tokio::{
 use tonic::{Code, ConnectError, Status};
 
 use crate::{
-    clock::Clock,
-    language::Spoken,
-    lost::{Lost, lost},
-    ring_mark::RingMark,
+    cluster::{protocol_version::Versions, ring_mark::RingMark},
+    net::connection_error::{Lost, lost},
+    system::clock::Clock,
     tls::{NodeTls, Socket},
 };
 
@@ -204,10 +203,10 @@ impl Link {
             _ => String::new(),
         };
         if !why.is_empty() && *refused != why {
-            tracing::warn!(%peer, ?class, "the peer refuses the stream, or is refused: {why}");
+            tracing::warn!(target: "dynamo_node::link", %peer, ?class, "the peer refuses the stream, or is refused: {why}");
             *refused = why;
         } else {
-            tracing::debug!(%peer, ?class, %status, "no stream to the peer");
+            tracing::debug!(target: "dynamo_node::link", %peer, ?class, %status, "no stream to the peer");
         }
     }
 
@@ -257,9 +256,9 @@ impl Link {
         let (opened, headers) = tokio::time::timeout(identity.connect_timeout, opening)
             .await
             .map_err(|_| Status::deadline_exceeded("the peer did not open the stream in time"))??;
-        let common = Spoken::answered(headers.get(PROTOCOL_METADATA).map(HeaderValue::as_bytes))
+        let common = Versions::answered(headers.get(PROTOCOL_METADATA).map(HeaderValue::as_bytes))
             .map_err(Status::failed_precondition)?;
-        tracing::debug!(peer = %self.peer, class = ?self.class, common, "the stream is open, in the newest common language");
+        tracing::debug!(target: "dynamo_node::link", peer = %self.peer, class = ?self.class, common, "the stream is open, in the newest common language");
         Ok(opened)
     }
 }
@@ -365,8 +364,8 @@ impl StreamIdentity {
             (CLUSTER_METADATA, self.cluster.clone()),
             (NODE_METADATA, self.node.to_string()),
             (TARGET_METADATA, to.to_string()),
-            (PROTOCOL_METADATA, Spoken::HERE.highest.to_string()),
-            (PROTOCOL_LOWEST_METADATA, Spoken::HERE.lowest.to_string()),
+            (PROTOCOL_METADATA, Versions::HERE.highest.to_string()),
+            (PROTOCOL_LOWEST_METADATA, Versions::HERE.lowest.to_string()),
             (RING_METADATA, self.ring.text()),
         ];
         let mut headers = HeaderMap::new();

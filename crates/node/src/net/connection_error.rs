@@ -101,7 +101,7 @@ mod tests {
     use tokio::io::AsyncReadExt;
 
     use super::*;
-    use crate::{link::dial, membership::endpoint};
+    use crate::{cluster::membership::endpoint, net::link::dial};
 
     /// The result of a link's connection, and of gossip's first message on a new connection.
     async fn dialled(address: &str) -> [Lost; 2] {

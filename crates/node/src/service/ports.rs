@@ -11,19 +11,16 @@ use tonic::{service::Routes, transport::Server};
 use tonic_health::pb::health_server::{Health, HealthServer};
 
 use crate::{
-    cluster::Cluster,
+    cluster::{Cluster, membership::Membership},
     config::LimitsConfig,
-    connections::incoming,
     coordinator::Coordinator,
-    files_open::FilesOpen,
-    link::PEER_MESSAGE_BYTES,
-    membership::Membership,
-    parting::Parting,
+    net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
     replica::Replicas,
     service::{
         admin::AdminService, cluster_check, gossip::GossipService, kv::KvService, replica::ReplicaService,
         ring::RingService, session::SessionService,
     },
+    system::files_open::FilesOpen,
     tls::{Acceptor, NodeTls, gated},
 };
 
@@ -41,7 +38,7 @@ pub struct Clients {
     /// Serves ring changes.
     pub ring: RingService,
     /// Their open sessions.
-    pub sessions: Parting,
+    pub sessions: GracefulClose,
     /// With TLS: what checks callers, and the metrics, which are then served on this port.
     pub tls: Option<(Arc<NodeTls>, Metrics)>,
 }
@@ -84,7 +81,7 @@ pub async fn serve_peers(
     cluster: Arc<Cluster>,
     replicas: Replicas,
     membership: Arc<Membership>,
-    links: Parting,
+    links: GracefulClose,
     tls: Option<Acceptor>,
 ) -> Result<(), tonic::transport::Error> {
     let frames = ReplicaService::new(&cluster, Arc::new(replicas), links);

@@ -15,7 +15,7 @@ use dynamo_wire::{
     v1::{self, BucketMode, ErrorCode},
 };
 
-use crate::request::Refused;
+use crate::coordinator::reply::Refused;
 
 const NAME_BYTES_MAX: usize = 64;
 

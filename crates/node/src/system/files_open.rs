@@ -45,6 +45,7 @@ impl FilesOpen {
     pub fn for_clients(self, configured: usize) -> usize {
         if self.clients < configured {
             tracing::warn!(
+                target: "dynamo_node::files_open",
                 configured,
                 taken = self.clients,
                 "limits.connections is more than the limit of open files leaves (ulimit -n): more connections are closed at once"

@@ -9,8 +9,10 @@ use metrics::{
     Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 
-use crate::completion::LocalStore;
-use crate::latency::{Fared, Foreground, Quantiles};
+use crate::{
+    store::LocalStore,
+    telemetry::latency::{Fared, Foreground, Quantiles},
+};
 
 /// The metrics of the node.
 pub struct NodeMetrics {
@@ -269,7 +271,7 @@ impl NodeMetrics {
     }
 
     /// Updates the metrics of the ring and of tombstone collection.
-    pub fn keeping(&self, status: &crate::keeping::KeeperStatus) {
+    pub fn keeping(&self, status: &crate::maintenance::KeeperStatus) {
         self.ring_epoch.set(status.charter.ring().epoch() as f64);
         self.ring_changing.set(if status.charter.change().is_some() { 1.0 } else { 0.0 });
         self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
@@ -348,7 +350,7 @@ mod tests {
     #[test]
     fn each_code_is_counted() {
         // The names from the protocol's file. A code behind a gap would be missing in `codes()`.
-        let protocol = include_str!("../../wire/proto/dynamo/v1/kv.proto");
+        let protocol = include_str!("../../../wire/proto/dynamo/v1/kv.proto");
         let names: Vec<&str> =
             protocol.lines().filter_map(|line| line.trim().strip_prefix("ERROR_CODE_")?.split(' ').next()).collect();
         assert!(names.len() > 13, "{names:?}");

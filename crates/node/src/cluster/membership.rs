@@ -20,15 +20,12 @@ use tonic::{
 };
 
 use crate::{
-    buckets::BucketSettings,
-    cluster::Standing,
-    completion::Done,
+    cluster::{Standing, buckets::BucketSettings, gossip_wire, protocol_version::Versions},
     coordinator::Coordinator,
-    gossip_wire,
     handoff::HandoffNews,
-    keeping::KeeperNews,
-    language::Spoken,
-    lost::{Lost, lost},
+    maintenance::KeeperNews,
+    net::connection_error::{Lost, lost},
+    store::Done,
     tls::{NodeTls, Report},
 };
 
@@ -206,7 +203,7 @@ impl Membership {
                 Effect::Send { to, message } => drop(self.tell(to, message)),
                 Effect::StateChanged { id, from, to } => {
                     changed = true;
-                    tracing::info!(peer = %self.name(id), ?from, ?to, "a peer's state changed");
+                    tracing::info!(target: "dynamo_node::membership", peer = %self.name(id), ?from, ?to, "a peer's state changed");
                 }
                 Effect::MembersChanged => changed = true,
                 Effect::BucketsChanged => {
@@ -312,7 +309,7 @@ impl Membership {
             done.not_taken(busy);
         }
         if let Ok(Err(error)) = stored.await {
-            tracing::warn!(%error, "the bucket table was not stored here; it is learnt again from peers");
+            tracing::warn!(target: "dynamo_node::membership", %error, "the bucket table was not stored here; it is learnt again from peers");
         }
     }
 
@@ -339,7 +336,9 @@ impl Membership {
             match (outcome, to) {
                 (Ok(id), _) => membership.heard_from(id),
                 (Err(status), Target::Node(id)) => membership.failed(id, lost(&status)),
-                (Err(status), Target::Address(address)) => tracing::debug!(address, %status, "a seed does not answer"),
+                (Err(status), Target::Address(address)) => {
+                    tracing::debug!(target: "dynamo_node::membership", address, %status, "a seed does not answer")
+                }
             }
         }))
     }
@@ -369,8 +368,8 @@ impl Membership {
             from: gossip_wire::id_to_wire(self.me()),
             from_address: from.to_owned(),
             message: Some(gossip_wire::to_wire(message)),
-            protocol_lowest: Spoken::HERE.lowest,
-            protocol: Spoken::HERE.highest,
+            protocol_lowest: Versions::HERE.lowest,
+            protocol: Versions::HERE.highest,
         };
         let mut client = GossipClient::new(self.channel(to)?);
         let receipt = tokio::time::timeout(self.connect_timeout, client.tell(envelope))
@@ -423,20 +422,20 @@ pub fn load(counters: &Counters) -> Load {
 
 /// Reads the bucket table from this node's disk. If it can't be read, the node starts all the same: its peers send the
 /// table. Until then the node refuses requests to these buckets.
-pub fn stored_buckets(store: &crate::completion::LocalStore) -> Vec<Bucket> {
+pub fn stored_buckets(store: &crate::store::LocalStore) -> Vec<Bucket> {
     let read = dynamo_storage::Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let table = match store.read_now(&read) {
         Ok(dynamo_storage::Outcome::Meta(Some(table))) => table,
         Ok(_) => return Vec::new(),
         Err(error) => {
-            tracing::error!(%error, "the bucket table can't be read; waiting for the peers'");
+            tracing::error!(target: "dynamo_node::membership", %error, "the bucket table can't be read; waiting for the peers'");
             return Vec::new();
         }
     };
     match GossipBuckets::decode(table) {
         Ok(table) => table.buckets.into_iter().filter_map(gossip_wire::bucket_from_wire).collect(),
         Err(error) => {
-            tracing::error!(%error, "the bucket table is damaged; waiting for the peers'");
+            tracing::error!(target: "dynamo_node::membership", %error, "the bucket table is damaged; waiting for the peers'");
             Vec::new()
         }
     }

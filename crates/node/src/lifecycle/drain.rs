@@ -13,7 +13,11 @@ use std::{
 use dynamo_gossip::Phase;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{cluster::Standing, coordinator::Coordinator, http::Readiness, membership::Membership};
+use crate::{
+    cluster::{Standing, membership::Membership},
+    coordinator::Coordinator,
+    service::http::Readiness,
+};
 
 /// How often the node checks whether it is done.
 const LOOK: Duration = Duration::from_millis(20);
@@ -25,7 +29,7 @@ const QUIET: Duration = Duration::from_millis(200);
 pub const PATIENCE_MAX_S: u64 = 3600;
 
 /// The parts of the node that draining needs.
-pub struct Handover {
+pub struct Drain {
     /// For hints and requests.
     pub coordinator: Arc<Coordinator>,
     /// To tell the peers.
@@ -34,11 +38,11 @@ pub struct Handover {
     pub readiness: Arc<Readiness>,
 }
 
-impl Handover {
+impl Drain {
     /// Drains the node, for at most `patience`. Returns the result as a message for users.
     pub async fn run(&self, patience: Duration) -> String {
         let until = Instant::now() + patience;
-        tracing::info!(seconds = patience.as_secs(), "handing over before a stop");
+        tracing::info!(target: "dynamo_node::handover", seconds = patience.as_secs(), "handing over before a stop");
         self.readiness.draining().await;
         let _ = timeout(TELL.min(patience), self.membership.announce(Phase::Draining)).await;
         while self.deliverable() > 0 && Instant::now() < until {
@@ -52,7 +56,7 @@ impl Handover {
             }
         }
         let (hints, requests) = (self.coordinator.store.counters().hints(), self.coordinator.in_flight());
-        tracing::info!(hints, requests, "handed over: waiting to be told to stop");
+        tracing::info!(target: "dynamo_node::handover", hints, requests, "handed over: waiting to be told to stop");
         format!(
             "handed over: {hints} hints are held still, for nodes that are down, and {requests} requests are in \
              flight\n"

@@ -1,0 +1,11 @@
+//! What this node knows about its cluster: the ring, the members and the buckets. [`membership`] drives gossip.
+
+pub mod buckets;
+pub mod duplicate_name;
+pub mod gossip_wire;
+pub mod membership;
+pub mod protocol_version;
+pub mod ring_mark;
+mod view;
+
+pub use view::*;

@@ -1,0 +1,8 @@
+//! Connections: listening, accepting, the links to peers, and how each of them ends.
+
+pub mod connection_error;
+pub mod connections;
+pub mod graceful_close;
+pub mod link;
+pub mod listen;
+pub mod peers;

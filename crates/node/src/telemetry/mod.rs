@@ -1,0 +1,5 @@
+//! What the node reports about itself: its log, its metrics, and the latency of requests.
+
+pub mod latency;
+pub mod log;
+pub mod metrics;

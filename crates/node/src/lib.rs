@@ -10,7 +10,7 @@
 //! - `service`: the network services
 //! - [`config`] and [`identity`]: what a node starts from
 //!
-//! No protocol is decided here. That is done in `quorum`, `gossip`, `transfer`, `keeper`, `version` and `ring`, which
+//! No protocol is decided here. That is done in `quorum`, `gossip`, `transfer`, `maintenance`, `version` and `ring`, which
 //! know no clock and no socket.
 
 #![forbid(unsafe_code)]

@@ -18,14 +18,14 @@ use crate::{
         Coordinator,
         reply::{ClientRequest, ReplyTo},
     },
-    maintenance::{KeeperEvents, KeeperNews},
+    maintenance::{MaintenanceEvent, MaintenanceQueue},
     store::Done,
 };
 
 /// Serves peers' requests.
 pub struct Replicas {
     coordinator: Arc<Coordinator>,
-    keeper: KeeperEvents,
+    maintenance: MaintenanceQueue,
 }
 
 /// Why a request is refused, and the epoch in which that holds.
@@ -43,8 +43,8 @@ impl NotServed {
 
 impl Replicas {
     /// In front of the coordinator's store.
-    pub fn new(coordinator: Arc<Coordinator>, keeper: KeeperEvents) -> Self {
-        Self { coordinator, keeper }
+    pub fn new(coordinator: Arc<Coordinator>, maintenance: MaintenanceQueue) -> Self {
+        Self { coordinator, maintenance }
     }
 
     /// Serves one request. The reply goes to `place`, at once or when the engine is done.
@@ -52,7 +52,7 @@ impl Replicas {
         let ReplicaRequest { id, epoch, request } = request;
         let own = self.coordinator.cluster.view().ring.epoch();
         if epoch > own {
-            self.keeper.send(KeeperNews::Newer(from));
+            self.maintenance.send(MaintenanceEvent::Newer(from));
         }
         let refused = match request {
             Some(Request::Write(write)) => match self.check_age(epoch).and_then(|()| self.check_sender(from, epoch)) {
@@ -68,7 +68,7 @@ impl Replicas {
                 Ok(())
             }
             Some(Request::Keep(keep)) => {
-                self.keeper.send(KeeperNews::Question { from, id, question: keep.question, place });
+                self.maintenance.send(MaintenanceEvent::Question { from, id, question: keep.question, place });
                 Ok(())
             }
             None => {

@@ -57,7 +57,7 @@ pub enum Done {
         hint: Option<(HandoffEvents, NodeId)>,
     },
     /// To the node's maintenance.
-    Keeper(Arc<Pending>),
+    Maintenance(Arc<Pending>),
     /// To the coordinator, which keeps a hint for a home.
     KeptHint {
         /// The coordinator.
@@ -164,7 +164,7 @@ impl Completion for Done {
                 }
             }
             Self::Task(waiting) => drop(waiting.send(result)),
-            Self::Keeper(pending) => pending.done(result),
+            Self::Maintenance(pending) => pending.done(result),
             Self::Handoff { events, target, what } => events.send(HandoffNews::Engine { target, what, result }),
         }
     }

@@ -23,7 +23,7 @@ use crate::{
     cluster::{Standing, buckets::BucketSettings, gossip_wire, protocol_version::Versions},
     coordinator::Coordinator,
     handoff::HandoffNews,
-    maintenance::KeeperNews,
+    maintenance::MaintenanceEvent,
     net::connection_error::{Lost, lost},
     store::Done,
     tls::{NodeTls, Report},
@@ -261,7 +261,7 @@ impl Membership {
         let view = self.coordinator.cluster.view();
         let machine = self.machine.lock();
         for (info, detector) in machine.members() {
-            self.coordinator.keeper.send(KeeperNews::Version(info.id, info.ring_version));
+            self.coordinator.maintenance.send(MaintenanceEvent::Version(info.id, info.ring_version));
             let Some(peer) = view.peer(info.id) else { continue };
             let Some(links) = &peer.links else { continue };
             if !info.peer_addr.is_empty() {

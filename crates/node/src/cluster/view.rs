@@ -152,7 +152,7 @@ impl View {
         self.floor
     }
 
-    /// Whether this node still accepts data from `id`, by the same rule as `Charter::takes_from`.
+    /// Whether this node still accepts data from `id`, by the same rule as `RingConfig::takes_from`.
     pub fn takes_from(&self, id: NodeId) -> bool {
         self.peer(id).is_some() || self.leavers.contains(&id)
     }

@@ -47,7 +47,7 @@ use crate::{
     },
     coordinator::reply::{ClientRequest, Refused, ReplyTo},
     handoff::HandoffEvents,
-    maintenance::{KeeperEvents, KeeperNews},
+    maintenance::{MaintenanceEvent, MaintenanceQueue},
     net::{connection_error::Lost, link::Class},
     store::{Done, LocalStore},
     system::clock::Clock,
@@ -93,7 +93,7 @@ pub struct Parts {
     /// Is told about stored hints.
     pub handoff: HandoffEvents,
     /// Is told about peers with another ring.
-    pub keeper: KeeperEvents,
+    pub maintenance: MaintenanceQueue,
     /// Limits for requests.
     pub limits: RequestLimits,
     /// Timeouts of requests.
@@ -226,8 +226,8 @@ impl Coordinator {
             return;
         }
         match refusal.epoch.cmp(&self.epoch()) {
-            std::cmp::Ordering::Greater => self.keeper.send(KeeperNews::Newer(peer)),
-            std::cmp::Ordering::Less => self.keeper.send(KeeperNews::Behind(peer)),
+            std::cmp::Ordering::Greater => self.maintenance.send(MaintenanceEvent::Newer(peer)),
+            std::cmp::Ordering::Less => self.maintenance.send(MaintenanceEvent::Behind(peer)),
             std::cmp::Ordering::Equal => {}
         }
     }
@@ -302,7 +302,7 @@ impl Coordinator {
     /// Reports a damaged record. The node's maintenance fetches it from the other homes.
     fn report_damage(&self, error: &StoreError) {
         if let StoreError::Corrupt { record: Some(record), .. } = error {
-            self.keeper.send(KeeperNews::Damaged(record.as_bytes().clone()));
+            self.maintenance.send(MaintenanceEvent::Damaged(record.as_bytes().clone()));
         }
     }
 

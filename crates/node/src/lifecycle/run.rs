@@ -9,7 +9,7 @@ use dynamo_process::metrics::Metrics;
 use dynamo_quorum::Durability;
 use dynamo_ring::{
     NodeId,
-    charter::{Charter, Gone},
+    ring_config::{Gone, RingConfig},
 };
 use dynamo_storage::{
     DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
@@ -37,7 +37,7 @@ use crate::{
         identity::{self, Home, Identity},
         startup_peers::StartupPeers,
     },
-    maintenance::{self, KeeperEvents, KeeperNews, Keeping, Line},
+    maintenance::{self, Line, MaintenanceEvent, MaintenanceQueue, MaintenanceTask},
     net::{
         connection_error::Lost,
         graceful_close::GracefulClose,
@@ -240,10 +240,10 @@ struct Node {
     coordinator: Arc<Coordinator>,
     membership: Arc<Membership>,
     handoff: Handoff,
-    keeping: Keeping,
+    keeping: MaintenanceTask,
     network: Arc<Network>,
     handoff_events: HandoffEvents,
-    keeper_events: KeeperEvents,
+    maintenance_events: MaintenanceQueue,
     tls: Option<Arc<NodeTls>>,
     signer: Option<Signer>,
 }
@@ -259,7 +259,7 @@ impl Node {
     ) -> anyhow::Result<Self> {
         let clock = Clock::new();
         let connect_timeout = Duration::from_millis(config.timeouts.connect_ms);
-        let first = Charter::first(config.first_ring()?);
+        let first = RingConfig::first(config.first_ring()?);
         let (name, mark) = (config.cluster.name.clone(), Arc::new(RingMark::default()));
         let (cluster, ring) = (name.clone(), mark.clone());
         let stream = StreamIdentity { cluster, node: id, ring, connect_timeout, tls: tls.clone() };
@@ -268,14 +268,14 @@ impl Node {
         let peers = network.set(ids, |id| configured_address(config, id));
         let cluster = Cluster::new(name, id, View::new(first.ring().clone(), peers, id), mark);
         let (handoff_events, inbox) = handoff::channel();
-        let (keeper_events, keeper_inbox) = maintenance::channel();
+        let (maintenance_events, maintenance_inbox) = maintenance::channel();
         let coordinator = Coordinator::new(Parts {
             cluster: Arc::new(cluster),
             buckets: Arc::new(Buckets::new()),
             contexts: ContextCodec::new(&secret(config), &config.cluster.name),
             store: store.clone(),
             handoff: handoff_events.clone(),
-            keeper: keeper_events.clone(),
+            maintenance: maintenance_events.clone(),
             limits: limits(config),
             times: times(config),
             durability: durability(config),
@@ -286,13 +286,13 @@ impl Node {
         let (incarnation, background) = (identity.incarnation, config.background.clone());
         let collect_every_us = config.tombstones.collect_every_s * 1_000_000;
         let start = maintenance::Start { incarnation, first, background, collect_every_us, started, born, empty };
-        let keeper = maintenance::open(&coordinator, &start)?;
-        let (version, charter, _) = maintenance::known(&keeper);
+        let maintenance = maintenance::open(&coordinator, &start)?;
+        let (version, ring_config, _) = maintenance::known(&maintenance);
         let gone = Gone { id, incarnation: identity.incarnation };
         // A member with another incarnation has not left. Its disk is an old copy, and the other nodes will report
         // that.
-        let has_left = charter.gone().contains(&gone) && charter.ring().member(id).is_none();
-        if has_left && !charter.leavers().contains(&id) {
+        let has_left = ring_config.gone().contains(&gone) && ring_config.ring().member(id).is_none();
+        if has_left && !ring_config.leavers().contains(&id) {
             return Err(anyhow!(
                 "this node left its cluster, or was removed, with the data that {} holds, and nobody takes that from it any more: nothing was changed; to let it join as a new node give it an empty node.data_dir, or set node.retired to {}, the life of that disk: then it is emptied at the start",
                 config.node.data_dir.display(),
@@ -303,7 +303,7 @@ impl Node {
             // Hints that this node keeps for others may be the only copies.
             tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and hands over what it holds still: wait for its receipt");
         }
-        let info = my_info(me, id, identity, charter.ring().epoch(), version);
+        let info = my_info(me, id, identity, ring_config.ring().epoch(), version);
         let address = info.peer_addr.clone();
         let settings = GossipSettings { down_after_us: config.gossip.down_after_ms * 1000 };
         let known = config.cluster.members.iter().filter(|member| member.name != me.name);
@@ -311,7 +311,7 @@ impl Node {
         let mut machine = Gossip::new(info, identity.generation, config.cluster.seeds.clone(), known, settings);
         machine.restore_buckets(membership::stored_buckets(&store));
         let membership = Membership::new(machine, coordinator.clone(), address, connect_timeout, tls.clone());
-        coordinator.cluster.adopt(maintenance::view(&network, &membership, &charter));
+        coordinator.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
         let delivery = DeliverySettings {
             window: config.handoff.window,
             page: config.handoff.window * 2,
@@ -322,9 +322,9 @@ impl Node {
             confirm_timeout_us: config.timeouts.request_ms * 1000,
         };
         let handoff = Handoff::new(coordinator.clone(), inbox, delivery);
-        let queue = (keeper_events.clone(), keeper_inbox);
-        let keeping = Keeping::new(
-            keeper,
+        let queue = (maintenance_events.clone(), maintenance_inbox);
+        let keeping = MaintenanceTask::new(
+            maintenance,
             coordinator.clone(),
             membership.clone(),
             network.clone(),
@@ -332,7 +332,7 @@ impl Node {
             (incarnation, stand_in),
         );
         let signer = None;
-        Ok(Self { coordinator, membership, handoff, keeping, network, handoff_events, keeper_events, tls, signer })
+        Ok(Self { coordinator, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer })
     }
 
     async fn serve(
@@ -342,8 +342,17 @@ impl Node {
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<Line> {
-        let Self { coordinator, membership, handoff, keeping, network, handoff_events, keeper_events, tls, signer } =
-            self;
+        let Self {
+            coordinator,
+            membership,
+            handoff,
+            keeping,
+            network,
+            handoff_events,
+            maintenance_events,
+            tls,
+            signer,
+        } = self;
         // The tasks run until the requests in flight are done, which is after `stop` turns true.
         let (ended, end) = watch::channel(false);
         let mut tasks = JoinSet::new();
@@ -351,12 +360,12 @@ impl Node {
             coordinator: coordinator.clone(),
             membership: membership.clone(),
             handoff: handoff_events,
-            keeper: keeper_events.clone(),
+            maintenance: maintenance_events.clone(),
         });
         let ring_admin = RingService::new(
             coordinator.clone(),
             membership.clone(),
-            keeper_events.clone(),
+            maintenance_events.clone(),
             keeping.status(),
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
         );
@@ -391,7 +400,7 @@ impl Node {
         servers.spawn(serve_peers(
             listeners.peer,
             coordinator.cluster.clone(),
-            Replicas::new(coordinator.clone(), keeper_events),
+            Replicas::new(coordinator.clone(), maintenance_events),
             membership.clone(),
             links.clone(),
             tls.as_ref().map(NodeTls::for_peers),
@@ -552,7 +561,7 @@ struct Events {
     coordinator: Arc<Coordinator>,
     membership: Arc<Membership>,
     handoff: HandoffEvents,
-    keeper: KeeperEvents,
+    maintenance: MaintenanceQueue,
 }
 
 impl LinkEvents for Events {
@@ -571,7 +580,9 @@ impl LinkEvents for Events {
     fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
         match class {
             Class::Foreground => self.coordinator.on_reply(peer, reply),
-            Class::Background if KeeperEvents::is_own(&reply) => self.keeper.send(KeeperNews::Reply(reply)),
+            Class::Background if MaintenanceQueue::is_own(&reply) => {
+                self.maintenance.send(MaintenanceEvent::Reply(reply))
+            }
             Class::Background => self.handoff.send(HandoffNews::Reply(reply)),
         }
     }
@@ -582,7 +593,7 @@ impl LinkEvents for Events {
             self.coordinator.peer_lost(peer, lost);
         } else {
             self.handoff.send(HandoffNews::Reachable(peer, false));
-            self.keeper.send(KeeperNews::Lost(peer));
+            self.maintenance.send(MaintenanceEvent::Lost(peer));
         }
     }
 }

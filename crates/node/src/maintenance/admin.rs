@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use dynamo_maintenance::{ChangeError, CollectStatus, Keeper, StepProgress};
-use dynamo_ring::{NodeId, charter::Charter};
+use dynamo_maintenance::{ChangeError, CollectStatus, Maintenance, StepProgress};
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 use tokio::sync::oneshot;
 
-use super::Keeping;
+use super::MaintenanceTask;
 
 /// After someone has watched a ring change, this node keeps asking the nodes that take part for this long, in
 /// microseconds.
@@ -19,7 +19,7 @@ pub enum Asked {
         /// The version that the change was planned on.
         expected: u64,
         /// The new ring configuration.
-        charter: Box<Charter>,
+        ring_config: Box<RingConfig>,
         /// Gets the new version, or the error.
         reply: oneshot::Sender<Result<u64, ChangeError>>,
     },
@@ -34,17 +34,17 @@ pub enum Asked {
 
 /// The result of a quorum read of the register: the newest version, or why it is not known. With the node's status
 /// after it.
-pub type Looked = (Result<u64, String>, Arc<KeeperStatus>);
+pub type Looked = (Result<u64, String>, Arc<MaintenanceStatus>);
 
 /// The sender for such a result.
 pub(super) type Looking = oneshot::Sender<Looked>;
 
 /// The maintenance's status.
-pub struct KeeperStatus {
+pub struct MaintenanceStatus {
     /// The version of the ring configuration.
     pub version: u64,
     /// The ring configuration.
-    pub charter: Arc<Charter>,
+    pub ring_config: Arc<RingConfig>,
     /// Whether this node may vote on it.
     pub votes: bool,
     /// The progress of the current step of a ring change, as far as this node has asked.
@@ -57,47 +57,47 @@ pub struct KeeperStatus {
     pub collecting: CollectStatus,
 }
 
-impl KeeperStatus {
+impl MaintenanceStatus {
     /// The present status of a keeper.
-    pub fn of(keeper: &Keeper) -> Self {
-        let charter = keeper.charter().clone();
+    pub fn of(maintenance: &Maintenance) -> Self {
+        let ring_config = maintenance.ring_config().clone();
         Self {
-            version: keeper.version(),
-            progress: keeper.progress(|id| name(&charter, id)),
-            charter,
-            votes: keeper.votes(),
-            leftovers: keeper.leftovers(),
-            refilling: keeper.refilling(),
-            collecting: keeper.collecting(),
+            version: maintenance.version(),
+            progress: maintenance.progress(|id| name(&ring_config, id)),
+            ring_config,
+            votes: maintenance.votes(),
+            leftovers: maintenance.leftovers(),
+            refilling: maintenance.refilling(),
+            collecting: maintenance.collecting(),
         }
     }
 }
 
 /// The name of a node, or its id if the ring configuration does not have it.
-pub fn name(charter: &Charter, id: NodeId) -> String {
-    let joining = charter.change().into_iter().flat_map(|change| &change.members);
-    let known = charter.ring().members().iter().chain(joining).find(|member| member.id == id);
+pub fn name(ring_config: &RingConfig, id: NodeId) -> String {
+    let joining = ring_config.change().into_iter().flat_map(|change| &change.members);
+    let known = ring_config.ring().members().iter().chain(joining).find(|member| member.id == id);
     known.map_or_else(|| id.to_string(), |member| member.name.clone())
 }
 
-impl Keeping {
+impl MaintenanceTask {
     pub(super) fn administer(&mut self, asked: Asked) {
         match asked {
-            Asked::Change { expected, charter, reply } => {
+            Asked::Change { expected, ring_config, reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
                 self.changes.insert(request, reply);
-                self.drive(|keeper, at, effects| keeper.change(request, expected, *charter, at, effects));
+                self.drive(|maintenance, at, effects| maintenance.change(request, expected, *ring_config, at, effects));
             }
             Asked::Look { reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
                 self.looks.insert(request, reply);
-                self.drive(|keeper, at, effects| keeper.look(request, at, effects));
+                self.drive(|maintenance, at, effects| maintenance.look(request, at, effects));
             }
             Asked::Watch => {
                 let until = self.coordinator.clock.now_us() + WATCH_US;
-                self.keeper.watch(until);
+                self.maintenance.watch(until);
             }
         }
     }

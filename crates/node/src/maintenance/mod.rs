@@ -1,4 +1,4 @@
-//! Drives the node's maintenance, the state machine [`Keeper`]. It votes on the ring, changes it step by step, and
+//! Drives the node's maintenance, the state machine [`Maintenance`]. It votes on the ring, changes it step by step, and
 //! fills, compares and surrenders partitions (§4.7, 4.9).
 //!
 //! One task owns it. Questions of peers, their answers over the background links, results of the engine and requests
@@ -17,15 +17,16 @@ use std::{
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_maintenance::{
-    Answer, ChangeError, Effect, Effects, Found, Keeper, Question, Settings, Situation, Started, StoreDone, Superseded,
+    Answer, ChangeError, Effect, Effects, Found, Maintenance, Question, Settings, Situation, Started, StoreDone,
+    Superseded,
 };
-use dynamo_ring::{NodeId, charter::Charter, register::Value};
+use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
 use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
 
 use admin::Looking;
-pub use admin::{Asked, KeeperStatus, Looked};
+pub use admin::{Asked, Looked, MaintenanceStatus};
 pub use store::Pending;
 
 use crate::{
@@ -49,7 +50,7 @@ const SAMPLE_US: u64 = 100_000;
 const MARK: u64 = 1 << 63;
 
 /// An event for the task.
-pub enum KeeperNews {
+pub enum MaintenanceEvent {
     /// A peer has sent a question.
     Question {
         /// The peer.
@@ -82,11 +83,11 @@ pub enum KeeperNews {
 /// Sends events to the task. The queue needs no bound of its own. Questions of peers are bounded by the places in
 /// their streams, results of the engine by the keeper's own requests, and news of gossip by the number of members.
 #[derive(Clone)]
-pub struct KeeperEvents(mpsc::UnboundedSender<KeeperNews>);
+pub struct MaintenanceQueue(mpsc::UnboundedSender<MaintenanceEvent>);
 
-impl KeeperEvents {
+impl MaintenanceQueue {
     /// Reports an event. It is dropped if the task has ended.
-    pub fn send(&self, news: KeeperNews) {
+    pub fn send(&self, news: MaintenanceEvent) {
         let _ = self.0.send(news);
     }
 
@@ -97,20 +98,20 @@ impl KeeperEvents {
 }
 
 /// Both ends of the task's queue.
-pub fn channel() -> (KeeperEvents, mpsc::UnboundedReceiver<KeeperNews>) {
+pub fn channel() -> (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>) {
     let (sender, receiver) = mpsc::unbounded_channel();
-    (KeeperEvents(sender), receiver)
+    (MaintenanceQueue(sender), receiver)
 }
 
 /// The task.
-pub struct Keeping {
-    keeper: Keeper,
+pub struct MaintenanceTask {
+    maintenance: Maintenance,
     coordinator: Arc<Coordinator>,
     membership: Arc<Membership>,
     network: Arc<Network>,
-    events: KeeperEvents,
-    inbox: mpsc::UnboundedReceiver<KeeperNews>,
-    status: Arc<ArcSwap<KeeperStatus>>,
+    events: MaintenanceQueue,
+    inbox: mpsc::UnboundedReceiver<MaintenanceEvent>,
+    status: Arc<ArcSwap<MaintenanceStatus>>,
     line: watch::Sender<Line>,
     /// The incarnations under which this node creates versions: that of its disk, and the temporary one.
     names: (u64, u64),
@@ -134,7 +135,7 @@ pub struct Start {
     /// The incarnation of this node's disk.
     pub incarnation: u64,
     /// The ring configuration that the node's configuration describes.
-    pub first: Charter,
+    pub first: RingConfig,
     /// The limits for background work.
     pub background: BackgroundConfig,
     /// The shortest time between two tombstone collections, in microseconds. 0: never.
@@ -164,7 +165,7 @@ pub enum Line {
 ///
 /// # Errors
 /// The state can't be used.
-pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Keeper> {
+pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Maintenance> {
     let (kept, [starts, clear, lots]) = store::kept(coordinator, &start.first)?;
     let shape = coordinator.store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
     let comparison = ComparisonSettings::new(dynamo_storage::key::tree_hash, shape);
@@ -202,33 +203,33 @@ pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Keeper> 
     };
     let me = coordinator.cluster.me;
     let now = coordinator.clock.now_us();
-    let mut keeper = Keeper::new(me, start.incarnation, &start.first, &kept, settings, (now, rand::random()))
+    let mut maintenance = Maintenance::new(me, start.incarnation, &start.first, &kept, settings, (now, rand::random()))
         .map_err(|error| anyhow::anyhow!(error))?;
     let (starts, clear, lots) = (starts.as_ref(), clear.as_ref(), lots.as_ref());
     let found = Found { born: start.born, empty: start.empty, starts, clear, lots };
-    let started = keeper.started(start.started, found, now);
+    let started = maintenance.started(start.started, found, now);
     started.map_err(|error| anyhow::anyhow!(error))?;
-    Ok(keeper)
+    Ok(maintenance)
 }
 
-impl Keeping {
+impl MaintenanceTask {
     /// The task around a keeper.
     pub fn new(
-        keeper: Keeper,
+        maintenance: Maintenance,
         coordinator: Arc<Coordinator>,
         membership: Arc<Membership>,
         network: Arc<Network>,
-        (events, inbox): (KeeperEvents, mpsc::UnboundedReceiver<KeeperNews>),
+        (events, inbox): (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>),
         names: (u64, u64),
     ) -> Self {
-        let status = Arc::new(ArcSwap::from_pointee(KeeperStatus::of(&keeper)));
-        coordinator.cluster.set_whole(Arc::new(keeper.whole().to_vec()));
-        coordinator.cluster.set_in_doubt(keeper.in_doubt());
+        let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
+        coordinator.cluster.set_whole(Arc::new(maintenance.whole().to_vec()));
+        coordinator.cluster.set_in_doubt(maintenance.in_doubt());
         // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
         // one that is done.
-        membership.set_upkeep(keeper.leftovers() as u32, keeper.refilling() as u32);
+        membership.set_upkeep(maintenance.leftovers() as u32, maintenance.refilling() as u32);
         Self {
-            keeper,
+            maintenance,
             coordinator,
             membership,
             network,
@@ -250,7 +251,7 @@ impl Keeping {
     }
 
     /// The status for administrators, as of the last step.
-    pub fn status(&self) -> Arc<ArcSwap<KeeperStatus>> {
+    pub fn status(&self) -> Arc<ArcSwap<MaintenanceStatus>> {
         self.status.clone()
     }
 
@@ -262,7 +263,7 @@ impl Keeping {
     /// Runs until `stop` turns true.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         loop {
-            let pause = if self.keeper.is_busy() { TICK_BUSY } else { TICK };
+            let pause = if self.maintenance.is_busy() { TICK_BUSY } else { TICK };
             // The pause counts from the last time that the keeper got the time, not from the last event. Under a
             // steady stream of events, time has to pass as well.
             let passed = self.coordinator.clock.now_us().saturating_sub(self.told_us);
@@ -291,21 +292,21 @@ impl Keeping {
         let reachable = self.reachable();
         let needed = self.coordinator.buckets.homes_needed(self.coordinator.cluster.view().ring.n());
         let durable = self.coordinator.store.counters().synced();
-        self.drive(|keeper, at, effects| {
-            keeper.on_durable(durable);
-            keeper.on_reachable(reachable, needed, at, effects);
-            keeper.on_time(at, effects);
+        self.drive(|maintenance, at, effects| {
+            maintenance.on_durable(durable);
+            maintenance.on_reachable(reachable, needed, at, effects);
+            maintenance.on_time(at, effects);
         });
-        self.coordinator.handoff.pace.set(|moved| self.keeper.hints_moved(moved, now));
+        self.coordinator.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
         if now >= self.next_sample_us {
             self.next_sample_us = now + SAMPLE_US;
-            match self.coordinator.metrics.foreground(self.keeper.foreground_watch(), now) {
+            match self.coordinator.metrics.foreground(self.maintenance.foreground_watch(), now) {
                 Fared::NotKnown => {}
-                Fared::Silent => self.keeper.on_foreground(None, now),
-                Fared::P99(us) => self.keeper.on_foreground(Some(us), now),
+                Fared::Silent => self.maintenance.on_foreground(None, now),
+                Fared::P99(us) => self.maintenance.on_foreground(Some(us), now),
             }
-            let (slices, stalest) = (self.keeper.slices(now), self.keeper.stalest_us(now));
-            self.coordinator.metrics.background(&slices, stalest, self.keeper.scrubbing());
+            let (slices, stalest) = (self.maintenance.slices(now), self.maintenance.stalest_us(now));
+            self.coordinator.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
         self.membership.set_upkeep(status.leftovers as u32, status.refilling as u32);
@@ -320,37 +321,37 @@ impl Keeping {
         view.peers().iter().filter(open).map(|peer| peer.id).collect()
     }
 
-    fn take(&mut self, news: KeeperNews) {
+    fn take(&mut self, news: MaintenanceEvent) {
         match news {
-            KeeperNews::Question { from, id, question, place } => self.questioned(from, id, &question, place),
-            KeeperNews::Reply(ReplicaReply { id, reply }) => {
+            MaintenanceEvent::Question { from, id, question, place } => self.questioned(from, id, &question, place),
+            MaintenanceEvent::Reply(ReplicaReply { id, reply }) => {
                 let answer = match reply {
                     Some(Reply::Keep(KeepAnswer { answer })) => Answer::decode(&answer).ok(),
                     _ => None,
                 };
                 self.answered(id & !MARK, answer);
             }
-            KeeperNews::Lost(peer) => {
+            MaintenanceEvent::Lost(peer) => {
                 let lost: Vec<u64> = self.asked.iter().filter(|(_, (to, _))| *to == peer).map(|(id, _)| *id).collect();
                 for id in lost {
                     self.answered(id, None);
                 }
             }
-            KeeperNews::Stored(ticket, done) => {
-                self.drive(|keeper, at, effects| keeper.on_stored(ticket, done, at, effects));
+            MaintenanceEvent::Stored(ticket, done) => {
+                self.drive(|maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
             }
-            KeeperNews::Asked(asked) => self.administer(asked),
-            KeeperNews::Newer(from) => self.drive(|keeper, _, effects| keeper.pull_from(from, effects)),
-            KeeperNews::Behind(peer) => self.drive(|keeper, _, effects| keeper.tell_to(peer, effects)),
-            KeeperNews::Damaged(key) => {
+            MaintenanceEvent::Asked(asked) => self.administer(asked),
+            MaintenanceEvent::Newer(from) => self.drive(|maintenance, _, effects| maintenance.pull_from(from, effects)),
+            MaintenanceEvent::Behind(peer) => self.drive(|maintenance, _, effects| maintenance.tell_to(peer, effects)),
+            MaintenanceEvent::Damaged(key) => {
                 tracing::warn!(
                     target: "dynamo_node::keeping",
                     partition = key.first_chunk().map(|two| u16::from_be_bytes(*two)),
                     "a record is damaged: it is had again from the other homes"
                 );
-                self.drive(|keeper, _, effects| keeper.damaged(key, effects));
+                self.drive(|maintenance, _, effects| maintenance.damaged(key, effects));
             }
-            KeeperNews::Version(of, version) => self.keeper.on_version(of, version),
+            MaintenanceEvent::Version(of, version) => self.maintenance.on_version(of, version),
         }
     }
 
@@ -365,28 +366,28 @@ impl Keeping {
         self.next_place += 1;
         let call = self.next_place;
         self.places.insert(call, (id, place));
-        self.drive(|keeper, at, effects| keeper.on_question(from, call, question, at, effects));
+        self.drive(|maintenance, at, effects| maintenance.on_question(from, call, question, at, effects));
     }
 
     fn answered(&mut self, call: u64, answer: Option<Answer>) {
         if self.asked.remove(&call).is_some() {
-            self.drive(|keeper, at, effects| keeper.on_answer(call, answer, at, effects));
+            self.drive(|maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
     }
 
-    fn drive(&mut self, step: impl FnOnce(&mut Keeper, &Situation<'_>, &mut Effects)) {
+    fn drive(&mut self, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
         let coordinator = self.coordinator.clone();
         let trees = LocalTrees(&coordinator.store);
         let now = coordinator.clock.now_us();
         let mut effects = Effects::new();
-        step(&mut self.keeper, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
+        step(&mut self.maintenance, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
         // Questions that could not be sent count as unanswered. The keeper may react to each with another question.
         while let Some(call) = self.unsent.pop() {
             if self.asked.remove(&call).is_some() {
                 let mut effects = Effects::new();
                 let at = Situation { now, random: rand::random(), trees: &trees };
-                self.keeper.on_answer(call, None, &at, &mut effects);
+                self.maintenance.on_answer(call, None, &at, &mut effects);
                 self.carry_out(effects);
             }
         }
@@ -396,13 +397,13 @@ impl Keeping {
     /// Chooses the incarnation for new versions. The disk's own is used only while it is known that no other disk uses
     /// it.
     fn look_at_line(&self) {
-        self.coordinator.cluster.set_in_doubt(self.keeper.in_doubt());
+        self.coordinator.cluster.set_in_doubt(self.maintenance.in_doubt());
         let (life, stand_in) = self.names;
-        self.coordinator.store.set_incarnation(if self.keeper.mints() { life } else { stand_in });
-        let now = match self.keeper.superseded() {
+        self.coordinator.store.set_incarnation(if self.maintenance.mints() { life } else { stand_in });
+        let now = match self.maintenance.superseded() {
             Some(superseded) => Line::Superseded(*superseded),
-            None if self.keeper.is_to_be_emptied() => Line::Outlived,
-            None if self.keeper.is_known() => Line::Known,
+            None if self.maintenance.is_to_be_emptied() => Line::Outlived,
+            None if self.maintenance.is_known() => Line::Known,
             None => Line::Asked,
         };
         let changed = *self.line.borrow() != now;
@@ -421,7 +422,7 @@ impl Keeping {
                     }
                 }
                 Effect::Store { ticket, what } => Pending::begin(&self.coordinator, &self.events, ticket, what),
-                Effect::Adopt { version, charter } => self.adopt(version, &charter),
+                Effect::Adopt { version, ring_config } => self.adopt(version, &ring_config),
                 Effect::Whole(whole) => self.coordinator.cluster.set_whole(whole),
                 Effect::Looked { request, result } => {
                     if let Some(waiting) = self.looks.remove(&request) {
@@ -451,32 +452,32 @@ impl Keeping {
     }
 
     /// Switches requests to another ring configuration.
-    fn adopt(&mut self, version: u64, charter: &Charter) {
-        let ring = charter.ring().clone();
-        let settled = charter.change().is_none();
+    fn adopt(&mut self, version: u64, ring_config: &RingConfig) {
+        let ring = ring_config.ring().clone();
+        let settled = ring_config.change().is_none();
         tracing::info!(target: "dynamo_node::keeping", version, epoch = ring.epoch(), members = ring.members().len(), settled, "the ring has changed");
-        self.coordinator.cluster.adopt(view(&self.network, &self.membership, charter));
+        self.coordinator.cluster.adopt(view(&self.network, &self.membership, ring_config));
         self.membership.ring_changed(ring.epoch(), version);
         self.coordinator.handoff.ring_changed();
         self.publish();
     }
 
     /// Updates the status for administrators.
-    fn publish(&mut self) -> Arc<KeeperStatus> {
-        let status = Arc::new(KeeperStatus::of(&self.keeper));
+    fn publish(&mut self) -> Arc<MaintenanceStatus> {
+        let status = Arc::new(MaintenanceStatus::of(&self.maintenance));
         self.status.store(status.clone());
         status
     }
 }
 
 /// The view for requests under a ring configuration.
-pub fn view(network: &Network, membership: &Membership, charter: &Charter) -> View {
-    let ring = charter.ring().clone();
-    let joining = charter.change().map(|change| change.members.clone()).unwrap_or_default();
+pub fn view(network: &Network, membership: &Membership, ring_config: &RingConfig) -> View {
+    let ring = ring_config.ring().clone();
+    let joining = ring_config.change().map(|change| change.members.clone()).unwrap_or_default();
     let ids: Vec<NodeId> = ring.members().iter().chain(&joining).map(|member| member.id).collect();
     let peers = network.set(ids, |id| membership.address(id));
-    let view = View::new(ring, peers, network.me()).with_leavers(charter.leavers().iter().copied().collect());
-    view.with_floor(charter.last_barrier().epoch)
+    let view = View::new(ring, peers, network.me()).with_leavers(ring_config.leavers().iter().copied().collect());
+    view.with_floor(ring_config.last_barrier().epoch)
 }
 
 fn answer(id: u64, place: OwnedPermit<ReplicaReply>, answer: &Answer) {
@@ -484,6 +485,6 @@ fn answer(id: u64, place: OwnedPermit<ReplicaReply>, answer: &Answer) {
 }
 
 /// The newest ring configuration that this node's disk knows to be chosen.
-pub fn known(keeper: &Keeper) -> (u64, Arc<Charter>, Value) {
-    (keeper.version(), keeper.charter().clone(), keeper.known().clone())
+pub fn known(maintenance: &Maintenance) -> (u64, Arc<RingConfig>, Value) {
+    (maintenance.version(), maintenance.ring_config().clone(), maintenance.known().clone())
 }

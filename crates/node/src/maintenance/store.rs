@@ -7,12 +7,12 @@ use bytes::Bytes;
 use dynamo_keeping::{Asked, KEYS, Task, meta_key};
 use dynamo_maintenance::{Kept, StoreAsk, StoreDone, Trees, registry};
 use dynamo_merkle::Tree;
-use dynamo_ring::{Partition, charter::Charter};
+use dynamo_ring::{Partition, ring_config::RingConfig};
 use dynamo_storage::{Outcome, Read, StoreError};
 use dynamo_version::Mode;
 use parking_lot::Mutex;
 
-use super::{KeeperEvents, KeeperNews};
+use super::{MaintenanceEvent, MaintenanceQueue};
 use crate::{
     coordinator::Coordinator,
     store::{Done, LocalStore},
@@ -32,7 +32,7 @@ impl Trees for LocalTrees<'_> {
 ///
 /// # Errors
 /// It can't be read.
-pub fn kept(coordinator: &Coordinator, first: &Charter) -> anyhow::Result<(Kept, [Option<Bytes>; 3])> {
+pub fn kept(coordinator: &Coordinator, first: &RingConfig) -> anyhow::Result<(Kept, [Option<Bytes>; 3])> {
     let get = |key: &str| match coordinator.store.read_now(&Read::Meta { key: meta_key(key) }) {
         Ok(Outcome::Meta(value)) => Ok(value),
         Ok(_) => unreachable!("meta is answered with meta"),
@@ -47,12 +47,12 @@ pub fn kept(coordinator: &Coordinator, first: &Charter) -> anyhow::Result<(Kept,
 /// One request of the keeper. The engine may need several operations for it.
 #[derive(Debug)]
 pub struct Pending {
-    events: KeeperEvents,
+    events: MaintenanceQueue,
     ticket: u64,
     task: Mutex<Task>,
 }
 
-impl std::fmt::Debug for KeeperEvents {
+impl std::fmt::Debug for MaintenanceQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("KeeperEvents")
     }
@@ -60,7 +60,7 @@ impl std::fmt::Debug for KeeperEvents {
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
-    pub fn begin(coordinator: &Arc<Coordinator>, events: &KeeperEvents, ticket: u64, ask: StoreAsk) {
+    pub fn begin(coordinator: &Arc<Coordinator>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
         if let StoreAsk::Spent { retired, .. } = &ask
             && retired.is_empty()
             && coordinator.store.counters().tombstones() == 0
@@ -68,16 +68,16 @@ impl Pending {
             // If no key was ever deleted and no node is gone, few names can be removed. Reading all records for them
             // is not worth it.
             let nothing = StoreDone::Spent { items: vec![], go_on: None, bytes: 0 };
-            return events.send(KeeperNews::Stored(ticket, nothing));
+            return events.send(MaintenanceEvent::Stored(ticket, nothing));
         }
         let mode_of = |bucket: &str| coordinator.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
         let (task, asked) = match Task::begin(ask, mode_of) {
             Ok(begun) => begun,
-            Err(done) => return events.send(KeeperNews::Stored(ticket, done)),
+            Err(done) => return events.send(MaintenanceEvent::Stored(ticket, done)),
         };
         let pending = Arc::new(Pending { events: events.clone(), ticket, task: Mutex::new(task) });
         for asked in asked {
-            let done = Done::Keeper(pending.clone());
+            let done = Done::Maintenance(pending.clone());
             let taken = match asked {
                 Asked::Op(op) => coordinator.store.submit(op, done),
                 Asked::Read(read) => coordinator.store.read(read, done),
@@ -95,7 +95,7 @@ impl Pending {
         }
         let done = self.task.lock().done(result);
         if let Some(done) = done {
-            self.events.send(KeeperNews::Stored(self.ticket, done));
+            self.events.send(MaintenanceEvent::Stored(self.ticket, done));
         }
     }
 }

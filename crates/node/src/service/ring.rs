@@ -13,7 +13,7 @@ use dynamo_keeping::{
     receipt::Receipt,
 };
 use dynamo_maintenance::ChangeError;
-use dynamo_ring::{NodeId, Ring, charter::Charter, planner};
+use dynamo_ring::{NodeId, Ring, planner, ring_config::RingConfig};
 use dynamo_wire::v1::{
     ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, PlanRequest, PlanResponse, PlannedNode, PlannedZone,
     ProgressRequest, ProgressResponse, ReceiptRequest, ReceiptResponse, RingChange, RingEdit, ViewRequest,
@@ -28,7 +28,7 @@ use crate::{
         protocol_version,
     },
     coordinator::Coordinator,
-    maintenance::{Asked, KeeperEvents, KeeperNews, KeeperStatus, Looked},
+    maintenance::{Asked, Looked, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus},
     service::view::View,
 };
 
@@ -39,8 +39,8 @@ const SEEN: Duration = Duration::from_secs(2);
 pub struct RingService {
     coordinator: Arc<Coordinator>,
     membership: Arc<Membership>,
-    keeper: KeeperEvents,
-    status: Arc<ArcSwap<KeeperStatus>>,
+    maintenance: MaintenanceQueue,
+    status: Arc<ArcSwap<MaintenanceStatus>>,
     /// The lowest and the highest rate at which partitions are moved.
     bytes_per_s: (u64, u64),
 }
@@ -50,11 +50,11 @@ impl RingService {
     pub fn new(
         coordinator: Arc<Coordinator>,
         membership: Arc<Membership>,
-        keeper: KeeperEvents,
-        status: Arc<ArcSwap<KeeperStatus>>,
+        maintenance: MaintenanceQueue,
+        status: Arc<ArcSwap<MaintenanceStatus>>,
         bytes_per_s: (u64, u64),
     ) -> Self {
-        Self { coordinator, membership, keeper, status, bytes_per_s }
+        Self { coordinator, membership, maintenance, status, bytes_per_s }
     }
 
     fn known(&self) -> Vec<Known> {
@@ -84,17 +84,21 @@ impl RingService {
         })
     }
 
-    fn held<'a>(&self, charter: &'a Charter, known: &'a [Known], meant: (bool, bool)) -> Edits<'a> {
+    fn held<'a>(&self, ring_config: &'a RingConfig, known: &'a [Known], meant: (bool, bool)) -> Edits<'a> {
         let (allow_fewer, accept_loss) = meant;
-        let needed = self.coordinator.buckets.homes_needed(charter.ring().n());
-        let tokens_at_once = edits::tokens_at_once(charter.ring());
+        let needed = self.coordinator.buckets.homes_needed(ring_config.ring().n());
+        let tokens_at_once = edits::tokens_at_once(ring_config.ring());
         let mismatch = language::mismatch;
-        Edits { charter, known, allow_fewer, accept_loss, needed, tokens_at_once, mismatch }
+        Edits { ring_config, known, allow_fewer, accept_loss, needed, tokens_at_once, mismatch }
     }
 
-    async fn change(&self, expected: u64, charter: Charter) -> Result<u64, Status> {
+    async fn change(&self, expected: u64, ring_config: RingConfig) -> Result<u64, Status> {
         let (reply, made) = oneshot::channel();
-        self.keeper.send(KeeperNews::Asked(Asked::Change { expected, charter: Box::new(charter), reply }));
+        self.maintenance.send(MaintenanceEvent::Asked(Asked::Change {
+            expected,
+            ring_config: Box::new(ring_config),
+            reply,
+        }));
         let made = made.await.map_err(|_| Status::unavailable("the node is stopping: look at `dynamo ring status`"))?;
         made.map_err(|error| match error {
             ChangeError::Outdated { .. } | ChangeError::Refused(_) => Status::failed_precondition(error.to_string()),
@@ -105,13 +109,13 @@ impl RingService {
     /// Asks a majority of the members whether this node knows the newest ring configuration.
     async fn look(&self) -> Result<Looked, Status> {
         let (reply, looked) = oneshot::channel();
-        self.keeper.send(KeeperNews::Asked(Asked::Look { reply }));
+        self.maintenance.send(MaintenanceEvent::Asked(Asked::Look { reply }));
         looked.await.map_err(|_| Status::unavailable("the node is stopping: ask another one"))
     }
 
     /// Returns an error if another change has begun that this node had not heard of yet.
     fn overtaken_by(&self) -> Option<Status> {
-        let under_way = edits::under_way(&self.status.load().charter)?;
+        let under_way = edits::under_way(&self.status.load().ring_config)?;
         Some(status_of(edits::is_blocked(&under_way)))
     }
 
@@ -124,8 +128,8 @@ impl RingService {
         }
     }
 
-    fn plan_response(&self, status: &KeeperStatus, wanted: Wanted, known: &[Known]) -> PlanResponse {
-        let ring = status.charter.ring();
+    fn plan_response(&self, status: &MaintenanceStatus, wanted: Wanted, known: &[Known]) -> PlanResponse {
+        let ring = status.ring_config.ring();
         let bytes = bytes_moved(ring, wanted.replicas.0, known);
         let (nodes, zones) = compared(ring, &wanted, known);
         PlanResponse {
@@ -188,11 +192,11 @@ pub fn leftovers(ring: &Ring, known: &[Known]) -> u32 {
 }
 
 /// The ring change under way, and its progress.
-pub fn change_under_way(status: &KeeperStatus, known: &[Known]) -> Option<RingChange> {
-    let change = status.charter.change()?;
+pub fn change_under_way(status: &MaintenanceStatus, known: &[Known]) -> Option<RingChange> {
+    let change = status.ring_config.change()?;
     let progress = status.progress.clone().unwrap_or_default();
     let (done, left) = (change.undo.len() as u32, change.steps.len() as u32);
-    let copies: usize = dynamo_maintenance::step::copies(&status.charter);
+    let copies: usize = dynamo_maintenance::step::copies(&status.ring_config);
     Some(RingChange {
         change: change.id,
         what: change.what.clone(),
@@ -204,7 +208,7 @@ pub fn change_under_way(status: &KeeperStatus, known: &[Known]) -> Option<RingCh
         copies: progress.copies as u32,
         copies_done: progress.copies_done as u32,
         bytes_moved: progress.bytes,
-        bytes_expected: bytes_moved(status.charter.ring(), copies, known),
+        bytes_expected: bytes_moved(status.ring_config.ring(), copies, known),
         blocked_by: progress.blocked_by,
     })
 }
@@ -270,7 +274,7 @@ impl RingAdmin for RingService {
     async fn plan(&self, request: Request<PlanRequest>) -> Result<Response<PlanResponse>, Status> {
         let PlanRequest { edits, allow_fewer_than_n, accept_loss } = request.into_inner();
         let (status, known) = (self.status.load_full(), self.known());
-        let held = self.held(&status.charter, &known, (allow_fewer_than_n, accept_loss));
+        let held = self.held(&status.ring_config, &known, (allow_fewer_than_n, accept_loss));
         let wanted = held.wanted(&edits_of(edits)?).map_err(status_of)?;
         Ok(Response::new(self.plan_response(&status, wanted, &known)))
     }
@@ -281,16 +285,16 @@ impl RingAdmin for RingService {
         if version != 0 && version != status.version {
             return Err(Status::failed_precondition(ChangeError::Outdated { version: status.version }.to_string()));
         }
-        let held = self.held(&status.charter, &known, (allow_fewer_than_n, accept_loss));
-        let (charter, steps) = match held.next(status.version, &edits_of(edits)?).map_err(status_of)? {
+        let held = self.held(&status.ring_config, &known, (allow_fewer_than_n, accept_loss));
+        let (ring_config, steps) = match held.next(status.version, &edits_of(edits)?).map_err(status_of)? {
             Next::Nothing => return Ok(Response::new(ApplyResponse { change: 0, steps: 0 })),
-            Next::Released(charter) => {
-                let change = self.change(status.version, charter).await?;
+            Next::Released(ring_config) => {
+                let change = self.change(status.version, ring_config).await?;
                 return Ok(Response::new(ApplyResponse { change, steps: 0 }));
             }
-            Next::Begun(charter, steps) => (charter, steps as u32),
+            Next::Begun(ring_config, steps) => (ring_config, steps as u32),
         };
-        let change = match self.change(status.version, charter).await {
+        let change = match self.change(status.version, ring_config).await {
             Ok(change) => change,
             Err(refused) => return Err(self.overtaken_by().unwrap_or(refused)),
         };
@@ -303,9 +307,9 @@ impl RingAdmin for RingService {
         // An epoch switch may happen at the same moment. Then this tries again with the newer ring.
         for _ in 0..20 {
             let status = self.status.load_full();
-            let (charter, change) = edits::cancelled(&status.charter, asked).map_err(status_of)?;
-            let steps = charter.change().map_or(0, |change| change.steps.len() as u32);
-            match self.change(status.version, charter).await {
+            let (ring_config, change) = edits::cancelled(&status.ring_config, asked).map_err(status_of)?;
+            let steps = ring_config.change().map_or(0, |change| change.steps.len() as u32);
+            match self.change(status.version, ring_config).await {
                 Ok(_) => return Ok(Response::new(CancelResponse { change, steps })),
                 Err(refused) if refused.code() == tonic::Code::FailedPrecondition => {
                     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -317,14 +321,15 @@ impl RingAdmin for RingService {
     }
 
     async fn progress(&self, _: Request<ProgressRequest>) -> Result<Response<ProgressResponse>, Status> {
-        self.keeper.send(KeeperNews::Asked(Asked::Watch));
+        self.maintenance.send(MaintenanceEvent::Asked(Asked::Watch));
         let (status, known) = (self.status.load_full(), self.known());
-        let ring = status.charter.ring();
+        let ring = status.ring_config.ring();
         let members = || known.iter().filter(|known| ring.member(known.info.id).is_some());
         let behind = members().filter(|known| known.info.ring_version < status.version);
         let mut behind: Vec<String> = behind.map(|known| known.info.name.clone()).collect();
         behind.sort();
-        let waits: BTreeSet<NodeId> = status.collecting.waiting_for.union(status.charter.leavers()).copied().collect();
+        let waits: BTreeSet<NodeId> =
+            status.collecting.waiting_for.union(status.ring_config.leavers()).copied().collect();
         let name = |id: NodeId| {
             let known = known.iter().find(|known| known.info.id == id);
             known.map_or_else(|| id.to_string(), |known| known.info.name.clone())
@@ -341,7 +346,7 @@ impl RingAdmin for RingService {
     }
 
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
-        self.keeper.send(KeeperNews::Asked(Asked::Watch));
+        self.maintenance.send(MaintenanceEvent::Asked(Asked::Watch));
         let (looked, status) = if request.into_inner().confirm {
             self.look().await?
         } else {
@@ -349,7 +354,7 @@ impl RingAdmin for RingService {
         };
         let known = self.known();
         let cluster = &self.coordinator.cluster;
-        let (n, buckets) = (status.charter.ring().n(), &self.coordinator.buckets);
+        let (n, buckets) = (status.ring_config.ring().n(), &self.coordinator.buckets);
         let name = known.iter().find(|known| known.info.id == cluster.me).map(|known| known.info.name.clone());
         let view = View { status: &status, known: &known, heard_ms: &self.heard_ms() };
         Ok(Response::new(ViewResponse {
@@ -369,13 +374,13 @@ impl RingAdmin for RingService {
         let Some(known) = known.into_iter().find(|known| known.info.name == name) else {
             return Err(Status::not_found(format!("no node {name:?} is known")));
         };
-        let receipt = Receipt::of(&status.charter, status.version, &known);
+        let receipt = Receipt::of(&status.ring_config, status.version, &known);
         let complete = receipt.is_complete();
         let Receipt { tokens, homes, leftovers, hints, incarnation, left, missing } = receipt;
         Ok(Response::new(ReceiptResponse {
             node: name,
             complete,
-            epoch: status.charter.ring().epoch(),
+            epoch: status.ring_config.ring().epoch(),
             tokens: tokens as u32,
             homes: homes as u32,
             leftovers,

@@ -9,7 +9,7 @@ use dynamo_ring::{NodeId, Ring};
 use dynamo_wire::v1::{GoneLife, PreferenceList, Replacement, ViewChange, ViewNode, ViewResponse};
 
 use crate::{
-    maintenance::KeeperStatus,
+    maintenance::MaintenanceStatus,
     service::{
         admin::{disk_name, state_name},
         ring::{change_under_way, leftovers},
@@ -19,7 +19,7 @@ use crate::{
 /// The data for an answer.
 pub struct View<'a> {
     /// The maintenance's status.
-    pub status: &'a KeeperStatus,
+    pub status: &'a MaintenanceStatus,
     /// Each node that gossip knows.
     pub known: &'a [Known],
     /// The time since each node was last heard from, in milliseconds.
@@ -29,8 +29,8 @@ pub struct View<'a> {
 impl View<'_> {
     /// The part about the ring and its nodes.
     pub fn response(&self) -> ViewResponse {
-        let charter = &*self.status.charter;
-        let ring = charter.ring();
+        let ring_config = &*self.status.ring_config;
+        let ring = ring_config.ring();
         let told = self.told();
         let mut nodes: Vec<(NodeId, ViewNode)> = told.ids().into_iter().map(|id| (id, self.node(id))).collect();
         nodes.sort_by(|(one_id, one), (other_id, other)| (&one.name, one_id).cmp(&(&other.name, other_id)));
@@ -58,12 +58,12 @@ impl View<'_> {
     }
 
     fn told(&self) -> view::View<'_> {
-        view::View { version: self.status.version, charter: &self.status.charter, known: self.known }
+        view::View { version: self.status.version, ring_config: &self.status.ring_config, known: self.known }
     }
 
     fn node(&self, id: NodeId) -> ViewNode {
-        let charter = &*self.status.charter;
-        let (member, told) = (charter.ring().member(id), self.told());
+        let ring_config = &*self.status.ring_config;
+        let (member, told) = (ring_config.ring().member(id), self.told());
         let unheard = NodeInfo::default();
         let (info, state) = told.known(id).map_or((&unheard, PeerState::Unknown), |known| (&known.info, known.state));
         ViewNode {
@@ -72,9 +72,9 @@ impl View<'_> {
             zone: member.map_or_else(|| info.zone.clone(), |member| member.zone.clone()),
             weight: member.map_or(info.weight, |member| member.weight),
             member: member.is_some(),
-            leaver: charter.leavers().contains(&id),
+            leaver: ring_config.leavers().contains(&id),
             behind: told.is_behind(id),
-            ring_incarnation: charter.voter(id).map_or(0, |voter| voter.incarnation),
+            ring_incarnation: ring_config.voter(id).map_or(0, |voter| voter.incarnation),
             incarnation: info.incarnation,
             state: state_name(state, info.phase).to_owned(),
             refilling: info.refilling,
@@ -89,7 +89,7 @@ impl View<'_> {
             last_heard_ms: self.heard_ms.get(&id).copied().unwrap_or_default(),
             client_address: info.client_addr.clone(),
             peer_address: info.peer_addr.clone(),
-            tokens: tokens(charter.ring(), id),
+            tokens: tokens(ring_config.ring(), id),
             trusted: info.trusted.clone(),
             certificate_signed_by: info.certificate_signed_by.clone(),
             certificate_until_s: info.certificate_until_s,

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 use bytes::Bytes;
 use dynamo_ring::{
     NodeId,
-    charter::{Charter, Move, Proposed},
+    ring_config::{Move, Proposed, RingConfig},
 };
 use dynamo_version::SiblingSet;
 use dynamo_wire::{
@@ -51,7 +51,7 @@ fn put(key: &'static str) -> PutRequest {
 }
 
 /// A ring change, before and after its end, in which the member `leaves` gives all its data to the other.
-fn without(first: &Charter, leaves: NodeId) -> [Charter; 2] {
+fn without(first: &RingConfig, leaves: NodeId) -> [RingConfig; 2] {
     let ring = first.ring();
     let members: Vec<_> = ring.members().iter().filter(|member| member.id != leaves).cloned().collect();
     let to = members[0].id;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use dynamo_frames::{Call, Exchange, Incoming, Opened, Queue};
 use dynamo_maintenance::{Answer, Question};
 use dynamo_node::config::{Config, Setting, load};
-use dynamo_ring::{NodeId, charter::Charter, register::Value};
+use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PEER_PROTOCOL, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA,
@@ -122,8 +122,8 @@ impl One {
         self.first().ring().members().iter().find(|member| member.name == name).unwrap().id
     }
 
-    pub fn first(&self) -> Charter {
-        Charter::first(self.config.first_ring().unwrap())
+    pub fn first(&self) -> RingConfig {
+        RingConfig::first(self.config.first_ring().unwrap())
     }
 
     /// Opens a connection as the peer `from`, which knows these protocol versions. Returns the node's answer.
@@ -197,13 +197,13 @@ impl One {
 
     /// Tells the node that these ring configurations were chosen, one after the other. Waits until it uses the last
     /// one.
-    pub async fn learns(&self, charters: &[Charter]) -> u64 {
+    pub async fn learns(&self, ring_configs: &[RingConfig]) -> u64 {
         let first = self.first();
         let mut value = Value::first(first.voters(), first.encode()).unwrap();
-        for charter in charters {
-            value = value.next(charter.voters(), charter.encode()).unwrap();
+        for ring_config in ring_configs {
+            value = value.next(ring_config.voters(), ring_config.encode()).unwrap();
         }
-        let epoch = charters.last().unwrap().ring().epoch();
+        let epoch = ring_configs.last().unwrap().ring().epoch();
         self.question(&Question::Tell(value)).await;
         // The node shows that it has the new ring when it no longer refuses a member's write of that epoch as too new.
         until(async || {

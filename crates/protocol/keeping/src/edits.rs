@@ -9,9 +9,8 @@ use std::{
 use dynamo_gossip::{NodeInfo, PeerState};
 use dynamo_maintenance::step::sources_needed;
 use dynamo_ring::{
-    Member, NodeId, Ring,
-    charter::{Charter, Move, Proposed},
-    planner,
+    Member, NodeId, Ring, planner,
+    ring_config::{Move, Proposed, RingConfig},
 };
 
 /// A change that an administrator wants for one node, which is given by its name.
@@ -78,9 +77,9 @@ pub enum Next {
     /// Nothing would change.
     Nothing,
     /// The cluster stops waiting for nodes that left.
-    Released(Charter),
+    Released(RingConfig),
     /// A change begins, with this many steps.
-    Begun(Charter, usize),
+    Begun(RingConfig, usize),
 }
 
 /// A node, as this one knows it.
@@ -113,7 +112,7 @@ pub struct Wanted {
 /// Checks edits against a ring configuration.
 pub struct Edits<'a> {
     /// The ring configuration.
-    pub charter: &'a Charter,
+    pub ring_config: &'a RingConfig,
     /// All nodes that are known.
     pub known: &'a [Known],
     /// Whether the administrator accepts fewer than N nodes or zones.
@@ -169,14 +168,14 @@ impl Edits<'_> {
             return Err(is_blocked(blocked));
         }
         let steps = wanted.proposed.steps.len();
-        if let Some(charter) = self.charter.release(&wanted.proposed.lost).filter(|_| steps == 0) {
-            return Ok(Next::Released(charter));
+        if let Some(ring_config) = self.ring_config.release(&wanted.proposed.lost).filter(|_| steps == 0) {
+            return Ok(Next::Released(ring_config));
         }
         if steps == 0 {
             return Ok(Next::Nothing);
         }
-        let charter = self.charter.begin(version + 1, wanted.proposed);
-        Ok(Next::Begun(charter.map_err(|error| EditError::Unfit(error.to_string()))?, steps))
+        let ring_config = self.ring_config.begin(version + 1, wanted.proposed);
+        Ok(Next::Begun(ring_config.map_err(|error| EditError::Unfit(error.to_string()))?, steps))
     }
 
     /// If all edits remove nodes that have already left, the cluster stops waiting for these. Nothing moves, and `lost`
@@ -186,21 +185,21 @@ impl Edits<'_> {
         for edit in edits {
             let Edit::Remove { node } = edit else { return Ok(None) };
             // The node may be given by its id. `dynamo ring status` shows the id if no node remembers the name.
-            let nameless = node.parse().ok().filter(|id| self.charter.leavers().contains(id));
+            let nameless = node.parse().ok().filter(|id| self.ring_config.leavers().contains(id));
             if let Some(id) = nameless.filter(|id| self.known.iter().all(|known| known.info.id != *id)) {
                 warnings.push(format!("{id} left and may still hold something: what only it has is lost"));
                 lost.push(id);
                 continue;
             }
             let known = self.named(node)?;
-            if !self.charter.leavers().contains(&known.info.id) {
+            if !self.ring_config.leavers().contains(&known.info.id) {
                 return Ok(None);
             }
             not_alive(known)?;
             warnings.push(format!("{node} left and may still hold something: what only it has is lost"));
             lost.push(known.info.id);
         }
-        let ring = self.charter.ring();
+        let ring = self.ring_config.ring();
         let (what, members, lives) =
             ("nodes that left are given up".to_owned(), ring.members().to_vec(), BTreeMap::new());
         let proposed = Proposed { what, members, steps: vec![], lost, accept_loss: false, lives };
@@ -210,11 +209,11 @@ impl Edits<'_> {
 
     /// Why no change can begin now.
     fn under_way(&self) -> Vec<String> {
-        under_way(self.charter).into_iter().collect()
+        under_way(self.ring_config).into_iter().collect()
     }
 
     fn planned(&self, edits: &[Edit]) -> Result<Wanted, EditError> {
-        let ring = self.charter.ring();
+        let ring = self.ring_config.ring();
         let mut members: BTreeMap<NodeId, Member> =
             ring.members().iter().map(|member| (member.id, member.clone())).collect();
         let mut change = Change::default();
@@ -272,7 +271,7 @@ impl Edits<'_> {
     /// The tokens of a node that is down go to one other node. So only the copies of the node that is down are made
     /// again.
     fn replaced(&self, pairs: &[(&str, &str)]) -> Result<Wanted, EditError> {
-        let ring = self.charter.ring();
+        let ring = self.ring_config.ring();
         let mut members = ring.members().to_vec();
         let (mut change, mut heirs) = (Change::default(), BTreeMap::new());
         for (old, new) in pairs {
@@ -319,7 +318,7 @@ impl Edits<'_> {
     ) -> Result<Wanted, EditError> {
         let blocked_by = self.under_way();
         let down = self.known.iter().filter(|known| !matches!(known.state, PeerState::Up | PeerState::Suspect));
-        let down = down.filter(|known| self.charter.ring().member(known.info.id).is_some());
+        let down = down.filter(|known| self.ring_config.ring().member(known.info.id).is_some());
         let down = down.filter(|known| !change.lost.contains(&known.info.id));
         let down = down.map(|known| {
             format!(
@@ -336,7 +335,7 @@ impl Edits<'_> {
 
     /// Warns about members that are being refilled. They are no source for what moves until they are complete.
     fn being_filled(&self, lost: &[NodeId]) -> Vec<String> {
-        let member = |known: &&Known| self.charter.ring().member(known.info.id).is_some();
+        let member = |known: &&Known| self.ring_config.ring().member(known.info.id).is_some();
         let filled = |known: &&Known| known.info.refilling > 0 && !lost.contains(&known.info.id) && !self.accept_loss;
         let says = |known: &Known| {
             format!(
@@ -350,7 +349,7 @@ impl Edits<'_> {
     /// Checks whether enough homes are left so that one of them has each write that W nodes acknowledged. If a loss was
     /// accepted, returns the sentence that says what may be lost.
     fn check_sources(&self, lost: &[NodeId]) -> Result<Option<String>, EditError> {
-        let (ring, mut short) = (self.charter.ring(), 0);
+        let (ring, mut short) = (self.ring_config.ring(), 0);
         for partition in ring.partitions().iter() {
             let homes = ring.preference_list(partition);
             let gone = homes.iter().filter(|id| lost.contains(id)).count();
@@ -376,10 +375,10 @@ impl Edits<'_> {
         if members.is_empty() {
             return Err(EditError::Unfit("the last node can't leave: stop the cluster instead".to_owned()));
         }
-        let n = usize::from(self.charter.ring().n());
+        let n = usize::from(self.ring_config.ring().n());
         let zones =
             |members: &[Member]| members.iter().map(|member| member.zone.clone()).collect::<BTreeSet<_>>().len();
-        let (before, after) = (self.charter.ring().members(), members);
+        let (before, after) = (self.ring_config.ring().members(), members);
         let fewer = |what: &str, before: usize, after: usize| {
             if self.allow_fewer || after >= n.min(before) {
                 return Ok(());
@@ -406,7 +405,7 @@ impl Edits<'_> {
 
     fn member(&self, name: &str) -> Result<&Known, EditError> {
         let known = self.named(name)?;
-        if self.charter.ring().member(known.info.id).is_none() {
+        if self.ring_config.ring().member(known.info.id).is_none() {
             return Err(EditError::Unfit(format!(
                 "{name} is no member of the ring: nothing was changed; `dynamo ring` shows the members"
             )));
@@ -416,11 +415,11 @@ impl Edits<'_> {
 
     fn newcomer(&self, name: &str) -> Result<&Known, EditError> {
         let known = self.named(name)?;
-        if self.charter.ring().member(known.info.id).is_some() {
+        if self.ring_config.ring().member(known.info.id).is_some() {
             return Err(EditError::Unfit(format!("{name} is a member of the ring already: nothing was changed")));
         }
-        let gone = dynamo_ring::charter::Gone { id: known.info.id, incarnation: known.info.incarnation };
-        if self.charter.gone().contains(&gone) {
+        let gone = dynamo_ring::ring_config::Gone { id: known.info.id, incarnation: known.info.incarnation };
+        if self.ring_config.gone().contains(&gone) {
             return Err(EditError::Unfit(format!(
                 "{name} left this cluster with the data that it has: nothing was changed; start it with an empty data directory, or with node.retired={}, which empties the one that it has",
                 known.info.incarnation
@@ -437,7 +436,7 @@ impl Edits<'_> {
 
     /// A new node that speaks another protocol version than the members could not exchange anything with them.
     fn check_protocol(&self, newcomer: &Known) -> Result<(), EditError> {
-        let members = self.known.iter().filter(|known| self.charter.ring().member(known.info.id).is_some());
+        let members = self.known.iter().filter(|known| self.ring_config.ring().member(known.info.id).is_some());
         let mut why = members.filter_map(|member| (self.mismatch)(&newcomer.info, &member.info));
         why.next().map_or(Ok(()), |why| Err(EditError::Unfit(why)))
     }
@@ -454,9 +453,9 @@ impl Edits<'_> {
 ///
 /// # Errors
 /// No change is under way, it is another one, or it is already being taken back.
-pub fn cancelled(charter: &Charter, asked: u64) -> Result<(Charter, u64), EditError> {
-    let next = charter.cancel().map_err(|error| EditError::Unfit(error.to_string()))?;
-    let change = charter.change().map_or(0, |change| change.id);
+pub fn cancelled(ring_config: &RingConfig, asked: u64) -> Result<(RingConfig, u64), EditError> {
+    let next = ring_config.cancel().map_err(|error| EditError::Unfit(error.to_string()))?;
+    let change = ring_config.change().map_or(0, |change| change.id);
     if asked != 0 && asked != change {
         return Err(EditError::Unfit(format!(
             "change {change} is under way, not change {asked}, which has ended: nothing was changed"
@@ -471,8 +470,8 @@ pub fn is_blocked(what: &str) -> EditError {
 }
 
 /// A sentence that says that a change is under way, and what to do about it.
-pub fn under_way(charter: &Charter) -> Option<String> {
-    let change = charter.change()?;
+pub fn under_way(ring_config: &RingConfig) -> Option<String> {
+    let change = ring_config.change()?;
     let (id, what) = (change.id, &change.what);
     Some(format!("change {id} is under way ({what}): wait for its end, or take it back with `dynamo ring cancel`"))
 }

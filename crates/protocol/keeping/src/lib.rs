@@ -1,7 +1,7 @@
-//! Connects `keeper` and `storage`: it turns what a keeper asks of its store into the store's operations, and their
+//! Connects `maintenance` and `storage`: it turns what a keeper asks of its store into the store's operations, and their
 //! results into what the keeper is told (§4.7, 4.9).
 //!
-//! `keeper` knows no store, and `storage` knows no keeper. A driver of both needs this crate: `node` with threads, and
+//! `maintenance` knows no store, and `storage` knows no keeper. A driver of both needs this crate: `node` with threads, and
 //! `sim` in virtual time. A [`Task`] is one thing that the keeper asked for. The driver submits its [`Asked`]
 //! operations in their order and gives the task the result of each, in any order. After the last one the task says what
 //! to tell the keeper.

@@ -1,7 +1,7 @@
 //! What a node that is to be removed still has, and so whether anything would be lost with it (§4.9).
 
 use dynamo_gossip::PeerState;
-use dynamo_ring::charter::{Charter, Gone};
+use dynamo_ring::ring_config::{Gone, RingConfig};
 
 use crate::edits::Known;
 
@@ -26,15 +26,15 @@ pub struct Receipt {
 
 impl Receipt {
     /// The receipt of a node, from what the register (at this version) and gossip know.
-    pub fn of(charter: &Charter, version: u64, known: &Known) -> Receipt {
-        let (ring, id) = (charter.ring(), known.info.id);
+    pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> Receipt {
+        let (ring, id) = (ring_config.ring(), known.info.id);
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
         let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, id)).count();
         let (leftovers, hints) = (known.info.leftovers, known.info.load.hints_held);
         let incarnation = known.info.incarnation;
-        let left = charter.gone().contains(&Gone { id, incarnation });
+        let left = ring_config.gone().contains(&Gone { id, incarnation });
         let mut receipt = Receipt { tokens, homes, leftovers, hints, incarnation, left, missing: Vec::new() };
-        receipt.missing = receipt.missing(charter, version, known);
+        receipt.missing = receipt.missing(ring_config, version, known);
         receipt
     }
 
@@ -43,11 +43,11 @@ impl Receipt {
         self.missing.is_empty()
     }
 
-    fn missing(&self, charter: &Charter, version: u64, known: &Known) -> Vec<String> {
+    fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known) -> Vec<String> {
         let Receipt { tokens, homes, leftovers, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
-        let joining = charter.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
-        let gone = charter.gone().iter().filter(|gone| gone.id == id);
+        let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
+        let gone = ring_config.gone().iter().filter(|gone| gone.id == id);
         let last_gone = gone.map(|gone| gone.incarnation).max().unwrap_or(0);
         let mut missing = Vec::new();
         let mut lacks = |lacks: bool, what: String| missing.extend(lacks.then_some(what));
@@ -56,7 +56,7 @@ impl Receipt {
         lacks(known.info.ring_version < version, "it has not said yet that it knows the present ring".to_owned());
         lacks(leftovers > 0, format!("it still has records of {leftovers} partitions that it hands over"));
         lacks(hints > 0, format!("it still holds {hints} hints for others"));
-        let waited_for = charter.leavers().contains(&id);
+        let waited_for = ring_config.leavers().contains(&id);
         lacks(waited_for, "it has not yet told the register that it holds nothing for others".to_owned());
         lacks(incarnation == 0, "it has not said yet who it is".to_owned());
         // A disk whose incarnation began after the last one that left never was a member's. Of an older disk no node

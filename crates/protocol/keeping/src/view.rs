@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_ring::{
     Member, NodeId, Ring,
-    charter::{self, Charter},
+    ring_config::{self, RingConfig},
 };
 
 use crate::edits::Known;
@@ -16,7 +16,7 @@ pub struct View<'a> {
     /// The register's version.
     pub version: u64,
     /// The ring configuration of that version.
-    pub charter: &'a Charter,
+    pub ring_config: &'a RingConfig,
     /// Every node that gossip knows.
     pub known: &'a [Known],
 }
@@ -37,9 +37,11 @@ pub struct Moves {
 impl View<'_> {
     /// All nodes that the register names or gossip knows.
     pub fn ids(&self) -> BTreeSet<NodeId> {
-        let members = self.charter.ring().members().iter();
-        let moving = self.charter.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
-        let registered = members.chain(moving).map(|member| member.id).chain(self.charter.leavers().iter().copied());
+        let members = self.ring_config.ring().members().iter();
+        let moving =
+            self.ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
+        let registered =
+            members.chain(moving).map(|member| member.id).chain(self.ring_config.leavers().iter().copied());
         registered.chain(self.known.iter().map(|known| known.info.id)).collect()
     }
 
@@ -50,27 +52,28 @@ impl View<'_> {
 
     /// A node's name, from the ring configuration or from gossip.
     pub fn name(&self, id: NodeId) -> Option<String> {
-        let moving = self.charter.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
-        let registered = self.charter.ring().members().iter().chain(moving).find(|member| member.id == id);
+        let moving =
+            self.ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
+        let registered = self.ring_config.ring().members().iter().chain(moving).find(|member| member.id == id);
         registered.map(|member| member.name.clone()).or_else(|| self.known(id).map(|known| known.info.name.clone()))
     }
 
     /// Whether a member has not said yet that it goes by this version of the ring.
     pub fn is_behind(&self, id: NodeId) -> bool {
         let version = self.known(id).map_or(0, |known| known.info.ring_version);
-        self.charter.ring().member(id).is_some() && version < self.version
+        self.ring_config.ring().member(id).is_some() && version < self.version
     }
 
     /// All different preference lists.
     pub fn homes(&self) -> BTreeSet<Vec<NodeId>> {
-        let ring = self.charter.ring();
+        let ring = self.ring_config.ring();
         ring.partitions().iter().map(|partition| ring.preference_list(partition).to_vec()).collect()
     }
 
     /// The last incarnation of each node that must not return.
     pub fn last_gone(&self) -> BTreeMap<NodeId, u64> {
         let mut last: BTreeMap<NodeId, u64> = BTreeMap::new();
-        for gone in self.charter.gone() {
+        for gone in self.ring_config.gone() {
             let life = last.entry(gone.id).or_default();
             *life = gone.incarnation.max(*life);
         }
@@ -79,14 +82,15 @@ impl View<'_> {
 
     /// The nodes that come and go, if a change is under way.
     pub fn moves(&self) -> Option<Moves> {
-        let change = self.charter.change()?;
+        let change = self.ring_config.change()?;
         let absent = |from: &[Member], id: NodeId| from.iter().all(|member| member.id != id);
         let only = |these: &[Member], others: &[Member]| -> Vec<NodeId> {
             these.iter().map(|member| member.id).filter(|id| absent(others, *id)).collect()
         };
         let (joins, leaves) = (only(&change.members, &change.origin), only(&change.origin, &change.members));
         let lost = leaves.iter().copied().filter(|id| change.lost.contains(id));
-        let heirs: Vec<(NodeId, Option<NodeId>)> = lost.map(|id| (id, heir(self.charter.ring(), change, id))).collect();
+        let heirs: Vec<(NodeId, Option<NodeId>)> =
+            lost.map(|id| (id, heir(self.ring_config.ring(), change, id))).collect();
         let replaces = heirs.iter().filter_map(|(node, with)| Some((*node, with.filter(|with| joins.contains(with))?)));
         let replaces: Vec<(NodeId, NodeId)> = replaces.collect();
         let removes = heirs.iter().map(|(node, _)| *node).filter(|id| replaces.iter().all(|(node, _)| node != id));
@@ -96,7 +100,7 @@ impl View<'_> {
 
 /// The node that gets all tokens of a node which is down for good, if there is a single one. Tokens that a step has
 /// already moved are found in the steps that would undo it.
-fn heir(ring: &Ring, change: &charter::RingChange, lost: NodeId) -> Option<NodeId> {
+fn heir(ring: &Ring, change: &ring_config::RingChange, lost: NodeId) -> Option<NodeId> {
     let moved = change.undo.iter().flatten().filter(|step| step.to == lost).map(|step| ring.owner(step.partition).id);
     let ahead = change.steps.iter().flatten().filter(|step| ring.owner(step.partition).id == lost).map(|step| step.to);
     let heirs: BTreeSet<NodeId> = moved.chain(ahead).collect();

@@ -5,12 +5,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dynamo_ring::{Partition, Ring, charter::Charter, register::Value};
+use dynamo_ring::{Partition, Ring, register::Value, ring_config::RingConfig};
 
 use crate::{
     effect::{Effect, Effects, StoreAsk},
     fill::Fill,
-    keeper::{Asked, Keeper, OWN_REQUEST, Situation, Ticket, WHOLE_KEY, encode_whole},
+    maintenance::{Asked, Maintenance, OWN_REQUEST, Situation, Ticket, WHOLE_KEY, encode_whole},
     message::Question,
     registry::{KNOWN_KEY, RegistryEffect},
     step::Step,
@@ -70,7 +70,7 @@ pub(crate) struct Learning {
     next: Option<Value>,
 }
 
-impl Keeper {
+impl Maintenance {
     /// A value is chosen. The node fences, then stores the value.
     pub(crate) fn learn(&mut self, value: Value, at: &Situation<'_>, effects: &mut Effects) {
         if let Some(learning) = &mut self.learning {
@@ -86,18 +86,18 @@ impl Keeper {
         if self.refused.holds(at.now) {
             return self.refused.keep(value);
         }
-        let Ok(charter) = Charter::decode(value.payload()) else { return };
-        if !self.may_go_by(&value, &charter) {
+        let Ok(ring_config) = RingConfig::decode(value.payload()) else { return };
+        if !self.may_go_by(&value, &ring_config) {
             return;
         }
-        let partitions = changed(self.registry.charter().ring(), charter.ring(), self.me);
-        let floor = floor(self.registry.charter(), &charter, self.me);
+        let partitions = changed(self.registry.ring_config().ring(), ring_config.ring(), self.me);
+        let floor = floor(self.registry.ring_config(), &ring_config, self.me);
         let fenced = partitions.is_empty() && floor == 0;
         self.learning = Some(Learning { value, fenced, kept: false, next: None });
         if fenced {
             self.keep_learnt(at, effects);
         } else {
-            let epoch = charter.ring().epoch();
+            let epoch = ring_config.ring().epoch();
             self.fenced_to = self.fenced_to.max(epoch);
             self.store(Ticket::LearntFence, StoreAsk::Fence { partitions, epoch, floor }, effects);
         }
@@ -142,7 +142,7 @@ impl Keeper {
 
     fn adopt(&mut self, at: &Situation<'_>, effects: &mut Effects) {
         let Some(Learning { value, next, fenced: true, kept: true }) = self.learning.take() else { return };
-        let before = self.registry.charter().ring().clone();
+        let before = self.registry.ring_config().ring().clone();
         if self.registry.on_known(value.clone()) == Ok(true) {
             self.adopted(&before, at, effects);
         }
@@ -152,14 +152,14 @@ impl Keeper {
     }
 
     fn adopted(&mut self, before: &Ring, at: &Situation<'_>, effects: &mut Effects) {
-        let charter: Arc<Charter> = self.registry.charter().clone();
-        let turned = charter.ring().epoch() != before.epoch();
-        effects.push(Effect::Adopt { version: self.version(), charter: charter.clone() });
+        let ring_config: Arc<RingConfig> = self.registry.ring_config().clone();
+        let turned = ring_config.ring().epoch() != before.epoch();
+        effects.push(Effect::Adopt { version: self.version(), ring_config: ring_config.clone() });
         if turned {
             self.sealed.clear();
             self.look_at_whole(before, effects);
             let mut out = Vec::new();
-            self.jobs.on_epoch(charter.ring().epoch(), &mut out);
+            self.jobs.on_epoch(ring_config.ring().epoch(), &mut out);
             self.job_effects(out, at, effects);
         }
         self.next_look = 0;
@@ -174,8 +174,8 @@ impl Keeper {
     /// Updates which partitions are complete. A partition that this epoch switch gave to the node is complete if the
     /// node has everything from as many sources as needed. A partition that it took away is not.
     fn look_at_whole(&mut self, before: &Ring, effects: &mut Effects) {
-        let charter = self.registry.charter().clone();
-        let ring = charter.ring();
+        let ring_config = self.registry.ring_config().clone();
+        let ring = ring_config.ring();
         let old = self.whole.clone();
         for partition in ring.partitions().iter() {
             let at = usize::from(partition.0);
@@ -203,8 +203,8 @@ impl Keeper {
 
     /// Works out what the ring configuration means for this node.
     pub(crate) fn look_at_step(&mut self) {
-        let charter = self.registry.charter().clone();
-        self.step = Step::of(self.version(), &charter);
+        let ring_config = self.registry.ring_config().clone();
+        self.step = Step::of(self.version(), &ring_config);
         (self.sealing, self.fetched, self.next_ask) = (false, 0, 0);
         let me = self.me;
         let fill = |affected: &crate::step::Affected| {
@@ -215,7 +215,7 @@ impl Keeper {
             (affected.partition, Fill::new(affected.partition, sources))
         };
         self.fills = self.step.iter().flat_map(|step| step.gained_by(me)).map(fill).collect();
-        let ring = charter.ring();
+        let ring = ring_config.ring();
         let mut refills = BTreeMap::new();
         for partition in ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)) {
             if !self.whole[usize::from(partition.0)] {
@@ -245,16 +245,16 @@ impl Keeper {
     /// value that no other node has learnt. Then it refuses all requests, and no node would ever tell it why. So it
     /// asks the register, by making an epoch switch of its own. That finds the value if it was chosen.
     pub(crate) fn look_ahead_of_the_ring(&mut self, at: &Situation<'_>, effects: &mut Effects) {
-        let charter = self.charter().clone();
-        let ahead = self.fenced_to > charter.ring().epoch() && charter.change().is_none();
-        if !ahead || self.learning.is_some() || charter.ring().member(self.me).is_none() {
+        let ring_config = self.ring_config().clone();
+        let ahead = self.fenced_to > ring_config.ring().epoch() && ring_config.change().is_none();
+        if !ahead || self.learning.is_some() || ring_config.ring().member(self.me).is_none() {
             self.ahead_since = None;
             return;
         }
         let since = *self.ahead_since.get_or_insert(at.now);
         if at.now >= since.saturating_add(AHEAD_US) && !self.registry.is_changing() {
             self.ahead_since = Some(at.now);
-            self.change(OWN_REQUEST, self.version(), charter.renew(), at, effects);
+            self.change(OWN_REQUEST, self.version(), ring_config.renew(), at, effects);
         }
     }
 
@@ -276,7 +276,7 @@ impl Keeper {
 /// The epoch below which the node accepts nothing at all any more, or 0 if that stays the same. A node that has left
 /// accepts nothing older than the ring that it is not in. So when it says that it holds nothing for others, that
 /// remains true.
-fn floor(before: &Charter, after: &Charter, me: dynamo_ring::NodeId) -> u64 {
+fn floor(before: &RingConfig, after: &RingConfig, me: dynamo_ring::NodeId) -> u64 {
     let epoch = after.ring().epoch();
     let outside = after.ring().member(me).is_none() && epoch > before.ring().epoch();
     let barrier = after.last_barrier().epoch;

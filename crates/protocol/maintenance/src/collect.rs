@@ -32,7 +32,7 @@ use self::{
 };
 use crate::{
     effect::{Effects, StoreAsk, StoreDone},
-    keeper::{Asked, Keeper, OWN_REQUEST, Situation, Ticket, with_tree},
+    maintenance::{Asked, Maintenance, OWN_REQUEST, Situation, Ticket, with_tree},
     message::Answer,
 };
 
@@ -156,7 +156,7 @@ impl Collecting {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// The state of tombstone collection.
     pub fn collecting(&self) -> CollectStatus {
         CollectStatus {
@@ -215,7 +215,7 @@ impl Keeper {
         };
         let current = version == self.version() && self.learning.is_none();
         match stage {
-            Stage::Open => reply.done = current && self.charter().change().is_none(),
+            Stage::Open => reply.done = current && self.ring_config().change().is_none(),
             Stage::List if current => self.list(round, at, &mut reply),
             Stage::Promise if current => self.promise(round, &mut reply, effects),
             Stage::Passed if current => self.pass(round, &mut reply, effects),
@@ -227,8 +227,8 @@ impl Keeper {
 
     fn list(&mut self, round: u64, at: &Situation<'_>, reply: &mut RoundReply) {
         if self.collecting.part.as_ref().is_none_or(|part| part.round != round) {
-            let charter = self.charter().clone();
-            let ring = charter.ring();
+            let ring_config = self.ring_config().clone();
+            let ring = ring_config.ring();
             let owned = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == self.me);
             let listing = Listing::new(owned.map(|partition| partition.0));
             let (promise, passed) = (Promise::Not, Passed::Not);
@@ -257,7 +257,7 @@ impl Keeper {
 
     /// The partitions of which this node has nothing except what it has as a home.
     fn empty_handed(&self, at: &Situation<'_>) -> BTreeSet<u16> {
-        let ring = self.charter().ring();
+        let ring = self.ring_config().ring();
         let free = |partition: &Partition| {
             let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);
             !self.leftovers.contains_key(&partition.0) && (ring.is_home(*partition, self.me) || empty())
@@ -280,7 +280,7 @@ impl Keeper {
     }
 
     fn pass(&mut self, round: u64, reply: &mut RoundReply, effects: &mut Effects) {
-        if self.charter().last_barrier().round != round {
+        if self.ring_config().last_barrier().round != round {
             return;
         }
         let Some(part) = self.collecting.part.as_mut().filter(|part| part.round == round) else { return };
@@ -332,14 +332,14 @@ impl Keeper {
     }
 
     fn may_be_released(&self, at: &Situation<'_>) -> bool {
-        let charter = self.charter();
+        let ring_config = self.ring_config();
         let empty = |partition: Partition| with_tree(at.trees, partition.0, |tree: &Tree| tree.root() == 0);
-        charter.leavers().contains(&self.me)
-            && charter.change().is_none()
+        ring_config.leavers().contains(&self.me)
+            && ring_config.change().is_none()
             && self.learning.is_none()
             && !self.registry.is_changing()
             && self.leftovers.is_empty()
-            && charter.ring().partitions().iter().all(empty)
+            && ring_config.ring().partitions().iter().all(empty)
     }
 
     fn release(&mut self, done: StoreDone, at: &Situation<'_>, effects: &mut Effects) {
@@ -347,8 +347,8 @@ impl Keeper {
         if !nothing || !self.may_be_released(at) {
             return;
         }
-        if let Some(charter) = self.charter().release(&[self.me]) {
-            self.change(OWN_REQUEST, self.version(), charter, at, effects);
+        if let Some(ring_config) = self.ring_config().release(&[self.me]) {
+            self.change(OWN_REQUEST, self.version(), ring_config, at, effects);
         }
     }
 }

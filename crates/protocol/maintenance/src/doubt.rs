@@ -5,7 +5,7 @@
 //! Such a disk is harmless as long as no *barrier* was passed since it was written, because everything that was
 //! collected before was collected at this disk as well. So the node adopts no ring configuration whose last barrier
 //! differs from the one that the disk knows.
-//! - If there is such a configuration, the disk has to be emptied first ([`Keeper::is_to_be_emptied`]).
+//! - If there is such a configuration, the disk has to be emptied first ([`Maintenance::is_to_be_emptied`]).
 //! - If there is none, the disk is beyond doubt from then on, and the node stores that. The proof is that a majority of
 //!   the register, or every other member, knows no newer configuration. No round of collection can pass meanwhile,
 //!   because this node makes no promise.
@@ -20,11 +20,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_ring::{NodeId, charter::Charter, register::Value};
+use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 
 use crate::{
     effect::{Effects, StoreAsk},
-    keeper::{Asked, Keeper, Situation, Ticket},
+    maintenance::{Asked, Maintenance, Situation, Ticket},
     message::Question,
 };
 
@@ -73,8 +73,8 @@ impl Doubt {
     }
 
     /// The ring configuration that waits to be adopted.
-    pub(crate) fn withheld(&self) -> Option<Charter> {
-        self.withheld.as_ref().and_then(|value| Charter::decode(value.payload()).ok())
+    pub(crate) fn withheld(&self) -> Option<RingConfig> {
+        self.withheld.as_ref().and_then(|value| RingConfig::decode(value.payload()).ok())
     }
 
     /// A member has said by which version of the register it goes.
@@ -88,7 +88,7 @@ impl Doubt {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// Whether this disk's records may be older than what was collected since. Until it is known that they are not,
     /// this node serves no request of a newer epoch than its own, and hands on no hints.
     pub fn in_doubt(&self) -> bool {
@@ -103,8 +103,8 @@ impl Keeper {
 
     /// Whether this node may adopt a ring configuration with what is on its disk. If not, the configuration is kept for
     /// later, or the disk has to be emptied.
-    pub(crate) fn may_go_by(&mut self, value: &Value, charter: &Charter) -> bool {
-        if charter.last_barrier() == self.charter().last_barrier() || !self.in_doubt() {
+    pub(crate) fn may_go_by(&mut self, value: &Value, ring_config: &RingConfig) -> bool {
+        if ring_config.last_barrier() == self.ring_config().last_barrier() || !self.in_doubt() {
             return !self.doubt.to_be_emptied;
         }
         if !self.recall.known() {
@@ -164,11 +164,11 @@ impl Keeper {
                 }
             }
         }
-        let member = self.charter().ring().member(self.me).is_some();
+        let member = self.ring_config().ring().member(self.me).is_some();
         let free = self.learning.is_none() && !self.registry.is_changing();
         if member && free && at.now >= self.doubt.next_register {
             self.doubt.next_register = at.now.saturating_add(REGISTER_US + at.random % REGISTER_US);
-            let same = self.charter().as_ref().clone();
+            let same = self.ring_config().as_ref().clone();
             self.change(DOUBT_REQUEST, version, same, at, effects);
         }
     }

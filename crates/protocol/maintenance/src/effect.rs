@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_ring::{NodeId, charter::Charter};
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_transfer::{Record, Stored};
 
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
 /// What the driver has to do.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Ask a node. Report the result with [`Keeper::on_answer`](crate::Keeper::on_answer), once.
+    /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Keeper::on_answer), once.
     Ask {
         /// The node.
         to: NodeId,
@@ -26,14 +26,14 @@ pub enum Effect {
         /// The question.
         question: Question,
     },
-    /// Answer a question that [`Keeper::on_question`](crate::Keeper::on_question) was given.
+    /// Answer a question that [`Maintenance::on_question`](crate::Keeper::on_question) was given.
     Answer {
         /// The driver's name for the question.
         call: u64,
         /// The answer.
         answer: Answer,
     },
-    /// Do this with the store. Report the result with [`Keeper::on_stored`](crate::Keeper::on_stored), once. Apply
+    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Keeper::on_stored), once. Apply
     /// changes in the order in which they are given.
     Store {
         /// The number of this operation.
@@ -46,7 +46,7 @@ pub enum Effect {
         /// The register's version.
         version: u64,
         /// The ring configuration.
-        charter: Arc<Charter>,
+        ring_config: Arc<RingConfig>,
     },
     /// By partition: whether this node is complete, which means that it has everything that it acknowledged in any
     /// incarnation. It refuses strict reads of the other partitions.

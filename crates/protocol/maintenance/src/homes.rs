@@ -6,15 +6,15 @@ use dynamo_transfer::{Ended, Purpose, RootsReply, ScheduleEffect, ScheduleEffect
 use crate::{
     effect::Effects,
     jobs::{Job, Why},
-    keeper::{Asked, Keeper, Situation, with_tree},
+    maintenance::{Asked, Maintenance, Situation, with_tree},
     message::Question,
 };
 
-impl Keeper {
+impl Maintenance {
     /// The settled ring has changed, so other homes have to be equal.
     pub(crate) fn schedule_ring(&mut self, now: u64) {
-        let (me, charter) = (self.me, self.charter().clone());
-        let ring = charter.ring();
+        let (me, ring_config) = (self.me, self.ring_config().clone());
+        let ring = ring_config.ring();
         let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)).map(|partition| {
             let others = ring.preference_list(partition).into_iter().filter(|id| *id != me).collect();
             (partition.0, others)

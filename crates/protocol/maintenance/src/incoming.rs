@@ -6,11 +6,11 @@ use dynamo_ring::NodeId;
 
 use crate::{
     effect::{Effect, Effects, StoreDone},
-    keeper::{Asked, Keeper, Situation, Ticket, with_tree},
+    maintenance::{Asked, Maintenance, Situation, Ticket, with_tree},
     message::{Answer, Question},
 };
 
-impl Keeper {
+impl Maintenance {
     /// A question of another node. [`Effect::Answer`] returns `call`, at most once.
     pub fn on_question(
         &mut self,
@@ -121,7 +121,7 @@ impl Keeper {
             Ticket::LearntValue => self.learnt(false, kept, at, effects),
             Ticket::Sealed(epoch, partitions) => {
                 self.refused.ended(kept, at.now);
-                if kept && epoch == self.charter().ring().epoch() {
+                if kept && epoch == self.ring_config().ring().epoch() {
                     self.sealed.extend(partitions);
                 }
             }

@@ -13,7 +13,7 @@ use dynamo_transfer::{
 
 use crate::{
     effect::{StoreAsk, StoreDone},
-    keeper::{Trees, with_tree},
+    maintenance::{Trees, with_tree},
 };
 
 /// Why this node compares a partition with a peer.

@@ -13,7 +13,7 @@ use dynamo_transfer::{Class, Ended, Purpose};
 use crate::{
     effect::{Effects, StoreAsk, StoreDone},
     jobs::{Job, Why},
-    keeper::{Keeper, Situation, Ticket, with_tree},
+    maintenance::{Maintenance, Situation, Ticket, with_tree},
 };
 
 /// How long after a failure the node tries again, in microseconds.
@@ -45,19 +45,19 @@ impl Leftover {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// Looks for surrendered partitions.
     pub(crate) fn look_for_leftovers(&mut self, at: &Situation<'_>) {
         if at.now < self.next_look {
             return;
         }
         self.next_look = at.now.saturating_add(LOOK_US);
-        let charter = self.charter().clone();
-        if !charter.takes_from(self.me) {
+        let ring_config = self.ring_config().clone();
+        if !ring_config.takes_from(self.me) {
             // No node accepts these records any more, because they may be older than what was collected since.
             return;
         }
-        let ring = charter.ring();
+        let ring = ring_config.ring();
         for partition in ring.partitions().iter() {
             let gains = self.fills.contains_key(&partition.0);
             if ring.is_home(partition, self.me) || gains || self.leftovers.contains_key(&partition.0) {
@@ -95,9 +95,9 @@ impl Keeper {
     /// request of an older ring.
     pub(crate) fn let_go(&mut self, at: &Situation<'_>, effects: &mut Effects) {
         let version = self.version();
-        let charter = self.charter().clone();
+        let ring_config = self.ring_config().clone();
         let known = |id: &NodeId| *id == self.me || self.versions.get(id).is_some_and(|known| *known >= version);
-        if self.learning.is_some() || !charter.ring().members().iter().all(|member| known(&member.id)) {
+        if self.learning.is_some() || !ring_config.ring().members().iter().all(|member| known(&member.id)) {
             return;
         }
         if self.leftovers.values().any(Leftover::is_forgetting) {
@@ -105,7 +105,7 @@ impl Keeper {
         }
         let ready = |leftover: &Leftover| leftover.lacking.is_empty() && leftover.not_before <= at.now;
         let next = self.leftovers.iter().find(|(_, leftover)| ready(leftover)).map(|(partition, _)| *partition);
-        let (epoch, limit) = (charter.ring().epoch(), self.settings.forget_max);
+        let (epoch, limit) = (ring_config.ring().epoch(), self.settings.forget_max);
         let Some(partition) = next else { return };
         if !self.slices_take(Class::Forget, limit as u64 * FORGET_BYTES, at.now) {
             return;
@@ -129,7 +129,7 @@ impl Keeper {
             _ => (leftover.not_before, leftover.fenced) = (at.now.saturating_add(RETRY_US), 0),
         }
         // The partition is being filled again, or was given back to this node. The records that are left stay.
-        let home = self.charter().ring().is_home(Partition(partition), self.me);
+        let home = self.ring_config().ring().is_home(Partition(partition), self.me);
         if home || self.fills.contains_key(&partition) {
             self.leftovers.remove(&partition);
         }

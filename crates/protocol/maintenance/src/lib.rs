@@ -1,7 +1,7 @@
 //! Maintenance: what a node does in the background. It votes on the ring, takes part in ring changes, and keeps its
 //! partitions complete and equal to those of the other homes (§4.7, 4.9).
 //!
-//! Each node has one [`Keeper`], a state machine without I/O. Questions, answers, finished disk operations and the time
+//! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the time
 //! go in, and [`Effect`]s come out.
 //!
 //! - [`registry`]: the register, with votes, attempts to change it, and the newest value.
@@ -26,10 +26,10 @@ pub mod fill;
 mod homes;
 mod incoming;
 pub mod jobs;
-mod keeper;
 mod leftovers;
 mod looking;
 mod lots;
+mod maintenance;
 pub mod message;
 mod recall;
 pub mod registry;
@@ -44,8 +44,8 @@ mod yielding;
 pub use collect::CollectStatus;
 pub use doubt::CLEAR_KEY;
 pub use effect::{ChangeError, Effect, Effects, StoreAsk, StoreDone};
-pub use keeper::{Keeper, Kept, Settings, Situation, Trees, WHOLE_KEY, with_tree};
 pub use lots::LOTS_KEY;
+pub use maintenance::{Kept, Maintenance, Settings, Situation, Trees, WHOLE_KEY, with_tree};
 pub use message::{Answer, Question};
 pub use recall::{Found, Mark, STARTS_KEY, Started, Superseded};
 pub use report::Report;

@@ -28,8 +28,8 @@ use dynamo_ring::NodeId;
 use crate::{
     doubt::Doubt,
     effect::{Effect, Effects, StoreAsk},
-    keeper::{Asked, Keeper, Situation, Ticket},
     lots::{LOTS_KEY, Lots},
+    maintenance::{Asked, Maintenance, Situation, Ticket},
     message::{Answer, Question},
 };
 
@@ -200,7 +200,7 @@ impl Recall {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// Says which start of its disk this is, and what it found there. Call this before anything else.
     ///
     /// # Errors
@@ -355,8 +355,8 @@ impl Keeper {
     /// The other members of the newest ring of which this node has heard, whether it has adopted that ring or not.
     pub(crate) fn other_members(&self) -> Vec<NodeId> {
         let withheld = self.doubt.withheld();
-        let charter = withheld.as_ref().unwrap_or(self.charter());
-        charter.ring().members().iter().map(|member| member.id).filter(|id| *id != self.me).collect()
+        let ring_config = withheld.as_ref().unwrap_or(self.ring_config());
+        ring_config.ring().members().iter().map(|member| member.id).filter(|id| *id != self.me).collect()
     }
 
     fn keep_marks(&mut self, effects: &mut Effects) {

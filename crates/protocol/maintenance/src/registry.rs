@@ -18,11 +18,11 @@ use std::{
 use bytes::Bytes;
 use dynamo_ring::{
     NodeId,
-    charter::Charter,
     register::{
         Acceptor, AcceptorEffect, Answer, Change, Outcome, Proposer, ProposerEffect, Reply, Request, State, Value,
         Voter,
     },
+    ring_config::RingConfig,
 };
 
 use crate::{
@@ -120,7 +120,7 @@ pub struct Kept {
 /// A change that is wanted, or a read that a quorum read needs.
 struct Wanted {
     /// The request, the expected version and the new configuration. None for a read.
-    change: Option<(u64, u64, Charter)>,
+    change: Option<(u64, u64, RingConfig)>,
     until: u64,
     not_before: u64,
     beyond: Option<dynamo_ring::register::Ballot>,
@@ -144,7 +144,7 @@ pub struct Registry {
     me: NodeId,
     incarnation: u64,
     known: Value,
-    charter: Arc<Charter>,
+    ring_config: Arc<RingConfig>,
     acceptor: Acceptor,
     /// The last state that is known to be on disk.
     durable: Option<State>,
@@ -170,7 +170,7 @@ impl Registry {
     ///
     /// # Errors
     /// What the disk holds is damaged, or belongs to a newer version. The text says so.
-    pub fn new(me: NodeId, incarnation: u64, first: &Charter, kept: &Kept) -> Result<Registry, String> {
+    pub fn new(me: NodeId, incarnation: u64, first: &RingConfig, kept: &Kept) -> Result<Registry, String> {
         let damaged = |what: &str, error: &dyn std::fmt::Display| {
             format!(
                 "{what} on this disk can't be read ({error}): nothing was changed; run the version that wrote it, or move the data directory away and let the node be rebuilt from its replicas"
@@ -180,7 +180,7 @@ impl Registry {
             Some(bytes) => Value::decode(bytes).map_err(|error| damaged("the ring's value", &error))?,
             None => Value::first(first.voters(), first.encode()).map_err(|error| error.to_string())?,
         };
-        let charter = Charter::decode(known.payload()).map_err(|error| damaged("the ring's value", &error))?;
+        let ring_config = RingConfig::decode(known.payload()).map_err(|error| damaged("the ring's value", &error))?;
         let state = match &kept.state {
             Some(bytes) => Some(State::decode(bytes).map_err(|error| damaged("this node's vote", &error))?),
             None => None,
@@ -195,7 +195,7 @@ impl Registry {
         Ok(Registry {
             me,
             incarnation,
-            charter: Arc::new(charter),
+            ring_config: Arc::new(ring_config),
             known,
             acceptor: Acceptor::new(voter, state.clone()),
             durable: state,
@@ -219,13 +219,13 @@ impl Registry {
     }
 
     /// The ring configuration in it.
-    pub fn charter(&self) -> &Arc<Charter> {
-        &self.charter
+    pub fn ring_config(&self) -> &Arc<RingConfig> {
+        &self.ring_config
     }
 
     /// Whether this node's disk has a vote that counts now.
     pub fn votes(&self) -> bool {
-        !self.held && self.charter.voter(self.me) == Some(self.acceptor.state().me())
+        !self.held && self.ring_config.voter(self.me) == Some(self.acceptor.state().me())
     }
 
     /// Makes this node give no vote for now, or ends that.
@@ -236,7 +236,7 @@ impl Registry {
     /// The incarnation that has to be admitted so that this node can vote. None if the node votes, may still be
     /// attested, or is no member.
     pub fn to_admit(&self) -> Option<u64> {
-        let voter = self.charter.voter(self.me)?;
+        let voter = self.ring_config.voter(self.me)?;
         let founding = voter.incarnation == 0 && self.first_life.is_none();
         (voter != self.acceptor.state().me() && !founding).then_some(self.incarnation)
     }
@@ -246,20 +246,20 @@ impl Registry {
         self.first_life
     }
 
-    /// Asks for a change: `charter` is to be the value after version `expected`.
+    /// Asks for a change: `ring_config` is to be the value after version `expected`.
     pub fn change(
         &mut self,
         request: u64,
         expected: u64,
-        charter: Charter,
+        ring_config: RingConfig,
         now: u64,
         effects: &mut Vec<RegistryEffect>,
     ) {
-        self.want(Some((request, expected, charter)), now.saturating_add(PATIENCE_US));
+        self.want(Some((request, expected, ring_config)), now.saturating_add(PATIENCE_US));
         self.advance(now, effects);
     }
 
-    fn want(&mut self, change: Option<(u64, u64, Charter)>, until: u64) {
+    fn want(&mut self, change: Option<(u64, u64, RingConfig)>, until: u64) {
         self.wanted.push_back(Wanted { change, until, not_before: 0, beyond: None, maybe: false, last: None });
     }
 
@@ -333,7 +333,7 @@ impl Registry {
     pub fn on_attested(&mut self, from: NodeId, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
         if incarnation != self.incarnation {
             self.first_life = Some(incarnation);
-        } else if self.charter.ring().member(from).is_some() {
+        } else if self.ring_config.ring().member(from).is_some() {
             self.attestors.insert(from);
         }
         self.attest(effects);
@@ -375,11 +375,11 @@ impl Registry {
     ///
     /// # Errors
     /// The payload is no ring configuration. Nothing is done with it.
-    pub fn on_known(&mut self, value: Value) -> Result<bool, dynamo_ring::charter::CharterError> {
+    pub fn on_known(&mut self, value: Value) -> Result<bool, dynamo_ring::ring_config::RingConfigError> {
         if !value.is_newer(&self.known) {
             return Ok(false);
         }
-        self.charter = Arc::new(Charter::decode(value.payload())?);
+        self.ring_config = Arc::new(RingConfig::decode(value.payload())?);
         self.known = value;
         Ok(true)
     }
@@ -407,7 +407,7 @@ impl Registry {
     }
 
     fn may_be_founder(&self) -> bool {
-        let founder = self.charter.voter(self.me).is_some_and(|voter| voter.incarnation == 0);
+        let founder = self.ring_config.voter(self.me).is_some_and(|voter| voter.incarnation == 0);
         !self.held && founder && !self.attested && self.first_life.is_none()
     }
 
@@ -415,7 +415,7 @@ impl Registry {
         if !self.may_be_founder() {
             return;
         }
-        for member in self.charter.ring().members() {
+        for member in self.ring_config.ring().members() {
             if member.id != self.me && !self.attestors.contains(&member.id) {
                 effects.push(RegistryEffect::Attest(member.id));
             }
@@ -424,7 +424,7 @@ impl Registry {
     }
 
     fn attest(&mut self, effects: &mut Vec<RegistryEffect>) {
-        let others = self.charter.ring().members().len() - 1;
+        let others = self.ring_config.ring().members().len() - 1;
         let needed = if others == 0 { 0 } else { others / 2 + 1 };
         if !self.may_be_founder() || self.attestors.len() < needed {
             return;
@@ -498,9 +498,9 @@ impl Registry {
         let (Some(Attempt::Minting), Some(wanted)) = (&self.attempt, self.wanted.front()) else { return };
         let proposer = match &wanted.change {
             None => Ok(Proposer::read(ballot, self.known.clone())),
-            Some((_, expected, charter)) => {
+            Some((_, expected, ring_config)) => {
                 let change =
-                    Change { expected_version: *expected, voters: charter.voters(), payload: charter.encode() };
+                    Change { expected_version: *expected, voters: ring_config.voters(), payload: ring_config.encode() };
                 Proposer::change(ballot, self.known.clone(), change)
             }
         };

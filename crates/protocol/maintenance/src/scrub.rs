@@ -11,7 +11,7 @@ use dynamo_transfer::Class;
 use crate::{
     effect::{Effects, StoreAsk},
     fill::Fill,
-    keeper::{Keeper, Situation, Ticket},
+    maintenance::{Maintenance, Situation, Ticket},
 };
 
 /// How many bytes are read at once.
@@ -34,7 +34,7 @@ pub(crate) struct Scrub {
     pub(crate) passes: u64,
 }
 
-impl Keeper {
+impl Maintenance {
     /// Reads the next page, if the share allows it.
     pub(crate) fn scrub_on(&mut self, at: &Situation<'_>, effects: &mut Effects) {
         if self.scrub.reading || at.now < self.scrub.not_before {
@@ -65,7 +65,7 @@ impl Keeper {
         damaged.into_iter().for_each(|key| self.damaged(key, effects));
         self.scrub.after = go_on;
         if self.scrub.after.is_none() {
-            let partitions = self.charter().ring().partitions().get();
+            let partitions = self.ring_config().ring().partitions().get();
             let next = u32::from(self.scrub.partition) + 1;
             if next < partitions {
                 self.scrub.partition = next as u16;
@@ -80,8 +80,8 @@ impl Keeper {
     /// the record stays, because a person may still make use of what is left.
     pub fn damaged(&mut self, key: Bytes, effects: &mut Effects) {
         let Some(partition) = key.first_chunk::<2>().map(|bytes| u16::from_be_bytes(*bytes)) else { return };
-        let charter = self.charter().clone();
-        let ring = charter.ring();
+        let ring_config = self.ring_config().clone();
+        let ring = ring_config.ring();
         if u32::from(partition) >= ring.partitions().get() {
             return;
         }

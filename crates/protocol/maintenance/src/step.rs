@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_ring::{NodeId, charter::Charter};
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 
 /// A partition whose preference list differs between the settled ring and the next one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,8 +35,8 @@ pub struct Step {
 
 impl Step {
     /// The step that is under way in a ring configuration, if there is one.
-    pub fn of(version: u64, charter: &Charter) -> Option<Step> {
-        let (ring, next, change) = (charter.ring(), charter.next_ring()?, charter.change()?);
+    pub fn of(version: u64, ring_config: &RingConfig) -> Option<Step> {
+        let (ring, next, change) = (ring_config.ring(), ring_config.next_ring()?, ring_config.change()?);
         let mut affected = Vec::new();
         for partition in ring.partitions().iter() {
             let old = ring.preference_list(partition);
@@ -90,11 +90,11 @@ pub fn sources_needed(needed: usize, homes: usize, lost: usize) -> usize {
 }
 
 /// How many copies of partitions the remaining steps of a configuration's change make.
-pub fn copies(charter: &Charter) -> usize {
-    let (mut charter, mut copies) = (charter.clone(), 0);
-    while let (Some(step), Some(next)) = (Step::of(0, &charter), charter.turn()) {
+pub fn copies(ring_config: &RingConfig) -> usize {
+    let (mut ring_config, mut copies) = (ring_config.clone(), 0);
+    while let (Some(step), Some(next)) = (Step::of(0, &ring_config), ring_config.turn()) {
         copies += step.copies();
-        charter = next;
+        ring_config = next;
     }
     copies
 }

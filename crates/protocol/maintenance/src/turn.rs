@@ -8,7 +8,7 @@ use dynamo_transfer::{Ended, Outcome, Purpose};
 use crate::{
     effect::{Effects, StoreAsk},
     jobs::{Job, Why},
-    keeper::{Asked, Keeper, OWN_REQUEST, Situation, Ticket},
+    maintenance::{Asked, Maintenance, OWN_REQUEST, Situation, Ticket},
     message::Question,
     steward::Decision,
 };
@@ -18,7 +18,7 @@ const JOBS_SEALED_MAX: usize = 256;
 /// The same with one source. A source answers as many questions of one peer.
 const JOBS_SEALED_PER_PEER_MAX: usize = 64;
 
-impl Keeper {
+impl Maintenance {
     /// Stops serving the partitions that the step moves.
     pub(crate) fn seal(&mut self, version: u64, now: u64, effects: &mut Effects) {
         if version != self.version() || self.learning.is_some() {
@@ -42,7 +42,7 @@ impl Keeper {
     /// any incarnation. That is so if the partition is sealed and complete. A damaged record makes the partition
     /// incomplete before it is removed.
     pub(crate) fn gives_all(&self, partition: u16) -> bool {
-        let loss = self.charter().change().is_some_and(|change| change.accept_loss);
+        let loss = self.ring_config().change().is_some_and(|change| change.accept_loss);
         let whole = loss || self.whole().get(usize::from(partition)).is_some_and(|whole| *whole);
         self.recall.known() && self.sealed.contains(&partition) && whole
     }
@@ -64,14 +64,14 @@ impl Keeper {
         self.step = Some(step);
         let decision = if steward { decision } else { Decision::Wait };
         let next = match decision {
-            Decision::Turn => self.charter().turn(),
-            Decision::Unseal => self.charter().unseal(),
+            Decision::Turn => self.ring_config().turn(),
+            Decision::Unseal => self.ring_config().unseal(),
             Decision::Wait | Decision::Seal => None,
         };
-        if let Some(charter) = next
+        if let Some(ring_config) = next
             && !self.registry.is_changing()
         {
-            self.change(OWN_REQUEST, version, charter, at, effects);
+            self.change(OWN_REQUEST, version, ring_config, at, effects);
         }
         if decision == Decision::Seal {
             if !self.sealing {
@@ -99,8 +99,8 @@ impl Keeper {
     /// Whether this node is the ring-change driver. The first member that answers drives. Each node judges that by
     /// itself, and two drivers at once do no harm.
     pub(crate) fn is_steward(&self) -> bool {
-        let mut members = self.charter().ring().members().iter().map(|member| member.id);
-        self.charter().ring().member(self.me).is_some()
+        let mut members = self.ring_config().ring().members().iter().map(|member| member.id);
+        self.ring_config().ring().member(self.me).is_some()
             && members.find(|id| *id == self.me || self.reachable.contains(id)) == Some(self.me)
     }
 
@@ -146,7 +146,7 @@ impl Keeper {
             Why::Refill => self.refills.get_mut(&job.partition).into_iter().for_each(|fill| fill.begun(job.peer)),
             Why::Leftover | Why::AntiEntropy => {}
         }
-        let epoch = self.charter().ring().epoch();
+        let epoch = self.ring_config().ring().epoch();
         let mut out = Vec::new();
         self.jobs.begin(job, epoch, at.trees, at.now, &mut out);
         self.job_effects(out, at, effects);
@@ -156,7 +156,7 @@ impl Keeper {
     /// A comparison has ended.
     pub(crate) fn job_ended(&mut self, job: Job, outcome: Outcome, at: &Situation<'_>, effects: &mut Effects) {
         if let Ended::Refused { epoch, .. } = outcome.ended
-            && epoch > self.charter().ring().epoch()
+            && epoch > self.ring_config().ring().epoch()
         {
             self.pull_from(job.peer, effects);
         }

@@ -10,7 +10,7 @@ use dynamo_transfer::{Answer as Compared, Ask, Class, PartitionView, Question, R
 use crate::{
     effect::{Effect, Effects},
     jobs::Why,
-    keeper::{Keeper, Situation},
+    maintenance::{Maintenance, Situation},
     message::Answer,
 };
 
@@ -40,14 +40,14 @@ impl Waiting {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// Reports how the foreground fares (§6.5): its 99th percentile latency since the last call, in microseconds. None
     /// if there were no requests.
     pub fn on_foreground(&mut self, p99_us: Option<u64>, now: u64) {
         self.slices.on_sample(p99_us, None, now);
     }
 
-    /// What the driver waits for before the next call of [`Keeper::on_foreground`].
+    /// What the driver waits for before the next call of [`Maintenance::on_foreground`].
     pub fn foreground_watch(&self) -> Watch {
         self.slices.watch()
     }
@@ -156,12 +156,12 @@ impl Keeper {
         at: &Situation<'_>,
         effects: &mut Effects,
     ) {
-        let ring = self.charter().ring();
+        let ring = self.ring_config().ring();
         let partition = question.call.partition;
         let known = u32::from(partition) < ring.partitions().get();
         // A node outside of the ring may push records that are older than what was collected since it left.
         let brings = matches!(question.ask, Ask::Push(_));
-        let taken = !brings || self.charter().takes_from(from);
+        let taken = !brings || self.ring_config().takes_from(from);
         let home = known && taken && ring.is_home(dynamo_ring::Partition(partition), self.me);
         let (epoch, sealed) = (ring.epoch(), self.gives_all(partition));
         let whole = self.whole().get(usize::from(partition)).is_some_and(|whole| *whole);
@@ -186,7 +186,7 @@ impl Keeper {
     }
 
     fn busy(&self, call: u64, question: &Question, effects: &mut Effects) {
-        let epoch = self.charter().ring().epoch();
+        let epoch = self.ring_config().ring().epoch();
         let reply = Reply::Refused(Refused::Busy);
         let answer = Answer::Compare(Compared { call: question.call, epoch, sealed: false, whole: false, reply });
         effects.push(Effect::Answer { call, answer });

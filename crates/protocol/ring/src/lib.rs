@@ -3,7 +3,7 @@
 //! - [`Position`] and [`Partition`] say where a key is on the ring.
 //! - [`Ring`] holds the owners of all tokens at one epoch, with every preference list computed.
 //! - [`planner`] assigns tokens to nodes.
-//! - [`register`] is how the members agree on the ring, and [`charter`] is the ring configuration on which they vote.
+//! - [`register`] is how the members agree on the ring, and [`ring_config`] is the ring configuration on which they vote.
 //! - [`NodeId`] names nodes.
 //!
 //! This crate has no addresses and no clock. A ring does not know which nodes are up.
@@ -36,7 +36,6 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
-pub mod charter;
 mod encode;
 mod error;
 mod id;
@@ -44,6 +43,7 @@ pub mod planner;
 mod position;
 pub mod register;
 mod ring;
+pub mod ring_config;
 mod walk;
 
 pub use encode::FORMAT;

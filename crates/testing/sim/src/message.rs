@@ -91,7 +91,7 @@ pub enum ReplicaAsk {
         key: u16,
         write: WriteAsk,
     },
-    /// A question from the sender's maintenance (`Keeper`).
+    /// A question from the sender's maintenance (`Maintenance`).
     Keep(Box<Question>),
 }
 

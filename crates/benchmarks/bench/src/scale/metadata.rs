@@ -10,9 +10,8 @@ use bytes::Bytes;
 use dynamo_gossip::{Load, Message, NodeInfo};
 use dynamo_node::gossip_wire;
 use dynamo_ring::{
-    Member, NodeId, PartitionCount, Ring,
-    charter::{Charter, Move, Proposed},
-    planner,
+    Member, NodeId, PartitionCount, Ring, planner,
+    ring_config::{Move, Proposed, RingConfig},
 };
 use dynamo_version::{Actor, Causality, ContextCodec, Dot, Mode, Payload, SiblingSet, Timestamp};
 use gossip_world::World;
@@ -179,7 +178,7 @@ pub fn ring(nodes: usize, partitions: u32) -> Planned {
         step.moved.iter().map(|moved| Move { partition: moved.partition, to: moved.to }).collect()
     };
     let steps: Vec<Vec<Move>> = planner::steps(&plan, partitions as usize / 16).into_iter().map(moves).collect();
-    let settled = Charter::first(ring);
+    let settled = RingConfig::first(ring);
     let (settled_bytes, count) = (settled.encode().len(), steps.len());
     let what = "a node joins".to_owned();
     let lives = [(joins.id, 1)].into_iter().collect();

@@ -2,7 +2,7 @@
 
 use dynamo_gossip::{NodeInfo, PeerState};
 use dynamo_keeping::edits::{Edit, EditError, Edits, Known, Next, Wanted};
-use dynamo_ring::{Member, NodeId, PartitionCount, Ring, charter::Charter};
+use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
 
 pub const Q: u32 = 32;
 
@@ -16,9 +16,9 @@ pub fn member(number: u128) -> Member {
 }
 
 /// The first ring configuration of this many nodes, with N = 3.
-pub fn founded(nodes: u128) -> Charter {
+pub fn founded(nodes: u128) -> RingConfig {
     let members = (1..=nodes).map(member).collect();
-    Charter::first(Ring::bootstrap(3, PartitionCount::try_from(Q).unwrap(), members).unwrap())
+    RingConfig::first(Ring::bootstrap(3, PartitionCount::try_from(Q).unwrap(), members).unwrap())
 }
 
 /// The incarnation of a node's disk.
@@ -55,7 +55,7 @@ pub fn update(number: u128, weight: u32, zone: &str) -> Edit {
 
 /// What edits are checked against.
 pub struct Cluster {
-    pub charter: Charter,
+    pub ring_config: RingConfig,
     pub known: Vec<Known>,
     pub allow_fewer: bool,
     pub accept_loss: bool,
@@ -68,7 +68,7 @@ impl Cluster {
     /// A cluster with this many members, and this many other nodes that run.
     pub fn of(members: u128, newcomers: u128) -> Cluster {
         Cluster {
-            charter: founded(members),
+            ring_config: founded(members),
             known: (1..=members + newcomers).map(known).collect(),
             allow_fewer: false,
             accept_loss: false,
@@ -90,7 +90,7 @@ impl Cluster {
 
     fn edits(&self) -> Edits<'_> {
         Edits {
-            charter: &self.charter,
+            ring_config: &self.ring_config,
             known: &self.known,
             allow_fewer: self.allow_fewer,
             accept_loss: self.accept_loss,
@@ -118,16 +118,16 @@ impl Cluster {
 
     /// Makes these edits the change that is under way.
     pub fn begin(&mut self, edits: &[Edit]) {
-        let Ok(Next::Begun(charter, steps)) = self.next(1, edits) else { panic!("{edits:?} begin nothing") };
-        assert_eq!(charter.change().unwrap().steps.len(), steps);
-        self.charter = charter;
+        let Ok(Next::Begun(ring_config, steps)) = self.next(1, edits) else { panic!("{edits:?} begin nothing") };
+        assert_eq!(ring_config.change().unwrap().steps.len(), steps);
+        self.ring_config = ring_config;
     }
 
     /// Applies these edits completely.
     pub fn make(&mut self, edits: &[Edit]) {
         self.begin(edits);
-        while let Some(next) = self.charter.turn() {
-            self.charter = next;
+        while let Some(next) = self.ring_config.turn() {
+            self.ring_config = next;
         }
     }
 }

@@ -164,11 +164,11 @@ fn while_a_change_is_under_way_another_is_shown_and_not_begun() {
     let wanted = cluster.wanted(&[join(6)]).unwrap();
     let [blocked] = &wanted.blocked_by[..] else { panic!("{:?}", wanted.blocked_by) };
     assert!(blocked.contains("change 2 is under way (node-5 joins)"), "{blocked}");
-    assert_eq!(edits::under_way(&cluster.charter).as_ref(), Some(blocked));
+    assert_eq!(edits::under_way(&cluster.ring_config).as_ref(), Some(blocked));
     let Err(error) = cluster.next(2, &[join(6)]) else { panic!("two changes at once") };
     assert_eq!(error, edits::is_blocked(blocked));
     expect(&error, EditError::Unfit, "; nothing was changed");
-    assert_eq!(edits::under_way(&Cluster::of(4, 0).charter), None);
+    assert_eq!(edits::under_way(&Cluster::of(4, 0).ring_config), None);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn what_the_register_would_not_take_is_refused_as_well() {
     // The node's disk was emptied and filled again, and gossip has not brought the new incarnation yet. The old one
     // must not return.
     let mut cluster = Cluster::of(4, 0);
-    cluster.charter = cluster.charter.admit(id(4), Some(life(4)), life(4) + 1).unwrap();
+    cluster.ring_config = cluster.ring_config.admit(id(4), Some(life(4)), life(4) + 1).unwrap();
     let Err(error) = cluster.next(7, &[update(4, 3, "")]) else { panic!("a life that is gone votes again") };
     assert!(matches!(error, EditError::Unfit(_)), "{error}");
     cluster.node(4).info.incarnation += 1;
@@ -187,16 +187,16 @@ fn what_the_register_would_not_take_is_refused_as_well() {
 fn the_change_that_is_meant_is_taken_back_once() {
     let mut cluster = Cluster::of(4, 1);
     cluster.tokens_at_once = 2;
-    let refused = |cluster: &Cluster, asked| edits::cancelled(&cluster.charter, asked).unwrap_err();
+    let refused = |cluster: &Cluster, asked| edits::cancelled(&cluster.ring_config, asked).unwrap_err();
     assert!(matches!(refused(&cluster, 0), EditError::Unfit(_)), "there is none");
     cluster.begin(&[join(5)]);
-    cluster.charter = cluster.charter.turn().unwrap();
+    cluster.ring_config = cluster.ring_config.turn().unwrap();
     expect(&refused(&cluster, 7), EditError::Unfit, "change 2 is under way, not change 7, which has ended");
     for asked in [0, 2] {
-        let (back, change) = edits::cancelled(&cluster.charter, asked).unwrap();
+        let (back, change) = edits::cancelled(&cluster.ring_config, asked).unwrap();
         assert_eq!(change, 2);
         assert!(back.change().unwrap().cancelled);
     }
-    cluster.charter = edits::cancelled(&cluster.charter, 0).unwrap().0;
+    cluster.ring_config = edits::cancelled(&cluster.ring_config, 0).unwrap().0;
     assert!(matches!(refused(&cluster, 0), EditError::Unfit(_)), "it is being taken back already");
 }

@@ -6,23 +6,23 @@ use dynamo_gossip::PeerState;
 use dynamo_keeping::edits::{Edit, Next, Wanted, tokens_at_once};
 use dynamo_ring::{
     NodeId,
-    charter::{Charter, Gone},
+    ring_config::{Gone, RingConfig},
 };
 use proptest::prelude::*;
 
 use crate::cluster::{Cluster, founded, id, join, leave, life, remove, replace, update};
 
-fn ids(charter: &Charter) -> BTreeSet<NodeId> {
-    charter.ring().members().iter().map(|member| member.id).collect()
+fn ids(ring_config: &RingConfig) -> BTreeSet<NodeId> {
+    ring_config.ring().members().iter().map(|member| member.id).collect()
 }
 
 /// Takes all steps of the change that is wanted.
-fn made(cluster: &Cluster, wanted: Wanted) -> Charter {
-    let mut charter = cluster.charter.begin(2, wanted.proposed).unwrap();
-    while let Some(next) = charter.turn() {
-        charter = next;
+fn made(cluster: &Cluster, wanted: Wanted) -> RingConfig {
+    let mut ring_config = cluster.ring_config.begin(2, wanted.proposed).unwrap();
+    while let Some(next) = ring_config.turn() {
+        ring_config = next;
     }
-    charter
+    ring_config
 }
 
 /// Some nodes leave or are removed, others join, and others get another weight. Each is named once, and four are left.
@@ -82,15 +82,15 @@ proptest! {
         }
         prop_assert_eq!(wanted.roles.len(), edits.len());
         prop_assert!(wanted.blocked_by.is_empty());
-        let ring = cluster.charter.ring();
+        let ring = cluster.ring_config.ring();
         let moved = ring.partitions().iter().filter(|at| ring.owner(*at).id != wanted.after.owner(*at).id).count();
         prop_assert_eq!(wanted.tokens, moved);
         if moved > 0 {
             let after = wanted.after.clone();
-            let charter = made(&cluster, wanted);
-            prop_assert_eq!(charter.ring().members(), after.members());
+            let ring_config = made(&cluster, wanted);
+            prop_assert_eq!(ring_config.ring().members(), after.members());
             for partition in after.partitions().iter() {
-                prop_assert_eq!(charter.ring().owner(partition).id, after.owner(partition).id);
+                prop_assert_eq!(ring_config.ring().owner(partition).id, after.owner(partition).id);
             }
         }
     }
@@ -101,10 +101,10 @@ proptest! {
     ) {
         let mut cluster = Cluster::of(9, 3);
         cluster.tokens_at_once = at_once;
-        cluster.charter = {
+        cluster.ring_config = {
             cluster.begin(&[update(1, weight + 1, "")]);
-            while let Some(next) = cluster.charter.turn() { cluster.charter = next; }
-            cluster.charter
+            while let Some(next) = cluster.ring_config.turn() { cluster.ring_config = next; }
+            cluster.ring_config
         };
         // The new nodes are in the zones of those that they replace: 10 like 1, and 11 like 2. The two share
         // partitions.
@@ -116,7 +116,7 @@ proptest! {
         }
         let wanted = cluster.wanted(&edits).unwrap();
         let heirs: BTreeMap<NodeId, NodeId> = pairs.iter().map(|(old, new)| (id(*old), id(*new))).collect();
-        let ring = cluster.charter.ring().clone();
+        let ring = cluster.ring_config.ring().clone();
         let owned = |of: &NodeId| ring.partitions().iter().filter(|at| ring.owner(*at).id == *of).count();
         prop_assert_eq!(wanted.tokens, heirs.keys().map(owned).sum::<usize>());
         let held = |of: &NodeId| ring.partitions().iter().filter(|at| ring.is_home(*at, *of)).count();
@@ -127,17 +127,17 @@ proptest! {
         for (old, new) in &heirs {
             prop_assert_eq!((wanted.roles[old], wanted.roles[new]), ("replaced", "replaces"));
         }
-        let charter = made(&cluster, wanted);
+        let ring_config = made(&cluster, wanted);
         for partition in ring.partitions().iter() {
             let before = ring.owner(partition).id;
-            let after = charter.ring().owner(partition);
+            let after = ring_config.ring().owner(partition);
             prop_assert_eq!(after.id, heirs.get(&before).copied().unwrap_or(before));
             prop_assert_eq!(after.weight, ring.owner(partition).weight);
         }
         for old in heirs.keys() {
             let gone = Gone { id: *old, incarnation: life(old.0) };
-            prop_assert!(charter.gone().contains(&gone));
-            prop_assert!(!charter.leavers().contains(old), "nobody waits for one that is down for good");
+            prop_assert!(ring_config.gone().contains(&gone));
+            prop_assert!(!ring_config.leavers().contains(old), "nobody waits for one that is down for good");
         }
     }
 }
@@ -147,12 +147,12 @@ fn a_join_begins_at_the_next_version_with_the_weight_that_is_given_or_that_the_n
     let mut cluster = Cluster::of(4, 1);
     cluster.node(5).info.weight = 3;
     for (given, taken) in [(0, 3), (2, 2)] {
-        let Ok(Next::Begun(charter, steps)) =
+        let Ok(Next::Begun(ring_config, steps)) =
             cluster.next(6, &[Edit::Join { node: "node-5".to_owned(), weight: given }])
         else {
             panic!("a newcomer joins")
         };
-        let change = charter.change().unwrap();
+        let change = ring_config.change().unwrap();
         assert_eq!((change.id, change.what.as_str(), change.steps.len()), (7, "node-5 joins", steps));
         assert_eq!(change.members.iter().find(|member| member.id == id(5)).unwrap().weight, taken);
     }
@@ -169,18 +169,18 @@ fn what_changes_nothing_is_not_registered() {
 fn who_left_and_will_not_return_is_given_up_by_name_or_by_id_and_nothing_moves() {
     let mut cluster = Cluster::of(5, 0);
     cluster.make(&[leave(4), leave(5)]);
-    assert_eq!(cluster.charter.leavers(), &BTreeSet::from([id(4), id(5)]));
+    assert_eq!(cluster.ring_config.leavers(), &BTreeSet::from([id(4), id(5)]));
     cluster.node(5).state = PeerState::Down;
     // No node remembers the name of the other one.
     cluster.known.retain(|known| known.info.id != id(4));
     let nameless = Edit::Remove { node: id(4).to_string() };
     let edits = [nameless, remove(5)];
     let wanted = cluster.wanted(&edits).unwrap();
-    assert_eq!((wanted.tokens, wanted.replicas, wanted.after == *cluster.charter.ring()), (0, (0, 0), true));
+    assert_eq!((wanted.tokens, wanted.replicas, wanted.after == *cluster.ring_config.ring()), (0, (0, 0), true));
     assert_eq!(wanted.warnings.len(), 2, "{:?}", wanted.warnings);
-    let Ok(Next::Released(charter)) = cluster.next(9, &edits) else { panic!("they are given up") };
-    assert!(charter.leavers().is_empty());
-    assert_eq!(ids(&charter), BTreeSet::from([id(1), id(2), id(3)]));
+    let Ok(Next::Released(ring_config)) = cluster.next(9, &edits) else { panic!("they are given up") };
+    assert!(ring_config.leavers().is_empty());
+    assert_eq!(ids(&ring_config), BTreeSet::from([id(1), id(2), id(3)]));
     // For a member this is another edit, and the two are planned together.
     cluster.node(3).state = PeerState::Down;
     cluster.allow_fewer = true;

@@ -10,7 +10,7 @@ const VERSION: u64 = 9;
 
 fn receipt(cluster: &mut Cluster, number: u128) -> Receipt {
     let known = cluster.node(number).clone();
-    Receipt::of(&cluster.charter, VERSION, &known)
+    Receipt::of(&cluster.ring_config, VERSION, &known)
 }
 
 /// Node 4 left, has handed everything over, and said so. Nothing is missing.
@@ -18,7 +18,7 @@ fn left() -> Cluster {
     let mut cluster = Cluster::of(4, 0);
     cluster.make(&[leave(4)]);
     cluster.node(4).info.ring_version = VERSION;
-    cluster.charter = cluster.charter.release(&[id(4)]).unwrap();
+    cluster.ring_config = cluster.ring_config.release(&[id(4)]).unwrap();
     cluster
 }
 
@@ -120,7 +120,7 @@ fn who_came_back_with_a_newer_disk_has_nothing_of_the_ring_and_with_an_older_one
     // Each of several incarnations that left counts as one that left, whichever came last.
     cluster.make(&[join(4)]);
     cluster.make(&[leave(4)]);
-    cluster.charter = cluster.charter.release(&[id(4)]).unwrap();
+    cluster.ring_config = cluster.ring_config.release(&[id(4)]).unwrap();
     for (incarnation, complete) in [(life(4) + 1, true), (life(4), true), (life(4) - 1, false), (life(4) + 2, true)] {
         cluster.node(4).info.incarnation = incarnation;
         assert_eq!(receipt(&mut cluster, 4).is_complete(), complete, "life {incarnation}");
@@ -148,10 +148,10 @@ proptest! {
         }
         let receipts: Vec<Receipt> = (1..=nodes).map(|number| receipt(&mut cluster, number)).collect();
         prop_assert_eq!(receipts.iter().map(|receipt| receipt.tokens).sum::<usize>(), Q as usize);
-        let homes = cluster.charter.ring().members().len().min(3) * Q as usize;
+        let homes = cluster.ring_config.ring().members().len().min(3) * Q as usize;
         prop_assert_eq!(receipts.iter().map(|receipt| receipt.homes).sum::<usize>(), homes);
         for (number, receipt) in (1..=nodes).zip(receipts) {
-            let member = cluster.charter.ring().member(id(number)).is_some();
+            let member = cluster.ring_config.ring().member(id(number)).is_some();
             prop_assert_eq!(member, receipt.tokens > 0);
             prop_assert_eq!(receipt.left, !member);
             prop_assert!(!receipt.is_complete(), "none has said that it knows version {}", VERSION);

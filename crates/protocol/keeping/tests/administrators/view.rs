@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use crate::cluster::{Cluster, id, join, known, leave, life, remove, replace, update};
 
 fn view(cluster: &Cluster) -> View<'_> {
-    View { version: 3, charter: &cluster.charter, known: &cluster.known }
+    View { version: 3, ring_config: &cluster.ring_config, known: &cluster.known }
 }
 
 fn ids(numbers: impl IntoIterator<Item = u128>) -> BTreeSet<NodeId> {
@@ -49,11 +49,11 @@ fn whoever_joins_and_leaves_is_told_from_the_first_step_to_the_last() {
     cluster.begin(&[join(6), leave(2), update(1, 2, "")]);
     let moves = Moves { joins: vec![id(6)], leaves: vec![id(2)], ..Moves::default() };
     let mut steps = 0;
-    while cluster.charter.change().is_some() {
+    while cluster.ring_config.change().is_some() {
         assert_eq!(view(&cluster).moves().as_ref(), Some(&moves), "after {steps} steps");
         assert!(view(&cluster).ids().is_superset(&ids(1..=6)));
         assert_eq!(view(&cluster).name(id(6)).as_deref(), Some("node-6"));
-        cluster.charter = cluster.charter.turn().unwrap();
+        cluster.ring_config = cluster.ring_config.turn().unwrap();
         steps += 1;
     }
     assert!(steps > 1, "it has to be seen between two steps");
@@ -88,9 +88,9 @@ fn who_is_taken_out_and_who_gets_its_tokens_is_told_throughout() {
         (cluster.tokens_at_once, cluster.accept_loss) = (1, true);
         cluster.begin(&edits);
         let mut steps = 0;
-        while cluster.charter.change().is_some() {
+        while cluster.ring_config.change().is_some() {
             assert_eq!(view(&cluster).moves().as_ref(), Some(&moves), "after {steps} steps of {edits:?}");
-            cluster.charter = cluster.charter.turn().unwrap();
+            cluster.ring_config = cluster.ring_config.turn().unwrap();
             steps += 1;
         }
         assert!(steps > 2, "before the first, between two and before the last: {steps}");
@@ -102,8 +102,8 @@ fn a_change_that_is_taken_back_moves_the_other_way() {
     let mut cluster = Cluster::of(4, 1);
     cluster.tokens_at_once = 2;
     cluster.begin(&[join(5)]);
-    cluster.charter = cluster.charter.turn().unwrap();
-    cluster.charter = dynamo_keeping::edits::cancelled(&cluster.charter, 0).unwrap().0;
+    cluster.ring_config = cluster.ring_config.turn().unwrap();
+    cluster.ring_config = dynamo_keeping::edits::cancelled(&cluster.ring_config, 0).unwrap().0;
     let moves = Moves { joins: vec![], leaves: vec![id(5)], ..Moves::default() };
     assert_eq!(view(&cluster).moves(), Some(moves));
 }
@@ -126,7 +126,7 @@ proptest! {
     #[test]
     fn homes_are_the_preference_lists_each_once(nodes in 1..12_u128) {
         let cluster = Cluster { known: (1..=nodes).map(known).collect(), ..Cluster::of(nodes, 0) };
-        let ring = cluster.charter.ring();
+        let ring = cluster.ring_config.ring();
         let homes = view(&cluster).homes();
         for partition in ring.partitions().iter() {
             prop_assert!(homes.contains(&ring.preference_list(partition).to_vec()));

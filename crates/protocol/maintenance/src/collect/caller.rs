@@ -9,7 +9,7 @@ use dynamo_ring::NodeId;
 use super::{RoundAsk, RoundReply, Stage};
 use crate::{
     effect::Effects,
-    keeper::{Asked, Keeper, OWN_REQUEST, Situation},
+    maintenance::{Asked, Maintenance, OWN_REQUEST, Situation},
     message::Question,
 };
 
@@ -140,11 +140,11 @@ impl Caller {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// Begins a round when it is time, and continues the one that is under way.
     pub(super) fn call_round(&mut self, at: &Situation<'_>, effects: &mut Effects) {
         let Some(mut caller) = self.collecting.caller.take() else { return self.look_for_round(at) };
-        let members: Vec<NodeId> = self.charter().ring().members().iter().map(|member| member.id).collect();
+        let members: Vec<NodeId> = self.ring_config().ring().members().iter().map(|member| member.id).collect();
         if caller.turning {
             return self.wait_for_turn(caller, at);
         }
@@ -159,14 +159,15 @@ impl Keeper {
                 self.ask_members(&mut caller, &members, at, effects);
             }
             Next::Turn => {
-                let Some(charter) = self.charter().raise_barrier(caller.round).filter(|_| !self.registry.is_changing())
+                let Some(ring_config) =
+                    self.ring_config().raise_barrier(caller.round).filter(|_| !self.registry.is_changing())
                 else {
                     return self.give_up_round(&caller, BTreeSet::new(), at.now);
                 };
                 (caller.turning, caller.since) = (true, at.now);
                 let version = caller.version;
                 self.collecting.caller = Some(caller);
-                return self.change(OWN_REQUEST, version, charter, at, effects);
+                return self.change(OWN_REQUEST, version, ring_config, at, effects);
             }
             Next::End => {
                 self.collecting.figures.rounds += u64::from(caller.stage == Stage::Collect);
@@ -186,13 +187,13 @@ impl Keeper {
         if !due || !self.is_steward() || self.in_doubt() {
             return;
         }
-        let charter = self.charter().clone();
-        if charter.change().is_some() || self.registry.is_changing() || self.learning.is_some() {
+        let ring_config = self.ring_config().clone();
+        if ring_config.change().is_some() || self.registry.is_changing() || self.learning.is_some() {
             return;
         }
         let alive = self.alive();
-        let absent = charter.ring().members().iter().map(|member| member.id).filter(|id| !alive.contains(id));
-        self.collecting.waiting_for = absent.chain(charter.leavers().iter().copied()).collect();
+        let absent = ring_config.ring().members().iter().map(|member| member.id).filter(|id| !alive.contains(id));
+        self.collecting.waiting_for = absent.chain(ring_config.leavers().iter().copied()).collect();
         if self.collecting.waiting_for.is_empty() {
             self.collecting.caller = Some(Caller::new(at.random, self.version(), at.now));
         } else {
@@ -208,7 +209,7 @@ impl Keeper {
             if at.now.saturating_sub(caller.since) > PATIENCE_US {
                 return self.give_up_round(&caller, BTreeSet::new(), at.now);
             }
-        } else if version == caller.version + 1 && self.charter().last_barrier().round == caller.round {
+        } else if version == caller.version + 1 && self.ring_config().last_barrier().round == caller.round {
             (caller.version, caller.turning) = (version, false);
             caller.begin(Stage::Passed, at.now);
         } else {

@@ -13,7 +13,7 @@ use dynamo_transfer::Class;
 use super::{Item, Items, Step};
 use crate::{
     effect::{Effect, Effects, StoreAsk, StoreDone},
-    keeper::{Asked, Keeper, Situation, Ticket},
+    maintenance::{Asked, Maintenance, Situation, Ticket},
     message::{Answer, Question},
 };
 
@@ -98,14 +98,14 @@ impl Sweep {
     }
 }
 
-impl Keeper {
+impl Maintenance {
     /// Incarnations of disks that never write again.
     pub(super) fn retired(&self) -> Arc<[(u128, u64)]> {
-        let charter = self.charter();
-        let lives = charter
+        let ring_config = self.ring_config();
+        let lives = ring_config
             .gone()
             .iter()
-            .filter(|gone| charter.voter(gone.id).is_none_or(|voter| voter.incarnation != gone.incarnation));
+            .filter(|gone| ring_config.voter(gone.id).is_none_or(|voter| voter.incarnation != gone.incarnation));
         lives.map(|gone| (gone.id.0, gone.incarnation)).collect()
     }
 
@@ -140,7 +140,7 @@ impl Keeper {
             _ => (Vec::new(), None, 0),
         };
         self.slices_give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
-        let charter = self.charter().clone();
+        let ring_config = self.ring_config().clone();
         let Some(part) = self.collecting.part.as_mut().filter(|part| part.round == round) else { return };
         let (version, listing) = (part.version, &mut part.listing);
         listing.reading = false;
@@ -152,7 +152,7 @@ impl Keeper {
         if items.is_empty() {
             return;
         }
-        let homes = charter.ring().preference_list(Partition(partition));
+        let homes = ring_config.ring().preference_list(Partition(partition));
         let waiting: BTreeSet<NodeId> = homes.into_iter().filter(|id| *id != self.me).collect();
         let same = vec![true; items.len()];
         listing.asking = Some(Asking { partition, items: items.clone(), same, waiting: waiting.clone() });
@@ -212,7 +212,7 @@ impl Keeper {
     }
 
     fn may_vouch_for(&self, version: u64, partition: u16) -> bool {
-        let ring = self.charter().ring();
+        let ring = self.ring_config().ring();
         version == self.version()
             && self.learning.is_none()
             && !self.in_doubt()
@@ -234,7 +234,7 @@ impl Keeper {
             return;
         };
         sweep.next += 1;
-        let homes = self.charter().ring().preference_list(Partition(partition));
+        let homes = self.ring_config().ring().preference_list(Partition(partition));
         let Some(sweep) = &mut self.collecting.sweep else { return };
         sweep.waiting = homes.iter().copied().collect();
         let version = self.version();
@@ -263,7 +263,7 @@ impl Keeper {
     /// stored state is still the named one.
     pub(crate) fn asked_to_collect(&mut self, from: NodeId, call: u64, asked: Items, effects: &mut Effects) {
         let Items { partition, items, .. } = asked;
-        let ring = self.charter().ring();
+        let ring = self.ring_config().ring();
         let known = u32::from(partition) < ring.partitions().get();
         if !known || !ring.is_home(Partition(partition), from) || items.is_empty() {
             return effects.push(Effect::Answer { call, answer: Answer::Unable });

@@ -1,6 +1,5 @@
 //! All tests are one binary. Separate ones would compile and link the same code again.
 
-mod charter;
 mod encoding;
 mod fair_shares;
 mod first_ring;
@@ -19,3 +18,4 @@ mod register_cluster;
 mod register_encoding;
 mod register_examples;
 mod register_world;
+mod ring_config;

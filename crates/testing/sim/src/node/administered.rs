@@ -26,16 +26,17 @@ const WATCH_US: u64 = 5_000_000;
 impl Node {
     /// Asks for a change of the ring for an operator. The kernel gets the result.
     pub fn operator_changes(&mut self, request: u64, change: &Change, kernel: &mut Kernel) {
-        let (version, charter) = (self.keeping.keeper.version(), self.keeping.keeper.charter().clone());
+        let (version, ring_config) =
+            (self.keeping.maintenance.version(), self.keeping.maintenance.ring_config().clone());
         let next = match change {
-            Change::Cancel { id } => edits::cancelled(&charter, *id).map(|(charter, _)| Some(charter)),
+            Change::Cancel { id } => edits::cancelled(&ring_config, *id).map(|(ring_config, _)| Some(ring_config)),
             Change::Edits { version: planned, .. } if *planned != version => {
                 Err(EditError::Unfit(format!("the register has version {version}")))
             }
             Change::Edits { edits, fewer_zones, .. } => {
                 let known = self.known_nodes();
                 let held = Edits {
-                    charter: &charter,
+                    ring_config: &ring_config,
                     known: &known,
                     allow_fewer: *fewer_zones,
                     accept_loss: false,
@@ -46,13 +47,15 @@ impl Node {
                 let edits: Vec<Edit> = edits.iter().map(|edit| edit_of(edit, &kernel.shape)).collect();
                 held.next(version, &edits).map(|next| match next {
                     Next::Nothing => None,
-                    Next::Released(charter) | Next::Begun(charter, _) => Some(charter),
+                    Next::Released(ring_config) | Next::Begun(ring_config, _) => Some(ring_config),
                 })
             }
         };
         match next {
             Ok(Some(next)) => {
-                self.drive_keeper(kernel, |keeper, at, effects| keeper.change(request, version, next, at, effects));
+                self.drive_maintenance(kernel, |maintenance, at, effects| {
+                    maintenance.change(request, version, next, at, effects)
+                });
             }
             Ok(None) => kernel.news.push(News::Changed { request, made: true }),
             Err(why) => {
@@ -64,8 +67,8 @@ impl Node {
 
     /// Tells an operator the ring, after a quorum read has shown whether it is the newest.
     pub fn operator_looks(&mut self, request: u64, kernel: &mut Kernel) {
-        self.keeping.keeper.watch(kernel.clock_us() + WATCH_US);
-        self.drive_keeper(kernel, |keeper, at, effects| keeper.look(request, at, effects));
+        self.keeping.maintenance.watch(kernel.clock_us() + WATCH_US);
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.look(request, at, effects));
     }
 
     /// The quorum read has ended.
@@ -78,7 +81,7 @@ impl Node {
     /// What this node still has to hand over.
     pub fn receipt(&self) -> Option<ReceiptView> {
         let known = self.known_nodes().into_iter().find(|known| known.info.id == self.id())?;
-        let receipt = Receipt::of(self.keeping.keeper.charter(), self.keeping.keeper.version(), &known);
+        let receipt = Receipt::of(self.keeping.maintenance.ring_config(), self.keeping.maintenance.version(), &known);
         let (complete, incarnation) = (receipt.is_complete(), receipt.incarnation);
         Some(ReceiptView { complete, incarnation, missing: receipt.missing })
     }
@@ -102,9 +105,9 @@ impl Node {
     }
 
     fn ring_view(&self, confirmed: bool, shape: &Shape) -> RingView {
-        let keeper = &self.keeping.keeper;
-        let (charter, known) = (keeper.charter(), self.known_nodes());
-        let view = View { version: keeper.version(), charter, known: &known };
+        let maintenance = &self.keeping.maintenance;
+        let (ring_config, known) = (maintenance.ring_config(), self.known_nodes());
+        let view = View { version: maintenance.version(), ring_config, known: &known };
         let pod = |id: NodeId| shape.pod(index_of(id));
         let pods = |ids: &[NodeId]| ids.iter().map(|id| pod(*id)).collect();
         let node = |known: &Known| {
@@ -120,8 +123,8 @@ impl Node {
         };
         let mut nodes: BTreeMap<_, _> = view.ids().into_iter().map(|id| (pod(id), NodeView::default())).collect();
         nodes.extend(known.iter().map(node));
-        let blocked_by = || keeper.progress(|id| pod(id).to_string()).map(|progress| progress.blocked_by);
-        let change = charter.change().zip(view.moves()).map(|(change, moves)| ChangeView {
+        let blocked_by = || maintenance.progress(|id| pod(id).to_string()).map(|progress| progress.blocked_by);
+        let change = ring_config.change().zip(view.moves()).map(|(change, moves)| ChangeView {
             id: change.id,
             joins: pods(&moves.joins),
             leaves: pods(&moves.leaves),
@@ -130,14 +133,14 @@ impl Node {
         });
         RingView {
             version: view.version,
-            epoch: charter.ring().epoch(),
+            epoch: ring_config.ring().epoch(),
             confirmed,
-            members: charter.ring().members().iter().map(|member| (pod(member.id), member.weight)).collect(),
+            members: ring_config.ring().members().iter().map(|member| (pod(member.id), member.weight)).collect(),
             homes: view.homes().iter().map(|homes| homes.iter().map(|id| pod(*id)).collect()).collect(),
             change,
-            leavers: charter.leavers().iter().map(|id| pod(*id)).collect(),
+            leavers: ring_config.leavers().iter().map(|id| pod(*id)).collect(),
             gone: view.last_gone().into_iter().map(|(id, life)| (pod(id), life)).collect(),
-            behind: charter
+            behind: ring_config
                 .ring()
                 .members()
                 .iter()

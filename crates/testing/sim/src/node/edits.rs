@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 
 use dynamo_gossip::{NodeInfo, PeerState};
 use dynamo_ring::{
-    Member, NodeId, Ring,
-    charter::{Charter, Gone, Move, Proposed},
-    planner,
+    Member, NodeId, Ring, planner,
+    ring_config::{Gone, Move, Proposed, RingConfig},
 };
 
 use super::Node;
@@ -25,26 +24,29 @@ const TOKENS_AT_ONCE: usize = 3;
 impl Node {
     /// Asks for a change of the ring as this node knows it. The kernel gets the result.
     pub fn edit(&mut self, request: u64, edit: Edit, kernel: &mut Kernel) -> Result<(), String> {
-        let (version, charter) = (self.keeping.keeper.version(), self.keeping.keeper.charter().clone());
+        let (version, ring_config) =
+            (self.keeping.maintenance.version(), self.keeping.maintenance.ring_config().clone());
         let next = match edit {
-            Edit::Cancel => charter.cancel().map_err(|error| error.to_string())?,
+            Edit::Cancel => ring_config.cancel().map_err(|error| error.to_string())?,
             edit => {
-                let mut proposed = self.proposed(edit, &charter)?;
+                let mut proposed = self.proposed(edit, &ring_config)?;
                 proposed.accept_loss = kernel.known_bad == Some(KnownBad::SourcesNotWhole);
-                charter.begin(version + 1, proposed).map_err(|error| error.to_string())?
+                ring_config.begin(version + 1, proposed).map_err(|error| error.to_string())?
             }
         };
-        self.drive_keeper(kernel, |keeper, at, effects| keeper.change(request, version, next, at, effects));
+        self.drive_maintenance(kernel, |maintenance, at, effects| {
+            maintenance.change(request, version, next, at, effects)
+        });
         Ok(())
     }
 
     /// Starts a quorum read, to find out whether this node's ring is the newest. The kernel gets the result.
     pub fn look_at_the_register(&mut self, number: u64, kernel: &mut Kernel) {
-        self.drive_keeper(kernel, |keeper, at, effects| keeper.look(number, at, effects));
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.look(number, at, effects));
     }
 
-    fn proposed(&self, edit: Edit, charter: &Charter) -> Result<Proposed, String> {
-        let ring = charter.ring();
+    fn proposed(&self, edit: Edit, ring_config: &RingConfig) -> Result<Proposed, String> {
+        let ring = ring_config.ring();
         let mut members = ring.members().to_vec();
         let (mut lost, mut lives) = (Vec::new(), BTreeMap::new());
         let mut takes_part = |info: &NodeInfo| {
@@ -52,7 +54,7 @@ impl Node {
         };
         let steps = match edit {
             Edit::Join { node } => {
-                let info = self.newcomer(node, charter)?;
+                let info = self.newcomer(node, ring_config)?;
                 members.push(member_of(&info));
                 takes_part(&info);
                 planned(ring, &members)?
@@ -74,7 +76,7 @@ impl Node {
                 planned(ring, &members)?
             }
             Edit::Replace { node, with } => {
-                let (old, new) = (self.dead(node, ring)?, self.newcomer(with, charter)?);
+                let (old, new) = (self.dead(node, ring)?, self.newcomer(with, ring_config)?);
                 members.retain(|member| member.id != old.id);
                 members.push(member_of(&new));
                 lost.push(old.id);
@@ -100,12 +102,12 @@ impl Node {
         self.known(node)
     }
 
-    fn newcomer(&self, node: u8, charter: &Charter) -> Result<NodeInfo, String> {
+    fn newcomer(&self, node: u8, ring_config: &RingConfig) -> Result<NodeInfo, String> {
         let (info, state) = self.known(node)?;
-        if charter.ring().member(info.id).is_some() {
+        if ring_config.ring().member(info.id).is_some() {
             return Err(format!("node-{node} is a member already"));
         }
-        if charter.gone().contains(&Gone { id: info.id, incarnation: info.incarnation }) {
+        if ring_config.gone().contains(&Gone { id: info.id, incarnation: info.incarnation }) {
             cover!("admin.gone_refused");
             return Err(format!("node-{node} left with the data that it has"));
         }

@@ -213,7 +213,7 @@ impl Node {
         let Some(key) = self.shape.keys.iter().position(|key| key.record == *record) else {
             return self.refuse(target, record.as_bytes(), Refusal::Invalid, kernel);
         };
-        if self.keeping.keeper.in_doubt() {
+        if self.keeping.maintenance.in_doubt() {
             // The hint may be older than what was collected since.
             cover!("doubt.hint_kept");
             return self.refuse(target, record.as_bytes(), Refusal::Overloaded, kernel);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dynamo_quorum::Refusal;
 use dynamo_ring::NodeId;
 
-use super::{Node, keeper};
+use super::{Node, maintenance};
 use crate::{
     message::{Class, Lost, ReplicaReply, ReplicaRequest},
     world::{Kernel, NodeEvent, Shape, id_of},
@@ -86,7 +86,7 @@ impl Node {
             self.peer_lost(peer, kernel);
         } else {
             self.handoff_reachable(peer, false, kernel);
-            self.keeper_lost(peer, kernel);
+            self.maintenance_lost(peer, kernel);
         }
     }
 
@@ -98,7 +98,7 @@ impl Node {
         link.waiting_since_us = 0;
         match class {
             Class::Foreground => self.on_replica_reply(peer, reply, kernel),
-            Class::Background if reply.id & keeper::MARK != 0 => self.keeper_replied(reply, kernel),
+            Class::Background if reply.id & maintenance::MARK != 0 => self.maintenance_replied(reply, kernel),
             Class::Background => self.handoff_replied(reply, kernel),
         }
     }

@@ -226,7 +226,7 @@ impl Node {
         let mut standings: smallvec::SmallVec<[(u8, Standing); 16]> = smallvec::SmallVec::new();
         for (info, detector) in self.gossip.members() {
             let node = index_of(info.id);
-            self.keeping.keeper.on_version(info.id, info.ring_version);
+            self.keeping.maintenance.on_version(info.id, info.ring_version);
             if node == self.me {
                 continue;
             }

@@ -7,7 +7,7 @@
 //! | `replica` | peers' requests |
 //! | `handoff` | hints |
 //! | `membership` | gossip |
-//! | `keeper`, `keeper_store` | the ring and the comparisons |
+//! | `maintenance`, `maintenance_store` | the ring and the comparisons |
 //! | `edits`, `administered` | the calls of administrators and of operators |
 //! | `store` | the store's threads |
 //! | `link` | the streams to peers |
@@ -18,9 +18,9 @@ mod cluster;
 mod coordinator;
 mod edits;
 mod handoff;
-mod keeper;
-mod keeper_store;
 mod link;
+mod maintenance;
+mod maintenance_store;
 mod membership;
 mod replica;
 mod store;
@@ -29,7 +29,7 @@ use std::{rc::Rc, sync::Arc};
 
 use dynamo_gossip::Gossip;
 use dynamo_maintenance::Superseded;
-use dynamo_ring::charter::Gone;
+use dynamo_ring::ring_config::Gone;
 use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
@@ -37,8 +37,8 @@ use self::{
     cluster::Peer,
     coordinator::{Latencies, Requests},
     handoff::Handoff,
-    keeper::{Keeping, Start},
     link::Link,
+    maintenance::{MaintenanceTask, Start},
     store::{Store, StoreNews},
 };
 pub use self::{
@@ -75,7 +75,7 @@ pub enum Done {
     /// Nothing waits for it: a value of the node itself, or a read repair of its own copy.
     Nobody,
     /// Maintenance asked for it.
-    Keeper { ticket: u64 },
+    Maintenance { ticket: u64 },
     /// Handoff asked for it.
     Handoff { target: u8, what: handoff::HandoffAsk },
 }
@@ -146,7 +146,7 @@ pub struct Node {
     /// For each bucket, whether this node knows it.
     buckets: Vec<bool>,
     handoff: Handoff,
-    keeping: Keeping,
+    keeping: MaintenanceTask,
     /// The ring configuration that requests use.
     view: Rc<View>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
@@ -181,14 +181,14 @@ impl Node {
         let now = (kernel.clock_us(), chance.next());
         let Identity { incarnation, generation, .. } = *identity;
         let start = Start { incarnation, generation, stand_in, found: opened.commit, born, empty: opened.new };
-        let keeping = Keeping::open(me, start, &shape, &store, now, kernel.known_bad)?;
-        let (version, charter) = (keeping.keeper.version(), keeping.keeper.charter().clone());
+        let keeping = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
+        let (version, ring_config) = (keeping.maintenance.version(), keeping.maintenance.ring_config().clone());
         let gone = Gone { id: id_of(me), incarnation: identity.incarnation };
-        let member = charter.ring().member(gone.id).is_some();
-        if charter.gone().contains(&gone) && !charter.leavers().contains(&gone.id) && !member {
+        let member = ring_config.ring().member(gone.id).is_some();
+        if ring_config.gone().contains(&gone) && !ring_config.leavers().contains(&gone.id) && !member {
             return Err(NotStarted::Gone);
         }
-        let view = kernel.view_of(version, &charter);
+        let view = kernel.view_of(version, &ring_config);
         let place = kernel.places[usize::from(me)];
         let (gossip, buckets) = membership::machine((me, place), identity, &shape, &store, &view);
         let handoff = Handoff::new(&store, kernel.clock_us());
@@ -204,7 +204,7 @@ impl Node {
             gossip,
             buckets,
             handoff,
-            whole: Arc::new(keeping.keeper.whole().to_vec()),
+            whole: Arc::new(keeping.maintenance.whole().to_vec()),
             keeping,
             view,
             emptied: opened.new && kernel.now > 0,
@@ -229,7 +229,7 @@ impl Node {
         self.look_at_line(kernel);
         let offset = self.chance.below(LOOK_US);
         kernel.node_after(offset, self.me, self.life, NodeEvent::Look);
-        kernel.node_after(offset / 2, self.me, self.life, NodeEvent::KeeperTick);
+        kernel.node_after(offset / 2, self.me, self.life, NodeEvent::MaintenanceTick);
     }
 
     /// Handles one of this node's own events.
@@ -245,7 +245,7 @@ impl Node {
             NodeEvent::Synced => self.synced(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
             NodeEvent::Tick => self.tick(kernel),
-            NodeEvent::KeeperTick => self.keeper_time(kernel),
+            NodeEvent::MaintenanceTick => self.maintenance_time(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
             NodeEvent::CoordinateHere { write, reply } => self.begin_write(*write, reply, kernel),
             NodeEvent::Drained | NodeEvent::Outlived => {}
@@ -346,7 +346,7 @@ impl Node {
             }
             Done::KeptHint { home } => self.hint_kept(home, result.is_ok(), kernel),
             Done::Nobody => {}
-            Done::Keeper { ticket } => self.keeper_engine_done(ticket, result, kernel),
+            Done::Maintenance { ticket } => self.maintenance_engine_done(ticket, result, kernel),
             Done::Handoff { target, what } => self.handoff_engine_done(target, what, result, kernel),
         }
     }
@@ -435,7 +435,7 @@ impl Node {
     /// node a partition, and the node has not learnt of that ring yet, it is complete there: the ring was made only
     /// because it is.
     pub fn whole_in(&self, newest: &View) -> Vec<bool> {
-        let whole = self.keeping.keeper.whole_if_newest();
+        let whole = self.keeping.maintenance.whole_if_newest();
         let given = |partition| newest.is_home(partition, self.me) && !self.view.is_home(partition, self.me);
         let given = |partition| newest.version > self.view.version && given(partition);
         let partitions = newest.ring().partitions().iter();
@@ -454,19 +454,19 @@ impl Node {
 
     /// Whether the node is in quarantine: its disk may be older than what was collected since.
     pub fn in_doubt(&self) -> bool {
-        self.keeping.keeper.in_doubt()
+        self.keeping.maintenance.in_doubt()
     }
 
     /// Whether the node has a vote on the ring.
     pub fn votes(&self) -> bool {
-        self.keeping.keeper.votes()
+        self.keeping.maintenance.votes()
     }
 
     /// What the node reports about the step under way.
     pub fn part_in_step(&self) -> Option<String> {
-        let report = self.keeping.keeper.report();
-        self.view.charter.change()?;
-        let progress = self.keeping.keeper.progress(|id| format!("node-{}", crate::world::index_of(id)));
+        let report = self.keeping.maintenance.report();
+        self.view.ring_config.change()?;
+        let progress = self.keeping.maintenance.progress(|id| format!("node-{}", crate::world::index_of(id)));
         let blocked = progress.map(|progress| progress.blocked_by);
         let fills: Vec<_> = report
             .fills
@@ -481,7 +481,7 @@ impl Node {
 
     /// How many partitions the node has surrendered but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
-        (self.keeping.keeper.leftovers(), self.keeping.keeper.refilling())
+        (self.keeping.maintenance.leftovers(), self.keeping.maintenance.refilling())
     }
 
     pub fn buckets_digest(&self) -> u64 {

@@ -61,7 +61,7 @@ impl Node {
             }
             // The sender may have an old record whose tombstone was collected. Merged with this node's answer, it
             // would look new.
-            ReplicaAsk::Read { .. } if epoch < self.view.charter.last_barrier().epoch => {
+            ReplicaAsk::Read { .. } if epoch < self.view.ring_config.last_barrier().epoch => {
                 cover!("collect.old_read_refused");
                 Err((Refusal::Sealed, self.epoch()))
             }
@@ -72,7 +72,7 @@ impl Node {
                 known.and_then(|()| self.serve_read(place, epoch, (key, digest, strict), kernel))
             }
             ReplicaAsk::Keep(question) => {
-                self.keeper_asked(from, place, *question, kernel);
+                self.maintenance_asked(from, place, *question, kernel);
                 Ok(())
             }
             ReplicaAsk::Put { key, write } => {
@@ -115,7 +115,7 @@ impl Node {
     /// Refuses a sender that is no longer in the cluster. Its records may be older than what was collected since it
     /// left.
     fn check_sender(&self, from: u8) -> Result<(), (Refusal, u64)> {
-        if self.keeping.keeper.charter().takes_from(id_of(from)) {
+        if self.keeping.maintenance.ring_config().takes_from(id_of(from)) {
             return Ok(());
         }
         cover!("collect.outsider_refused");

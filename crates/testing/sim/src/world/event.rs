@@ -75,7 +75,7 @@ pub enum NodeEvent {
     /// Check handoff.
     HandoffTick,
     /// Check maintenance.
-    KeeperTick,
+    MaintenanceTick,
     /// Coordinate a write here that no home took.
     CoordinateHere { write: Box<crate::node::Write>, reply: crate::node::ReplyTo },
     /// The time is over that a stopping node has to finish.

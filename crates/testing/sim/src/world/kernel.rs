@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
 use dynamo_operator_planner::PodId;
-use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, charter::Charter};
+use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, ring_config::RingConfig};
 use dynamo_storage::RecordKey;
 use dynamo_version::Mode;
 
@@ -181,7 +181,7 @@ impl Kernel {
     pub fn new(shape: std::rc::Rc<Shape>, trace: Trace, known_bad: Option<KnownBad>) -> Self {
         let network = Network::new(&shape.plan);
         let nodes = usize::from(shape.nodes());
-        let first = View::new(1, Arc::new(Charter::first(shape.ring.clone())));
+        let first = View::new(1, Arc::new(RingConfig::first(shape.ring.clone())));
         Self {
             now: 0,
             shape,
@@ -206,16 +206,16 @@ impl Kernel {
     }
 
     /// The ring configuration of a version, as nodes use it. Each version has one value, and each epoch has one ring.
-    pub fn view_of(&mut self, version: u64, charter: &Arc<Charter>) -> Rc<View> {
+    pub fn view_of(&mut self, version: u64, ring_config: &Arc<RingConfig>) -> Rc<View> {
         if let Some(known) = self.views.get(&version) {
             let known = known.clone();
-            if *known.charter != **charter {
+            if *known.ring_config != **ring_config {
                 self.broken("ring", format!("there are two values of version {version} of the register"));
-                return Rc::new(View::new(version, charter.clone()));
+                return Rc::new(View::new(version, ring_config.clone()));
             }
             return known;
         }
-        let view = Rc::new(View::new(version, charter.clone()));
+        let view = Rc::new(View::new(version, ring_config.clone()));
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
         if let Some(other) = other {
             let what = format!("versions {} and {version} have two rings of epoch {}", other.version, view.epoch());
@@ -238,9 +238,9 @@ impl Kernel {
     fn note_view(&self, view: &View) {
         let before = self.views.range(..view.version).next_back().map(|(_, before)| before);
         let Some(before) = before else { return };
-        let (old, new) = (&before.charter, &view.charter);
+        let (old, new) = (&before.ring_config, &view.ring_config);
         if new.ring().epoch() == old.ring().epoch() + 1 {
-            let steps = |charter: &Charter| charter.change().map_or(0, |change| change.steps.len());
+            let steps = |ring_config: &RingConfig| ring_config.change().map_or(0, |change| change.steps.len());
             match (old.change(), new.ring().owners() == old.ring().owners()) {
                 (Some(_), true) if steps(old) == steps(new) => cover!("ring.unsealed"),
                 (Some(_), _) => cover!("ring.turned"),
@@ -320,7 +320,9 @@ impl Kernel {
 
     /// Whether nothing has changed for this long, and nothing is under way that makes answers uncertain.
     pub fn calm_for(&self, us: u64) -> bool {
-        self.disturbances == 0 && self.newest().charter.change().is_none() && self.network.changed_us + us <= self.now
+        self.disturbances == 0
+            && self.newest().ring_config.change().is_none()
+            && self.network.changed_us + us <= self.now
     }
 
     /// The time on a node's wall clock, milliseconds since the Unix epoch.

@@ -48,7 +48,7 @@ impl World {
     fn unsettled(&self) -> Option<String> {
         let nodes: Vec<u8> = (0..self.kernel.shape.nodes()).filter(|node| !self.is_away(*node)).collect();
         let newest = self.kernel.newest();
-        if let Some(change) = newest.charter.change() {
+        if let Some(change) = newest.ring_config.change() {
             let said = self.hosts.iter().filter_map(|host| host.node.as_ref()?.part_in_step());
             let said: Vec<String> = said.collect();
             return Some(format!("a change of the ring is under way: {}; {}", change.what, said.join("; ")));
@@ -57,7 +57,7 @@ impl World {
             let Some(node) = &host.node else { return Some(format!("node-{number} is not running")) };
             let (leftovers, refilling) = node.upkeep();
             // No node accepts data from a node that was removed for good.
-            let heard = newest.charter.takes_from(id_of(number as u8));
+            let heard = newest.ring_config.takes_from(id_of(number as u8));
             let (leftovers, hints) = if heard { (leftovers, node.hints_held()) } else { (0, 0) };
             let checks = [
                 (newest.version - node.ring_version(), "versions of the ring's register to learn"),

@@ -134,16 +134,17 @@ impl World {
     fn tell_the_truth(&mut self, tended: &mut Tended) {
         let (newest, shape) = (self.kernel.newest().clone(), self.kernel.shape.clone());
         let nodes = &mut tended.world.nodes;
-        let charter = &newest.charter;
+        let ring_config = &newest.ring_config;
         if nodes.version != newest.version {
             let pods = |of: &[u8]| of.iter().map(|node| shape.pod(*node)).collect();
             nodes.version = newest.version;
             nodes.homes = newest.ring().partitions().iter().map(|partition| pods(newest.homes(partition))).collect();
             nodes.members = newest.ring().members().iter().map(|member| shape.pod(index_of(member.id))).collect();
-            nodes.leavers = charter.leavers().iter().map(|id| shape.pod(index_of(*id))).collect();
-            nodes.quiet = charter.change().is_none() && charter.leavers().is_empty();
-            let moving = charter.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
-            let moving = moving.map(|member| member.id).chain(charter.leavers().iter().copied());
+            nodes.leavers = ring_config.leavers().iter().map(|id| shape.pod(index_of(*id))).collect();
+            nodes.quiet = ring_config.change().is_none() && ring_config.leavers().is_empty();
+            let moving =
+                ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
+            let moving = moving.map(|member| member.id).chain(ring_config.leavers().iter().copied());
             nodes.concerned = moving.map(|id| shape.pod(index_of(id))).collect();
             nodes.concerned.extend(nodes.members.iter().cloned());
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_ring::{Partition, Ring, charter::Charter};
+use dynamo_ring::{Partition, Ring, ring_config::RingConfig};
 use smallvec::SmallVec;
 
 use super::kernel::index_of;
@@ -10,21 +10,21 @@ use super::kernel::index_of;
 /// A ring configuration with its preference lists. Nodes are given by their numbers.
 pub struct View {
     pub version: u64,
-    pub charter: Arc<Charter>,
+    pub ring_config: Arc<RingConfig>,
     walks: Vec<SmallVec<[u8; 8]>>,
 }
 
 impl View {
-    pub fn new(version: u64, charter: Arc<Charter>) -> Self {
-        let ring = charter.ring();
+    pub fn new(version: u64, ring_config: Arc<RingConfig>) -> Self {
+        let ring = ring_config.ring();
         let number = |at: &u16| index_of(ring.members()[usize::from(*at)].id);
         let walk = |partition: Partition| ring.walk_ids(partition).iter().map(number).collect();
         let walks = ring.partitions().iter().map(walk).collect();
-        Self { version, charter, walks }
+        Self { version, ring_config, walks }
     }
 
     pub fn ring(&self) -> &Ring {
-        self.charter.ring()
+        self.ring_config.ring()
     }
 
     pub fn epoch(&self) -> u64 {

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_merkle::Tree;
-use dynamo_ring::{NodeId, charter::Charter, register::Value};
+use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use dynamo_transfer::{
     AnsweringSettings, Class, ComparisonSettings, Schedule, ScheduleSettings, SliceSettings, Slices,
 };
@@ -137,7 +137,7 @@ pub(crate) const OWN_REQUEST: u64 = u64::MAX;
 const OWN_CALL: u64 = u64::MAX;
 
 /// The maintenance of one node.
-pub struct Keeper {
+pub struct Maintenance {
     pub(crate) me: NodeId,
     pub(crate) incarnation: u64,
     pub(crate) settings: Settings,
@@ -184,7 +184,7 @@ pub struct Keeper {
     next_number: u64,
 }
 
-impl Keeper {
+impl Maintenance {
     /// A keeper with what the disk holds. `first` is the ring configuration that the configuration file makes.
     ///
     /// # Errors
@@ -192,18 +192,18 @@ impl Keeper {
     pub fn new(
         me: NodeId,
         incarnation: u64,
-        first: &Charter,
+        first: &RingConfig,
         kept: &Kept,
         settings: Settings,
         (now, random): (u64, u64),
-    ) -> Result<Keeper, String> {
+    ) -> Result<Maintenance, String> {
         let registry = Registry::new(me, incarnation, first, &kept.register)?;
-        let charter = registry.charter().clone();
-        let partitions = charter.ring().partitions().get() as usize;
-        let epoch = charter.ring().epoch();
+        let ring_config = registry.ring_config().clone();
+        let partitions = ring_config.ring().partitions().get() as usize;
+        let epoch = ring_config.ring().epoch();
         let whole = kept.whole.as_deref().and_then(|bytes| decode_whole(bytes, incarnation, partitions));
         let sealed = (0..).zip(&kept.fences).filter(|(_, fence)| **fence > epoch).map(|(partition, _)| partition);
-        let mut keeper = Keeper {
+        let mut maintenance = Maintenance {
             me,
             incarnation,
             settings,
@@ -223,7 +223,7 @@ impl Keeper {
             steward: Steward::default(),
             reachable: BTreeSet::new(),
             versions: BTreeMap::new(),
-            needed: usize::from(charter.ring().n()) / 2 + 1,
+            needed: usize::from(ring_config.ring().n()) / 2 + 1,
             next_ask: 0,
             fenced_to: kept.fences.iter().copied().max().unwrap_or(0),
             ahead_since: None,
@@ -244,9 +244,9 @@ impl Keeper {
             next_number: random >> 1,
             registry,
         };
-        keeper.look_at_step();
-        keeper.schedule_ring(now);
-        Ok(keeper)
+        maintenance.look_at_step();
+        maintenance.schedule_ring(now);
+        Ok(maintenance)
     }
 
     /// The version of the register that this node knows.
@@ -255,8 +255,8 @@ impl Keeper {
     }
 
     /// The ring configuration by which requests go.
-    pub fn charter(&self) -> &Arc<Charter> {
-        self.registry.charter()
+    pub fn ring_config(&self) -> &Arc<RingConfig> {
+        self.registry.ring_config()
     }
 
     /// The newest value known to be chosen.
@@ -325,21 +325,28 @@ impl Keeper {
         }
     }
 
-    /// Asks for a change: `charter` is to be the register's value after version `expected`. [`Effect::Done`] tells the
+    /// Asks for a change: `ring_config` is to be the register's value after version `expected`. [`Effect::Done`] tells the
     /// result.
-    pub fn change(&mut self, request: u64, expected: u64, charter: Charter, at: &Situation<'_>, effects: &mut Effects) {
-        let begins = charter.change().is_some_and(|change| change.id > expected);
-        let charter = match charter.clone().with_lives(|id| self.recall.newest_life(id)) {
-            Ok(charter) => charter,
+    pub fn change(
+        &mut self,
+        request: u64,
+        expected: u64,
+        ring_config: RingConfig,
+        at: &Situation<'_>,
+        effects: &mut Effects,
+    ) {
+        let begins = ring_config.change().is_some_and(|change| change.id > expected);
+        let ring_config = match ring_config.clone().with_lives(|id| self.recall.newest_life(id)) {
+            Ok(ring_config) => ring_config,
             Err(error) if begins => {
                 let result = Err(ChangeError::Refused(error.to_string()));
                 return effects.push(Effect::Done { request, result });
             }
             // The change has begun already. Its end must not depend on what this node remembers.
-            Err(_) => charter,
+            Err(_) => ring_config,
         };
         let mut out = Vec::new();
-        self.registry.change(request, expected, charter, at.now, &mut out);
+        self.registry.change(request, expected, ring_config, at.now, &mut out);
         self.registered(out, at, effects);
     }
 
@@ -418,11 +425,11 @@ impl Keeper {
     /// Asks to admit an emptied disk once its node is complete, so that it has a vote again.
     fn ask_to_be_admitted(&mut self, at: &Situation<'_>, effects: &mut Effects) {
         const EVERY_US: u64 = 2_000_000;
-        let ready = self.refills.is_empty() && self.charter().change().is_none() && !self.registry.is_changing();
+        let ready = self.refills.is_empty() && self.ring_config().change().is_none() && !self.registry.is_changing();
         let Some(life) = self.registry.to_admit().filter(|_| ready && at.now >= self.next_admit) else { return };
         self.next_admit = at.now.saturating_add(EVERY_US);
-        if let Ok(charter) = self.charter().admit(self.me, self.registry.first_life(), life) {
-            self.change(OWN_REQUEST, self.version(), charter, at, effects);
+        if let Ok(ring_config) = self.ring_config().admit(self.me, self.registry.first_life(), life) {
+            self.change(OWN_REQUEST, self.version(), ring_config, at, effects);
         }
     }
 
@@ -456,7 +463,7 @@ impl Keeper {
             self.fills.values().find_map(|fill| fill.trouble().map(|(peer, ended)| (fill.partition, peer, ended)));
         trouble.map_or_else(String::new, |(partition, peer, ended)| {
             let name =
-                self.charter().ring().member(peer).map_or_else(|| peer.to_string(), |member| member.name.clone());
+                self.ring_config().ring().member(peer).map_or_else(|| peer.to_string(), |member| member.name.clone());
             let why = trouble::words(&name, ended);
             format!("partition {partition} could not be copied on the last attempt: {why}; it is tried again")
         })

@@ -34,22 +34,22 @@ impl World {
             return;
         }
         let running: Vec<NodeId> =
-            self.nodes.iter().filter(|(_, node)| node.keeper.is_some()).map(|(id, _)| *id).collect();
+            self.nodes.iter().filter(|(_, node)| node.maintenance.is_some()).map(|(id, _)| *id).collect();
         if running.is_empty() {
             return;
         }
         let coordinator = running[self.chance.below(running.len() as u64) as usize];
-        let charter = self.nodes[&coordinator].charter.clone();
+        let ring_config = self.nodes[&coordinator].ring_config.clone();
         let key = self.chance.below(self.keys);
         let partition = (key % u64::from(Q)) as u16;
         let key = format!("{partition:02}/{key}").into_bytes();
-        let mut homes = charter.ring().preference_list(Partition(partition));
+        let mut homes = ring_config.ring().preference_list(Partition(partition));
         // Often no more nodes than necessary take part. If only W nodes have a write and only R are read, it shows if
         // something is missing.
         if self.chance.percent(50) {
             homes.remove(self.chance.below(homes.len() as u64) as usize);
         }
-        let epoch = charter.ring().epoch();
+        let epoch = ring_config.ring().epoch();
         if self.chance.percent(60) {
             self.mint(coordinator);
             let bit = 1 << self.chance.below(64);
@@ -74,10 +74,10 @@ impl World {
 
     pub(super) fn serves(&self, node: NodeId, epoch: u64, partition: u16) -> bool {
         let entry = &self.nodes[&node];
-        entry.keeper.is_some()
-            && epoch <= entry.charter.ring().epoch()
+        entry.maintenance.is_some()
+            && epoch <= entry.ring_config.ring().epoch()
             && epoch >= entry.disk.fence(partition)
-            && entry.charter.ring().is_home(Partition(partition), node)
+            && entry.ring_config.ring().is_home(Partition(partition), node)
     }
 
     pub(super) fn write(&mut self, to: NodeId, write: usize) {
@@ -103,7 +103,7 @@ impl World {
     pub(super) fn serve_read(&mut self, to: NodeId, read: usize) {
         let Read { epoch, partition, ref key, .. } = self.reads[read];
         let node = &self.nodes[&to];
-        let whole = node.keeper.as_ref().is_some_and(|keeper| keeper.whole()[usize::from(partition)]);
+        let whole = node.maintenance.as_ref().is_some_and(|maintenance| maintenance.whole()[usize::from(partition)]);
         let bits = (whole && self.serves(to, epoch, partition)).then(|| node.disk.of(partition, key).seen);
         let delay = 100 + self.chance.below(self.weather.slow_us);
         self.at(delay, Event::ReadAnswer { from: to, read, bits });
@@ -139,9 +139,9 @@ impl World {
 
     /// Every acknowledged write is at one home of the newest ring at least.
     pub fn check_nothing_lost(&self) {
-        let charter = self.newest();
+        let ring_config = self.newest();
         for ((partition, key), bits) in &self.acked {
-            let homes = charter.ring().preference_list(Partition(*partition));
+            let homes = ring_config.ring().preference_list(Partition(*partition));
             let held = homes.iter().fold(0, |held, id| held | self.nodes[id].disk.of(*partition, key).seen);
             assert_eq!(
                 bits & !held,
@@ -155,8 +155,8 @@ impl World {
 
     /// All homes of each partition have the same.
     pub fn equal(&self) -> bool {
-        let charter = self.newest();
-        let ring = charter.ring();
+        let ring_config = self.newest();
+        let ring = ring_config.ring();
         ring.partitions().iter().all(|partition| {
             let root = |id: &NodeId| self.nodes[id].disk.trees.get(&partition.0).map_or(0, Tree::root);
             let roots: BTreeSet<u64> = ring.preference_list(partition).iter().map(root).collect();

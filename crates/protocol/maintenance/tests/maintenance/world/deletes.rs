@@ -175,7 +175,7 @@ impl World {
 
     /// Whether a message arrives at all. A link that is cut delivers nothing.
     fn send(&mut self, sent: Sent) -> bool {
-        let open = !self.cut.contains(&(sent.from, sent.to)) && self.nodes[&sent.to].keeper.is_some();
+        let open = !self.cut.contains(&(sent.from, sent.to)) && self.nodes[&sent.to].maintenance.is_some();
         if !open || self.chance.percent(self.weather.lost_percent) {
             return false;
         }
@@ -193,7 +193,7 @@ impl World {
         let running: Vec<NodeId> = self
             .nodes
             .iter()
-            .filter(|(id, node)| node.keeper.is_some() && node.charter.ring().member(**id).is_some())
+            .filter(|(id, node)| node.maintenance.is_some() && node.ring_config.ring().member(**id).is_some())
             .map(|(id, _)| *id)
             .collect();
         if running.is_empty() {
@@ -203,8 +203,8 @@ impl World {
         let number = self.chance.below(self.deletes.keys);
         let partition = (number % u64::from(Q)) as u16;
         let key = format!("{partition:02}/{number}").into_bytes();
-        let charter = self.nodes[&asked].charter.clone();
-        let homes = charter.ring().preference_list(Partition(partition));
+        let ring_config = self.nodes[&asked].ring_config.clone();
+        let homes = ring_config.ring().preference_list(Partition(partition));
         let reachable = self.reachable(asked);
         let by = if homes.contains(&asked) {
             asked
@@ -218,12 +218,12 @@ impl World {
     }
 
     fn read(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
-        let (charter, life) = (self.nodes[&by].charter.clone(), self.nodes[&by].life);
-        let homes = charter.ring().preference_list(Partition(partition));
+        let (ring_config, life) = (self.nodes[&by].ring_config.clone(), self.nodes[&by].life);
+        let homes = ring_config.ring().preference_list(Partition(partition));
         let mut answering = self.reachable(by);
         answering.insert(by);
-        let epoch = charter.ring().epoch();
-        let serves = |home: &NodeId| !self.in_doubt(*home) || epoch <= self.nodes[home].charter.ring().epoch();
+        let epoch = ring_config.ring().epoch();
+        let serves = |home: &NodeId| !self.in_doubt(*home) || epoch <= self.nodes[home].ring_config.ring().epoch();
         let found = homes.iter().filter(|home| answering.contains(home) && serves(home));
         let state = found.fold(State::default(), |state, home| state.join(self.nodes[home].disk.of(partition, &key)));
         if state == State::default() {
@@ -231,7 +231,7 @@ impl World {
         }
         let to = homes[self.chance.below(homes.len() as u64) as usize];
         let delay = self.delay();
-        let repair = Repair { by, life, epoch: charter.ring().epoch(), to, partition, key, state };
+        let repair = Repair { by, life, epoch: ring_config.ring().epoch(), to, partition, key, state };
         self.at(delay, Event::Repair(repair));
     }
 
@@ -244,7 +244,7 @@ impl World {
 
     fn write_by(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
         let node = &self.nodes[&by];
-        let Some(ring) = node.keeper.as_ref().map(|_| node.charter.ring().clone()) else { return };
+        let Some(ring) = node.maintenance.as_ref().map(|_| node.ring_config.ring().clone()) else { return };
         let next = self.deletes.next_dot.entry(key.clone()).or_default();
         if *next == 64 {
             return;
@@ -300,12 +300,12 @@ impl World {
     pub(super) fn sent(&mut self, sent: Sent) {
         let Sent { to, from, epoch, hint_for, partition, key, state, write, hint } = sent;
         let entry = &self.nodes[&to];
-        let known = to == from || entry.charter.takes_from(from) || epoch > entry.charter.ring().epoch();
+        let known = to == from || entry.ring_config.takes_from(from) || epoch > entry.ring_config.ring().epoch();
         let taken = match hint_for {
             None => self.serves(to, epoch, partition),
             Some(_) => {
-                let newer = epoch > entry.charter.ring().epoch();
-                entry.keeper.is_some() && epoch >= entry.disk.floor && !(newer && self.in_doubt(to))
+                let newer = epoch > entry.ring_config.ring().epoch();
+                entry.maintenance.is_some() && epoch >= entry.disk.floor && !(newer && self.in_doubt(to))
             }
         };
         if !known || !taken {
@@ -335,7 +335,7 @@ impl World {
         self.at(60 * MS, Event::Deliver);
         let mut out = Vec::new();
         for (id, node) in self.nodes.iter().filter(|(id, _)| !self.in_doubt(**id)) {
-            let (ring, reachable) = (node.charter.ring(), self.reachable(*id));
+            let (ring, reachable) = (node.ring_config.ring(), self.reachable(*id));
             for ((target, partition, key), state) in node.disk.hints.iter().take(6) {
                 let homes = ring.preference_list(Partition(*partition));
                 let heir = if homes.contains(target) { Some(*target) } else { None };
@@ -366,10 +366,10 @@ impl World {
 
     /// Everything at the homes of the newest ring: for each key the join over its homes.
     fn at_homes(&self) -> BTreeMap<(u16, Vec<u8>), State> {
-        let charter = self.newest();
+        let ring_config = self.newest();
         let mut found = BTreeMap::<(u16, Vec<u8>), State>::new();
-        for partition in charter.ring().partitions().iter() {
-            for home in charter.ring().preference_list(partition) {
+        for partition in ring_config.ring().partitions().iter() {
+            for home in ring_config.ring().preference_list(partition) {
                 for (key, state) in self.nodes[&home].disk.records.get(&partition.0).into_iter().flatten() {
                     let joined = found.entry((partition.0, key.clone())).or_default();
                     *joined = joined.join(*state);
@@ -397,15 +397,15 @@ impl World {
 
     /// Deleted keys that still take room at a home, and hints that are held by running members.
     pub fn tombstones(&self) -> (usize, usize) {
-        let charter = self.newest();
+        let ring_config = self.newest();
         let mut tombstones = 0;
-        for partition in charter.ring().partitions().iter() {
-            for home in charter.ring().preference_list(partition) {
+        for partition in ring_config.ring().partitions().iter() {
+            for home in ring_config.ring().preference_list(partition) {
                 let records = self.nodes[&home].disk.records.get(&partition.0).into_iter().flatten();
                 tombstones += records.filter(|(_, state)| state.live == 0).count();
             }
         }
-        let members = charter.ring().members().iter().map(|member| &self.nodes[&member.id]);
+        let members = ring_config.ring().members().iter().map(|member| &self.nodes[&member.id]);
         (tombstones, members.map(|node| node.disk.hints.len()).sum())
     }
 

@@ -1,7 +1,7 @@
 //! Faults of nodes and their disks.
 
 use bytes::Bytes;
-use dynamo_maintenance::{Keeper, Superseded};
+use dynamo_maintenance::{Maintenance, Superseded};
 use dynamo_ring::NodeId;
 
 use super::{Disk, Event, MS, Q, World, id};
@@ -10,7 +10,7 @@ impl World {
     pub fn crash(&mut self, number: u128, down_us: u64) {
         self.log.push(format!("{} node {number} crashes", self.now));
         let node = self.nodes.get_mut(&id(number)).unwrap();
-        if node.keeper.take().is_some() {
+        if node.maintenance.take().is_some() {
             node.life += 1;
             self.at(down_us, Event::Restart(id(number)));
         }
@@ -24,13 +24,13 @@ impl World {
     /// Crashes the node for good.
     pub fn kill(&mut self, number: u128) {
         let node = self.nodes.get_mut(&id(number)).unwrap();
-        node.keeper = None;
+        node.maintenance = None;
         node.life += 1;
     }
 
     /// A node that was killed for good comes back nevertheless.
     pub fn start_again(&mut self, number: u128) {
-        if self.keeper(number).is_none() {
+        if self.maintenance(number).is_none() {
             self.start(id(number));
         }
     }
@@ -66,7 +66,7 @@ impl World {
         let disk = &mut entry.disk;
         disk.incarnation = self.now.max(disk.incarnation + 1).max(superseded.newest_life + 1);
         disk.generation = disk.generation.max(superseded.mark.generation);
-        entry.keeper = None;
+        entry.maintenance = None;
         entry.life += 1;
         self.at(10 * MS, Event::Restart(node));
     }
@@ -74,7 +74,7 @@ impl World {
     /// A coordinator names a write. No name may ever be given twice.
     pub(super) fn mint(&mut self, node: NodeId) {
         let entry = self.nodes.get_mut(&node).unwrap();
-        let known = entry.keeper.as_ref().is_some_and(Keeper::mints);
+        let known = entry.maintenance.as_ref().is_some_and(Maintenance::mints);
         let actor = if known { entry.disk.incarnation } else { entry.lot };
         entry.disk.minted += 1;
         entry.disk.commits += 1;
@@ -88,7 +88,7 @@ impl World {
         let mut keys = records.flat_map(|(partition, records)| records.keys().map(move |key| (*partition, key)));
         let Some((partition, key)) = keys.next() else { return false };
         let key = Bytes::from([&partition.to_be_bytes()[..], key].concat());
-        self.drive(id(number), |keeper, _, effects| keeper.damaged(key, effects));
+        self.drive(id(number), |maintenance, _, effects| maintenance.damaged(key, effects));
         true
     }
 }

@@ -15,7 +15,9 @@ fn opened(seed: u64, nodes: u128) -> World {
 
 fn all_clear(world: &World) -> bool {
     let members = world.newest().ring().members().to_vec();
-    members.iter().all(|member| world.keeper(member.id.0).is_some_and(|keeper| !keeper.in_doubt() && keeper.votes()))
+    members.iter().all(|member| {
+        world.maintenance(member.id.0).is_some_and(|maintenance| !maintenance.in_doubt() && maintenance.votes())
+    })
 }
 
 /// No client writes any more. Everything is collected and equal at all homes, and has the right content.
@@ -106,7 +108,7 @@ fn a_whole_cluster_that_is_put_back_to_copies_is_not_emptied() {
     world.deletes.open = false;
     copies.into_iter().for_each(|(number, copy)| world.roll_back(number, copy, S / 10));
     world.run_until(60 * S, "nobody is in doubt", |world| {
-        (1..=5).all(|number| world.keeper(number).is_some_and(|keeper| !keeper.in_doubt()))
+        (1..=5).all(|number| world.maintenance(number).is_some_and(|maintenance| !maintenance.in_doubt()))
     });
     assert!(world.superseded.len() >= 3 && world.emptied.is_empty());
     world.run_until(60 * S, "they are whole and equal", |world| world.settled() && world.equal());
@@ -130,12 +132,12 @@ fn who_is_in_doubt_promises_nothing_and_gives_nothing() {
     world.roll_back(2, copy, S / 10);
     world.run_until(30 * S, "it is found out", |world| !world.superseded.is_empty());
     world.run_for(20 * S);
-    let keeper = world.keeper(2).unwrap();
-    assert!(keeper.is_known() && keeper.in_doubt() && !keeper.votes());
-    let lacks = |world: &World| world.keeper(1).unwrap().collecting().figures.rounds;
+    let maintenance = world.maintenance(2).unwrap();
+    assert!(maintenance.is_known() && maintenance.in_doubt() && !maintenance.votes());
+    let lacks = |world: &World| world.maintenance(1).unwrap().collecting().figures.rounds;
     assert_eq!(lacks(&world), 0);
     world.cut.clear();
-    world.run_until(30 * S, "most say that nothing is newer", |world| !world.keeper(2).unwrap().in_doubt());
+    world.run_until(30 * S, "most say that nothing is newer", |world| !world.maintenance(2).unwrap().in_doubt());
     assert!(world.emptied.is_empty());
     world.start_again(5);
     world.deletes.open = false;
@@ -154,7 +156,7 @@ fn that_a_disk_is_beyond_doubt_outlives_a_crash() {
         world.run_for(S);
         world.crash(3, S / 10);
         world.run_for(S);
-        assert!(!world.keeper(3).unwrap().in_doubt());
+        assert!(!world.maintenance(3).unwrap().in_doubt());
     }
     ends_clean(&mut world);
     assert_eq!(world.emptied.len(), emptied);

@@ -7,12 +7,11 @@ const S: u64 = 1_000_000;
 
 fn settle(world: &mut World) {
     world.run_until(60 * S, "all vote and are whole", |world| {
-        world
-            .newest()
-            .ring()
-            .members()
-            .iter()
-            .all(|member| world.keeper(member.id.0).is_some_and(|keeper| keeper.votes() && keeper.refilling() == 0))
+        world.newest().ring().members().iter().all(|member| {
+            world
+                .maintenance(member.id.0)
+                .is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
+        })
     });
 }
 
@@ -41,7 +40,9 @@ fn all_that_start_at_once_are_known_soon() {
     settle(&mut world);
     (1..=5).for_each(|number| world.crash(number, S));
     world.run_for(2 * S);
-    assert!((1..=5).all(|number| world.keeper(number).is_some_and(|keeper| keeper.is_known() && keeper.votes())));
+    assert!((1..=5).all(|number| {
+        world.maintenance(number).is_some_and(|maintenance| maintenance.is_known() && maintenance.votes())
+    }));
     assert!(world.superseded.is_empty());
 }
 
@@ -53,11 +54,14 @@ fn a_node_that_nobody_answers_gives_no_vote_and_one_that_one_answers_does_after_
     world.kill(2);
     world.crash(1, S / 10);
     world.run_for(30 * S);
-    let known = |world: &World| world.keeper(1).is_some_and(|keeper| keeper.is_known());
-    assert!(!known(&world) && world.keeper(1).is_some_and(|keeper| !keeper.votes() && !keeper.whole()[0]));
+    let known = |world: &World| world.maintenance(1).is_some_and(|maintenance| maintenance.is_known());
+    assert!(
+        !known(&world)
+            && world.maintenance(1).is_some_and(|maintenance| !maintenance.votes() && !maintenance.whole()[0])
+    );
     world.start_again(2);
     world.run_for(S);
-    assert!(known(&world) && world.keeper(1).is_some_and(|keeper| keeper.votes()));
+    assert!(known(&world) && world.maintenance(1).is_some_and(|maintenance| maintenance.votes()));
 }
 
 #[test]
@@ -147,7 +151,11 @@ fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_life_until_the_others
     world.roll_back(2, copy, S / 10);
     // The node takes clients' writes meanwhile. The world checks that no write gets a name that was given before.
     world.run_for(20 * S);
-    assert!(world.keeper(2).is_some_and(|keeper| !keeper.is_known() && !keeper.votes() && !keeper.whole()[0]));
+    assert!(
+        world
+            .maintenance(2)
+            .is_some_and(|maintenance| !maintenance.is_known() && !maintenance.votes() && !maintenance.whole()[0])
+    );
     world.cut.clear();
     found_out(&mut world);
     settle(&mut world);

@@ -87,7 +87,7 @@ fn two_joins(seed: u64) {
     let moved = |world: &World| world.watch.given.iter().map(|(_, _, bytes, _)| bytes).sum::<u64>();
     let first_moved = moved(&world);
     world.run_for(10 * S);
-    let left = |world: &World| (1..=4).map(|number| world.keeper(number).unwrap().leftovers()).sum::<usize>();
+    let left = |world: &World| (1..=4).map(|number| world.maintenance(number).unwrap().leftovers()).sum::<usize>();
     let before = left(&world);
     world.add(6);
     world.run_for(S);

@@ -1,4 +1,4 @@
-//! The encoding of a ring configuration ([`Charter`]): the payload of the register.
+//! The encoding of a ring configuration ([`RingConfig`]): the payload of the register.
 //!
 //! `'C' | format u8 | ring | lives | gone | 0 or (1 | change) | barrier | leavers | check 8`. A ring is its own
 //! encoding with a length u32 before it. Lists have a count before them, and numbers are big-endian. The check is the
@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Barrier, Charter, CharterError, Gone, Move, Moves, RingChange};
+use super::{Barrier, Gone, Move, Moves, RingChange, RingConfig, RingConfigError};
 use crate::{
     encode::{CHECK, Input, check, put_member},
     error::RingError,
@@ -23,19 +23,19 @@ use crate::{
 };
 
 /// The newest format that is written and read.
-pub const CHARTER_FORMAT: u8 = 3;
+pub const RING_CONFIG_FORMAT: u8 = 3;
 /// This format has no change that accepts a loss.
 const FORMAT_2: u8 = 2;
 /// This format has neither a barrier nor leavers.
 const FORMAT_1: u8 = 1;
 const KIND: u8 = b'C';
 
-impl Charter {
+impl RingConfig {
     /// The configuration as bytes.
     pub fn encode(&self) -> Vec<u8> {
         let plain = self.barrier == Barrier::default() && self.leavers.is_empty();
         let format = match &self.change {
-            Some(change) if change.accept_loss => CHARTER_FORMAT,
+            Some(change) if change.accept_loss => RING_CONFIG_FORMAT,
             _ if plain => FORMAT_1,
             _ => FORMAT_2,
         };
@@ -68,19 +68,21 @@ impl Charter {
     ///
     /// # Errors
     /// The bytes are damaged, of a newer format, or hold something that is no ring.
-    pub fn decode(bytes: &[u8]) -> Result<Charter, CharterError> {
+    pub fn decode(bytes: &[u8]) -> Result<RingConfig, RingConfigError> {
         let format = match bytes {
-            [KIND, format @ (FORMAT_1 | FORMAT_2 | CHARTER_FORMAT), ..] if bytes.len() > CHECK + 2 => *format,
-            [KIND, found, ..] if *found > CHARTER_FORMAT => return Err(CharterError::NewerFormat { found: *found }),
-            _ => return Err(CharterError::Malformed("too short, or of no format")),
+            [KIND, format @ (FORMAT_1 | FORMAT_2 | RING_CONFIG_FORMAT), ..] if bytes.len() > CHECK + 2 => *format,
+            [KIND, found, ..] if *found > RING_CONFIG_FORMAT => {
+                return Err(RingConfigError::NewerFormat { found: *found });
+            }
+            _ => return Err(RingConfigError::Malformed("too short, or of no format")),
         };
         let (body, sum) = bytes.split_at(bytes.len() - CHECK);
         if check(body) != sum {
-            return Err(CharterError::Malformed("its check does not fit"));
+            return Err(RingConfigError::Malformed("its check does not fit"));
         }
         let mut input = Input(&body[2..]);
         let length = u32::from_be_bytes(take(&mut input)?) as usize;
-        let (ring, rest) = input.0.split_at_checked(length).ok_or(CharterError::Malformed("it ends too early"))?;
+        let (ring, rest) = input.0.split_at_checked(length).ok_or(RingConfigError::Malformed("it ends too early"))?;
         input.0 = rest;
         let ring = Ring::decode(ring)?;
         let lives = lives(&mut input)?;
@@ -91,10 +93,10 @@ impl Charter {
         let mut change = match take(&mut input)? {
             [0] => None,
             [1] => Some(change(&mut input)?),
-            _ => return Err(CharterError::Malformed("neither a change nor none")),
+            _ => return Err(RingConfigError::Malformed("neither a change nor none")),
         };
-        if format == CHARTER_FORMAT {
-            change.as_mut().ok_or(CharterError::Malformed("a loss is accepted, and nothing changes"))?.accept_loss =
+        if format == RING_CONFIG_FORMAT {
+            change.as_mut().ok_or(RingConfigError::Malformed("a loss is accepted, and nothing changes"))?.accept_loss =
                 true;
         }
         let (mut barrier, mut leavers) = (Barrier::default(), BTreeSet::new());
@@ -106,17 +108,17 @@ impl Charter {
             }
         }
         if !input.0.is_empty() {
-            return Err(CharterError::Malformed("bytes after its end"));
+            return Err(RingConfigError::Malformed("bytes after its end"));
         }
-        let charter = Charter { ring, lives, gone, change, barrier, leavers };
+        let ring_config = RingConfig { ring, lives, gone, change, barrier, leavers };
         // Later code relies on every step making a ring, so all steps are checked here.
-        let mut walker = charter.clone();
+        let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {
-            let moves = change.steps.first().ok_or(CharterError::Malformed("a change without steps"))?;
+            let moves = change.steps.first().ok_or(RingConfigError::Malformed("a change without steps"))?;
             walker.after(change, moves, change.steps.len() == 1)?;
             walker = walker.turn().expect("there is a change");
         }
-        Ok(charter)
+        Ok(ring_config)
     }
 }
 
@@ -145,12 +147,12 @@ fn put_change(out: &mut Vec<u8>, change: &RingChange) {
     out.push(change.cancelled.into());
 }
 
-fn change(input: &mut Input<'_>) -> Result<RingChange, CharterError> {
+fn change(input: &mut Input<'_>) -> Result<RingChange, RingConfigError> {
     let number = u64::from_be_bytes(take(input)?);
     let length = usize::from(u16::from_be_bytes(take(input)?));
-    let (what, rest) = input.0.split_at_checked(length).ok_or(CharterError::Malformed("it ends too early"))?;
+    let (what, rest) = input.0.split_at_checked(length).ok_or(RingConfigError::Malformed("it ends too early"))?;
     input.0 = rest;
-    let what = String::from_utf8(what.to_vec()).map_err(|_| CharterError::Malformed("words that are no text"))?;
+    let what = String::from_utf8(what.to_vec()).map_err(|_| RingConfigError::Malformed("words that are no text"))?;
     let (members, origin) = (members(input)?, members(input)?);
     let (steps, undo) = (steps(input)?, steps(input)?);
     let lost = (0..u16::from_be_bytes(take(input)?)).map(|_| id(input)).collect::<Result<_, _>>()?;
@@ -158,7 +160,7 @@ fn change(input: &mut Input<'_>) -> Result<RingChange, CharterError> {
     let cancelled = match take(input)? {
         [0] => false,
         [1] => true,
-        _ => return Err(CharterError::Malformed("neither taken back nor not")),
+        _ => return Err(RingConfigError::Malformed("neither taken back nor not")),
     };
     Ok(RingChange { id: number, what, members, steps, undo, origin, lost, accept_loss: false, lives, cancelled })
 }
@@ -171,17 +173,17 @@ fn put_lives(out: &mut Vec<u8>, lives: &BTreeMap<NodeId, u64>) {
     }
 }
 
-fn lives(input: &mut Input<'_>) -> Result<BTreeMap<NodeId, u64>, CharterError> {
+fn lives(input: &mut Input<'_>) -> Result<BTreeMap<NodeId, u64>, RingConfigError> {
     let life = |input: &mut Input<'_>| Ok((id(input)?, u64::from_be_bytes(take(input)?)));
     (0..u16::from_be_bytes(take(input)?)).map(|_| life(input)).collect()
 }
 
-fn members(input: &mut Input<'_>) -> Result<Vec<Member>, CharterError> {
+fn members(input: &mut Input<'_>) -> Result<Vec<Member>, RingConfigError> {
     let count = u16::from_be_bytes(take(input)?);
     (0..count).map(|_| input.member().map_err(malformed)).collect()
 }
 
-fn steps(input: &mut Input<'_>) -> Result<Vec<Moves>, CharterError> {
+fn steps(input: &mut Input<'_>) -> Result<Vec<Moves>, RingConfigError> {
     let mut steps = Vec::new();
     for _ in 0..u32::from_be_bytes(take(input)?) {
         let mut moves = Vec::new();
@@ -194,14 +196,14 @@ fn steps(input: &mut Input<'_>) -> Result<Vec<Moves>, CharterError> {
     Ok(steps)
 }
 
-fn id(input: &mut Input<'_>) -> Result<NodeId, CharterError> {
+fn id(input: &mut Input<'_>) -> Result<NodeId, RingConfigError> {
     Ok(NodeId(u128::from_be_bytes(take(input)?)))
 }
 
-fn take<const LENGTH: usize>(input: &mut Input<'_>) -> Result<[u8; LENGTH], CharterError> {
+fn take<const LENGTH: usize>(input: &mut Input<'_>) -> Result<[u8; LENGTH], RingConfigError> {
     input.take().map_err(malformed)
 }
 
-fn malformed(_: RingError) -> CharterError {
-    CharterError::Malformed("it ends too early, or a name in it is no text")
+fn malformed(_: RingError) -> RingConfigError {
+    RingConfigError::Malformed("it ends too early, or a name in it is no text")
 }

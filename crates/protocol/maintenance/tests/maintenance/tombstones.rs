@@ -33,7 +33,7 @@ fn tombstones_go_while_writes_go_on_and_an_idle_cluster_turns_no_epoch() {
     assert!(epoch > 1);
     world.run_for(60 * S);
     assert_eq!(world.newest().ring().epoch(), epoch, "there is nothing to collect");
-    let figures = (1..=4).map(|number| world.keeper(number).unwrap().collecting().figures);
+    let figures = (1..=4).map(|number| world.maintenance(number).unwrap().collecting().figures);
     let (rounds, collected) =
         figures.fold((0, 0), |(rounds, collected), one| (rounds + one.rounds, collected + one.collected));
     assert!(rounds > 0 && collected as usize == world.deletes.collected);
@@ -49,11 +49,11 @@ fn a_member_that_does_not_answer_is_waited_for_and_named() {
     let before = world.deletes.collected;
     world.run_for(40 * S);
     assert_eq!(world.deletes.collected, before, "it may have what nobody else has");
-    assert!(world.keeper(1).unwrap().collecting().waiting_for.contains(&id(down)));
+    assert!(world.maintenance(1).unwrap().collecting().waiting_for.contains(&id(down)));
     world.revive(down);
     ends_clean(&mut world, "it is back");
     assert!(world.deletes.collected > before);
-    assert!(world.keeper(1).unwrap().collecting().waiting_for.is_empty());
+    assert!(world.maintenance(1).unwrap().collecting().waiting_for.is_empty());
 }
 
 /// The node has old versions, hints, and messages that it would send. No other node accepts them any more.
@@ -113,7 +113,7 @@ fn a_join_that_was_taken_back_is_waited_for_until_its_copies_are_gone() {
     world.run_for(S);
     world.propose(1, 7, (1..=5).map(member).collect(), vec![], 1);
     world.run_until(20 * S, "it copies", |world| world.records(5) > 0);
-    world.change(1, 8, |charter, _| charter.cancel().ok());
+    world.change(1, 8, |ring_config, _| ring_config.cancel().ok());
     world.run_until(60 * S, "it is taken back", |world| world.newest().change().is_none());
     if world.newest().ring().member(id(5)).is_none() {
         world.run_until(60 * S, "it is released", |world| world.newest().leavers().is_empty());
@@ -126,7 +126,7 @@ fn a_join_that_was_taken_back_is_waited_for_until_its_copies_are_gone() {
 fn at_the_turn(seed: u64) -> World {
     let mut world = opened(seed, 4, 100);
     let end = world.now + 60 * S;
-    while world.keeper(1).unwrap().collecting().stage != "turning the epoch" {
+    while world.maintenance(1).unwrap().collecting().stage != "turning the epoch" {
         assert!(world.now < end, "no round came so far\n{}", world.describe());
         world.run_for(200);
     }
@@ -135,9 +135,9 @@ fn at_the_turn(seed: u64) -> World {
 
 /// What the round had found is not removed, and the status says that the round was given up.
 fn removes_nothing(world: &mut World) {
-    let before = (world.deletes.collected, world.keeper(1).unwrap().collecting().figures.given_up);
-    world.run_until(60 * S, "the round ends", |world| world.keeper(1).unwrap().collecting().stage.is_empty());
-    let figures = world.keeper(1).unwrap().collecting().figures;
+    let before = (world.deletes.collected, world.maintenance(1).unwrap().collecting().figures.given_up);
+    world.run_until(60 * S, "the round ends", |world| world.maintenance(1).unwrap().collecting().stage.is_empty());
+    let figures = world.maintenance(1).unwrap().collecting().figures;
     assert_eq!((world.deletes.collected, figures.given_up), (before.0, before.1 + 1));
 }
 
@@ -196,7 +196,7 @@ fn whatever_happens_tombstones_go_and_nothing_deleted_returns() {
                         world.propose(1 + (number + 1) % 4, request, members, vec![], 2);
                     }
                 }
-                3 => world.change(number, request, |charter, _| charter.cancel().ok()),
+                3 => world.change(number, request, |ring_config, _| ring_config.cancel().ok()),
                 4 | 5 => {
                     let down = world.chance.below(3 * S);
                     world.crash(number, down);

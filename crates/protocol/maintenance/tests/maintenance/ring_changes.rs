@@ -12,7 +12,9 @@ fn stays(except: &[u128], of: u128) -> Vec<dynamo_ring::Member> {
 fn a_founded_cluster_votes_and_is_whole() {
     let mut world = World::new(1, 3);
     world.run_until(10 * S, "all vote and are whole", |world| {
-        (1..=3).all(|number| world.keeper(number).is_some_and(|keeper| keeper.votes() && keeper.refilling() == 0))
+        (1..=3).all(|number| {
+            world.maintenance(number).is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
+        })
     });
     world.run_for(S);
     assert!(world.acknowledged > 100 && world.read > 100, "{} {}", world.acknowledged, world.read);
@@ -32,7 +34,7 @@ fn a_node_joins_in_steps_and_the_others_let_go_of_what_it_got() {
     assert_eq!(world.newest().ring().epoch(), 1 + 3);
     world.run_for(2 * S);
     world.check_nothing_lost();
-    assert!(world.keeper(5).is_some_and(|keeper| keeper.votes()));
+    assert!(world.maintenance(5).is_some_and(|maintenance| maintenance.votes()));
 }
 
 #[test]
@@ -42,8 +44,9 @@ fn a_step_does_not_turn_while_the_gaining_node_is_cut_off_from_what_was_sealed()
     world.add(5);
     world.run_for(S);
     world.propose(1, 7, (1..=5).map(member).collect(), vec![], 1);
-    let sealed =
-        |world: &World| (1..=4).any(|number| world.keeper(number).is_some_and(|keeper| keeper.report().sealed));
+    let sealed = |world: &World| {
+        (1..=4).any(|number| world.maintenance(number).is_some_and(|maintenance| maintenance.report().sealed))
+    };
     let end = world.now + 30 * S;
     while !sealed(&world) {
         assert!(world.now < end, "nobody sealed\n{}", world.describe());
@@ -84,7 +87,7 @@ fn a_change_is_taken_back_half_way() {
     world.add(5);
     world.propose(2, 7, (1..=5).map(member).collect(), vec![], 4);
     world.run_until(60 * S, "a step was taken", |world| world.newest().ring().epoch() > 2);
-    world.change(3, 8, |charter, _| charter.cancel().ok());
+    world.change(3, 8, |ring_config, _| ring_config.cancel().ok());
     world.run_until(60 * S, "it is taken back", |world| world.settled() && world.newest().change().is_none());
     if world.done.iter().any(|done| matches!(done, (8, Ok(_)))) {
         assert_eq!(world.newest().ring().owners(), before.owners());
@@ -108,7 +111,7 @@ fn a_dead_node_is_removed_and_its_place_filled_from_the_others() {
 }
 
 fn waits_for(world: &World) -> String {
-    let progress = world.keeper(1).and_then(|keeper| keeper.progress(|id| format!("n{}", id.0)));
+    let progress = world.maintenance(1).and_then(|maintenance| maintenance.progress(|id| format!("n{}", id.0)));
     progress.map(|progress| progress.blocked_by.join("; ")).unwrap_or_default()
 }
 
@@ -120,7 +123,7 @@ fn one_dead_and_one_empty(seed: u64) -> World {
     world.kill(4);
     world.wipe(2, S / 10);
     world.run_for(S);
-    assert!(world.keeper(2).is_some_and(|keeper| keeper.refilling() > 0));
+    assert!(world.maintenance(2).is_some_and(|maintenance| maintenance.refilling() > 0));
     world
 }
 
@@ -133,7 +136,8 @@ fn a_home_that_is_not_whole_is_no_source_and_the_change_says_that_it_waits_for_i
         assert_eq!(world.newest().ring().epoch(), 1, "it turned: {}", world.describe());
         let why = waits_for(&world);
         assert!(why.contains("waiting for n2, which is being refilled") && why.contains("--accept-loss"), "{why}");
-        let sealed = (1..=5).filter(|number| world.keeper(*number).is_some_and(|keeper| keeper.report().sealed));
+        let sealed =
+            (1..=5).filter(|number| world.maintenance(*number).is_some_and(|maintenance| maintenance.report().sealed));
         assert_eq!(sealed.count(), 0, "requests need not wait meanwhile");
         // The node was not dead after all, and has what the empty disk lacks.
         world.start_again(4);
@@ -150,7 +154,7 @@ fn a_loss_that_was_accepted_is_not_waited_for() {
     let mut world = one_dead_and_one_empty(220);
     world.propose(1, 7, stays(&[4], 5), vec![id(4)], 2);
     world.run_for(5 * S);
-    world.change(1, 8, |charter, _| charter.cancel().ok());
+    world.change(1, 8, |ring_config, _| ring_config.cancel().ok());
     world.run_until(10 * S, "it is taken back", |world| world.newest().change().is_none());
     // Strict reads may miss what is lost.
     world.clients = false;
@@ -160,7 +164,7 @@ fn a_loss_that_was_accepted_is_not_waited_for() {
         world.settled() && world.newest().ring().member(id(4)).is_none()
     });
     world.run_until(20 * S, "the empty disk was filled, and votes again", |world| {
-        world.settled() && world.keeper(2).is_some_and(dynamo_maintenance::Keeper::votes)
+        world.settled() && world.maintenance(2).is_some_and(dynamo_maintenance::Maintenance::votes)
     });
 }
 
@@ -240,9 +244,10 @@ fn an_emptied_disk_is_filled_and_votes_again_under_its_new_life() {
     world.run_for(3 * S);
     world.wipe(2, S);
     world.run_for(S + S / 400);
-    assert!(world.keeper(2).is_some_and(|keeper| !keeper.votes() && keeper.refilling() > 0));
+    assert!(world.maintenance(2).is_some_and(|maintenance| !maintenance.votes() && maintenance.refilling() > 0));
     world.run_until(60 * S, "it is whole and votes", |world| {
-        world.settled() && world.keeper(2).is_some_and(|keeper| keeper.votes() && keeper.refilling() == 0)
+        world.settled()
+            && world.maintenance(2).is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
     });
     assert_eq!(world.newest().gone().len(), 1);
     world.run_for(S);
@@ -254,7 +259,7 @@ fn a_damaged_record_is_had_again_and_strict_reads_are_refused_meanwhile() {
     let mut world = World::new(8, 3);
     world.run_for(3 * S);
     assert!(world.damage(2));
-    assert_eq!(world.keeper(2).map(dynamo_maintenance::Keeper::refilling), Some(1));
+    assert_eq!(world.maintenance(2).map(dynamo_maintenance::Maintenance::refilling), Some(1));
     world.run_until(20 * S, "it is whole again", World::settled);
     world.clients = false;
     world.run_until(20 * S, "all homes are equal", World::equal);
@@ -319,7 +324,7 @@ fn whatever_happens_no_acknowledged_write_is_lost_and_strict_reads_see_them() {
                         world.propose(1 + (number + 1) % 4, request, members, vec![], 2);
                     }
                 }
-                4 => world.change(number, request, |charter, _| charter.cancel().ok()),
+                4 => world.change(number, request, |ring_config, _| ring_config.cancel().ok()),
                 5 | 6 => {
                     let down = world.chance.below(2 * S);
                     world.crash(number, down);

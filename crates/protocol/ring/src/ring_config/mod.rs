@@ -2,15 +2,15 @@
 //! and the change under way.
 //!
 //! A change is a list of steps. Each step moves a few tokens at once. It ends with an *epoch switch*, which replaces
-//! the settled ring by that of the next epoch. A [`Charter`] is an immutable value: each method returns the one that
+//! the settled ring by that of the next epoch. A [`RingConfig`] is an immutable value: each method returns the one that
 //! comes after it, and the register makes sure that only one does. This module does not know when a step may switch the
 //! epoch.
 
 mod encode;
 mod error;
 
-pub use encode::CHARTER_FORMAT;
-pub use error::CharterError;
+pub use encode::RING_CONFIG_FORMAT;
+pub use error::RingConfigError;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,7 +96,7 @@ pub struct RingChange {
 
 /// The ring configuration: the register's payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Charter {
+pub struct RingConfig {
     ring: Ring,
     /// The incarnation of each member's disk. Missing are the members that the configuration file named and whose first
     /// disk is not known to be lost. They vote under incarnation 0.
@@ -107,11 +107,11 @@ pub struct Charter {
     leavers: BTreeSet<NodeId>,
 }
 
-impl Charter {
+impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
-    pub fn first(ring: Ring) -> Charter {
+    pub fn first(ring: Ring) -> RingConfig {
         let (lives, gone, barrier, leavers) = Default::default();
-        Charter { ring, lives, gone, change: None, barrier, leavers }
+        RingConfig { ring, lives, gone, change: None, barrier, leavers }
     }
 
     /// The settled ring.
@@ -149,18 +149,18 @@ impl Charter {
 
     /// The same owners at the next epoch, for round `round` of collection. None while a change is under way, or while a
     /// node that left still holds something.
-    pub fn raise_barrier(&self, round: u64) -> Option<Charter> {
+    pub fn raise_barrier(&self, round: u64) -> Option<RingConfig> {
         if self.change.is_some() || !self.leavers.is_empty() {
             return None;
         }
         let ring = self.same_owners();
         let barrier = Barrier { epoch: ring.epoch(), round };
-        Some(Charter { ring, barrier, ..self.clone() })
+        Some(RingConfig { ring, barrier, ..self.clone() })
     }
 
     /// These nodes have left and hold nothing for others any more, or never will. None if no node waited for any of
     /// them.
-    pub fn release(&self, ids: &[NodeId]) -> Option<Charter> {
+    pub fn release(&self, ids: &[NodeId]) -> Option<RingConfig> {
         let mut next = self.clone();
         next.leavers.retain(|id| !ids.contains(id));
         (next != *self).then_some(next)
@@ -186,26 +186,26 @@ impl Charter {
     ///
     /// # Errors
     /// A change is under way, nothing would change, or a step makes no ring.
-    pub fn begin(&self, version: u64, proposed: Proposed) -> Result<Charter, CharterError> {
+    pub fn begin(&self, version: u64, proposed: Proposed) -> Result<RingConfig, RingConfigError> {
         if let Some(change) = &self.change {
-            return Err(CharterError::UnderWay { id: change.id, what: change.what.clone() });
+            return Err(RingConfigError::UnderWay { id: change.id, what: change.what.clone() });
         }
         let Proposed { what, mut members, steps, lost, accept_loss, lives } = proposed;
         members.sort_by_key(|member| member.id);
         if steps.is_empty() {
-            return Err(CharterError::Nothing);
+            return Err(RingConfigError::Nothing);
         }
         for member in &members {
             let life = lives.get(&member.id).copied();
             if life.is_some_and(|incarnation| self.gone.contains(&Gone { id: member.id, incarnation })) {
-                return Err(CharterError::Returned(member.name.clone()));
+                return Err(RingConfigError::Returned(member.name.clone()));
             }
         }
         let origin = self.ring.members().to_vec();
         let (undo, cancelled) = (Vec::new(), false);
         let change =
             RingChange { id: version, what, members, steps, undo, origin, lost, accept_loss, lives, cancelled };
-        let begun = Charter { change: Some(change), ..self.clone() };
+        let begun = RingConfig { change: Some(change), ..self.clone() };
         // Each step's ring is computed now, so that no step can fail to make a ring later.
         let mut walker = begun.clone();
         while let Some(change) = &walker.change {
@@ -221,7 +221,7 @@ impl Charter {
     ///
     /// # Errors
     /// The incarnation of a node that joins or leaves is still not known, or that of a node that joins must not return.
-    pub fn with_lives(mut self, newest: impl Fn(NodeId) -> u64) -> Result<Charter, CharterError> {
+    pub fn with_lives(mut self, newest: impl Fn(NodeId) -> u64) -> Result<RingConfig, RingConfigError> {
         let Some(change) = &mut self.change else { return Ok(self) };
         for (id, life) in &mut change.lives {
             let member = change.members.iter().chain(&change.origin).find(|member| member.id == *id);
@@ -229,24 +229,24 @@ impl Charter {
             *life = if *life == 0 { newest(*id) } else { *life };
             let stays = change.members.iter().any(|member| member.id == *id);
             if stays && self.gone.contains(&Gone { id: *id, incarnation: *life }) {
-                return Err(CharterError::Returned(name()));
+                return Err(RingConfigError::Returned(name()));
             }
             // A node that is down for good may never have started at all.
             if *life == 0 && !change.lost.contains(id) {
-                return Err(CharterError::Unheard(name()));
+                return Err(RingConfigError::Unheard(name()));
             }
         }
         Ok(self)
     }
 
     /// The step is done: its ring becomes the settled one. None without a change.
-    pub fn turn(&self) -> Option<Charter> {
+    pub fn turn(&self) -> Option<RingConfig> {
         let mut change = self.change.clone()?;
         let ring = self.next_ring()?;
         let moves = change.steps.remove(0);
         let back = moves.iter().map(|step| Move { to: self.ring.owner(step.partition).id, ..*step }).collect();
         change.undo.insert(0, back);
-        let mut next = Charter { ring, ..self.clone() };
+        let mut next = RingConfig { ring, ..self.clone() };
         // A node may own nothing between two steps. If the change is taken back, it votes again under the incarnation
         // that it had.
         let may_return = |id: &NodeId| {
@@ -283,7 +283,7 @@ impl Charter {
 
     /// The step is not done, and the homes that sealed for it serve again. This gives the same owners at the next
     /// epoch, with the same step ahead. None without a change.
-    pub fn unseal(&self) -> Option<Charter> {
+    pub fn unseal(&self) -> Option<RingConfig> {
         self.change.as_ref()?;
         Some(self.renew())
     }
@@ -291,8 +291,8 @@ impl Charter {
     /// The same owners at the next epoch. A node that prepared for that epoch, and did not hear that it came, then
     /// serves again.
     #[must_use]
-    pub fn renew(&self) -> Charter {
-        Charter { ring: self.same_owners(), ..self.clone() }
+    pub fn renew(&self) -> RingConfig {
+        RingConfig { ring: self.same_owners(), ..self.clone() }
     }
 
     /// Takes the change back. The present step is dropped, at the next epoch, and the steps that were done are to be
@@ -300,10 +300,10 @@ impl Charter {
     ///
     /// # Errors
     /// There is no change, or it is already being taken back.
-    pub fn cancel(&self) -> Result<Charter, CharterError> {
-        let change = self.change.as_ref().ok_or(CharterError::NoChange)?;
+    pub fn cancel(&self) -> Result<RingConfig, RingConfigError> {
+        let change = self.change.as_ref().ok_or(RingConfigError::NoChange)?;
         if change.cancelled {
-            return Err(CharterError::Cancelled(change.id));
+            return Err(RingConfigError::Cancelled(change.id));
         }
         let back = RingChange {
             what: format!("{} (taken back)", change.what),
@@ -318,7 +318,7 @@ impl Charter {
         let joining = change.members.iter().map(|member| member.id).filter(|id| self.ring.member(*id).is_none());
         let leavers = self.leavers.iter().copied().chain(joining).collect();
         let change = (!back.steps.is_empty()).then_some(back);
-        Ok(Charter { ring: self.same_owners(), change, leavers, ..self.clone() })
+        Ok(RingConfig { ring: self.same_owners(), change, leavers, ..self.clone() })
     }
 
     /// A member's disk was emptied and has been filled again. The member votes under its new incarnation, and the old
@@ -326,10 +326,10 @@ impl Charter {
     ///
     /// # Errors
     /// The node is no member, or its new incarnation must not return.
-    pub fn admit(&self, id: NodeId, old: Option<u64>, life: u64) -> Result<Charter, CharterError> {
-        let member = self.ring.member(id).ok_or(CharterError::NoMember(id))?;
+    pub fn admit(&self, id: NodeId, old: Option<u64>, life: u64) -> Result<RingConfig, RingConfigError> {
+        let member = self.ring.member(id).ok_or(RingConfigError::NoMember(id))?;
         if self.gone.contains(&Gone { id, incarnation: life }) {
-            return Err(CharterError::Returned(member.name.clone()));
+            return Err(RingConfigError::Returned(member.name.clone()));
         }
         let mut next = self.clone();
         let before = next.lives.insert(id, life);
@@ -345,10 +345,10 @@ impl Charter {
 
     /// The ring after a step. Its members are the nodes that own a token by then. After the last step they are all
     /// members that the change wants.
-    fn after(&self, change: &RingChange, moves: &[Move], last: bool) -> Result<Ring, CharterError> {
+    fn after(&self, change: &RingChange, moves: &[Move], last: bool) -> Result<Ring, RingConfigError> {
         let moved: BTreeMap<Partition, NodeId> = moves.iter().map(|step| (step.partition, step.to)).collect();
         if moved.keys().any(|partition| u32::from(partition.0) >= self.ring.partitions().get()) {
-            return Err(CharterError::Malformed("a token that the ring does not have"));
+            return Err(RingConfigError::Malformed("a token that the ring does not have"));
         }
         let owner = |partition: Partition| moved.get(&partition).copied().unwrap_or(self.ring.owner(partition).id);
         let mut members: BTreeMap<NodeId, &Member> =
@@ -361,6 +361,6 @@ impl Charter {
             members.retain(|id, _| owning.contains(id));
         }
         let members = members.into_values().cloned().collect();
-        self.ring.turned(members, owner).map_err(CharterError::Ring)
+        self.ring.turned(members, owner).map_err(RingConfigError::Ring)
     }
 }

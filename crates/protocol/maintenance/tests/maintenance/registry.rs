@@ -2,16 +2,16 @@
 
 use dynamo_maintenance::ChangeError;
 use dynamo_maintenance::registry::{Kept, LIVES_KEY, Registry, RegistryEffect, STATE_KEY, Write};
-use dynamo_ring::charter::Charter;
 use dynamo_ring::register::{Answer, Ask, Ballot, Request, Voter};
+use dynamo_ring::ring_config::RingConfig;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 
 const S: u64 = 1_000_000;
 
-fn first(nodes: u128) -> Charter {
+fn first(nodes: u128) -> RingConfig {
     let member = |id: u128| Member { id: NodeId(id), name: format!("n{id}"), zone: "z".into(), weight: 1 };
     let members = (1..=nodes).map(member).collect();
-    Charter::first(Ring::bootstrap(3, PartitionCount::try_from(8).unwrap(), members).unwrap())
+    RingConfig::first(Ring::bootstrap(3, PartitionCount::try_from(8).unwrap(), members).unwrap())
 }
 
 fn registry(nodes: u128, kept: &Kept) -> Registry {
@@ -140,13 +140,13 @@ fn a_promise_is_told_when_it_is_on_disk_and_not_at_all_when_that_fails() {
 #[test]
 fn a_change_ends_with_a_reason_when_the_disk_or_the_others_fail() {
     let mut registry = registry(3, &Kept::default());
-    let charter = first(3).admit(NodeId(2), None, 9).unwrap();
-    let told = effects(|effects| registry.change(4, 1, charter.clone(), S, effects));
+    let ring_config = first(3).admit(NodeId(2), None, 9).unwrap();
+    let told = effects(|effects| registry.change(4, 1, ring_config.clone(), S, effects));
     let (write, _) = put(&told, STATE_KEY).unwrap();
     let told = effects(|effects| registry.on_kept(write, false, S, effects));
     assert!(matches!(&told[..], [RegistryEffect::Done { request: 4, result: Err(ChangeError::Unable(_)) }]));
     // No voter answers.
-    let told = effects(|effects| registry.change(5, 1, charter, S, effects));
+    let told = effects(|effects| registry.change(5, 1, ring_config, S, effects));
     let (mut write, _) = put(&told, STATE_KEY).unwrap();
     for second in 1..40 {
         let mut told = effects(|effects| registry.on_kept(write, true, second * S, effects));

@@ -1,17 +1,17 @@
-//! Drives maintenance (`Keeper`, §4.7, 4.9), as `node/src/keeping/` does in a real node. `keeper_store` does what it
+//! Drives maintenance (`Maintenance`, §4.7, 4.9), as `node/src/keeping/` does in a real node. `maintenance_store` does what it
 //! asks of the store.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_keeping::{KEYS, Task, meta_key};
 use dynamo_maintenance::{
-    Answer, Effect, Effects, Found, Keeper, Kept, Question, Settings, Situation, Started, Trees, registry,
+    Answer, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, Trees, registry,
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::{
     NodeId, Partition,
-    charter::Charter,
     register::{self, Ask, Request},
+    ring_config::RingConfig,
 };
 use dynamo_storage::{Outcome, Read};
 use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
@@ -37,8 +37,8 @@ const SAMPLE_US: u64 = 1_000_000;
 pub const MARK: u64 = 1 << 63;
 
 /// The maintenance machine, and everything that is under way for it.
-pub struct Keeping {
-    pub(super) keeper: Keeper,
+pub struct MaintenanceTask {
+    pub(super) maintenance: Maintenance,
     /// Peers' questions that are not answered yet: the stream, its generation, and the request's number.
     places: BTreeMap<u64, (u16, u32, u64)>,
     next_place: u64,
@@ -95,7 +95,7 @@ impl Trees for LocalTrees<'_> {
     }
 }
 
-impl Keeping {
+impl MaintenanceTask {
     /// Creates the machine from what the disk has.
     pub fn open(
         me: u8,
@@ -111,22 +111,22 @@ impl Keeping {
         };
         let Start { incarnation, generation, stand_in, found, born, empty } = start;
         let [state, known, lives, whole, starts, clear, lots] = KEYS.map(get);
-        let (starts, clear, lots, first) = (starts?, clear?, lots?, Charter::first(shape.ring.clone()));
+        let (starts, clear, lots, first) = (starts?, clear?, lots?, RingConfig::first(shape.ring.clone()));
         let fences = shape.ring.partitions().iter().map(|partition| store.fence(partition)).collect();
         let kept =
             Kept { register: registry::Kept { state: state?, known: known?, lives: lives? }, whole: whole?, fences };
         let strange = |error: String| -> ! { panic!("a simulated disk holds what no node wrote: {error}") };
-        let mut keeper = Keeper::new(id_of(me), incarnation, &first, &kept, settings(store, shape), time)
+        let mut maintenance = Maintenance::new(id_of(me), incarnation, &first, &kept, settings(store, shape), time)
             .unwrap_or_else(|error| strange(error));
         // In this variant a node does not notice that its disk was emptied, so it tells no other node.
         if known_bad != Some(KnownBad::IdentityReused) {
             let started = Started { life: incarnation, generation, lot: stand_in, found, durable: found };
             let (starts, clear, lots) = (starts.as_ref(), clear.as_ref(), lots.as_ref());
             let found = Found { born, empty, starts, clear, lots };
-            keeper.started(started, found, time.0).unwrap_or_else(|error| strange(error));
+            maintenance.started(started, found, time.0).unwrap_or_else(|error| strange(error));
         }
         Ok(Self {
-            keeper,
+            maintenance,
             places: BTreeMap::new(),
             next_place: 0,
             asked: BTreeMap::new(),
@@ -192,28 +192,29 @@ fn consent(question: &Question) -> Option<Answer> {
 
 impl Node {
     /// Lets maintenance know the time.
-    pub(super) fn keeper_time(&mut self, kernel: &mut Kernel) {
+    pub(super) fn maintenance_time(&mut self, kernel: &mut Kernel) {
         let now = kernel.clock_us();
         let late = self.keeping.asked.iter().filter(|(_, asked)| asked.since + LOST_US < now);
         let late: Vec<u64> = late.map(|(call, _)| *call).collect();
         for call in late {
             cover!("keeper.answer_late");
-            self.keeper_answered(call, None, kernel);
+            self.maintenance_answered(call, None, kernel);
         }
         let (reachable, needed, durable) = (self.background_open(), self.needed(), self.store.durable());
-        self.drive_keeper(kernel, |keeper, at, effects| {
-            keeper.on_durable(durable);
-            keeper.on_reachable(reachable, needed, at, effects);
-            keeper.on_time(at, effects);
+        self.drive_maintenance(kernel, |maintenance, at, effects| {
+            maintenance.on_durable(durable);
+            maintenance.on_reachable(reachable, needed, at, effects);
+            maintenance.on_time(at, effects);
         });
         if now >= self.keeping.next_sample_us {
             self.keeping.next_sample_us = now + SAMPLE_US;
-            self.keeping.keeper.on_foreground(None, now);
+            self.keeping.maintenance.on_foreground(None, now);
         }
-        let (leftovers, refilling) = (self.keeping.keeper.leftovers() as u32, self.keeping.keeper.refilling() as u32);
+        let (leftovers, refilling) =
+            (self.keeping.maintenance.leftovers() as u32, self.keeping.maintenance.refilling() as u32);
         self.gossip.set_self(|info| (info.leftovers, info.refilling) = (leftovers, refilling));
-        let after = if self.keeping.keeper.is_busy() { TICK_BUSY_US } else { TICK_US };
-        kernel.node_after(after, self.me, self.life, NodeEvent::KeeperTick);
+        let after = if self.keeping.maintenance.is_busy() { TICK_BUSY_US } else { TICK_US };
+        kernel.node_after(after, self.me, self.life, NodeEvent::MaintenanceTick);
     }
 
     /// max(R, N - R + 1) for the bucket that needs most.
@@ -225,66 +226,74 @@ impl Node {
     }
 
     /// Takes a question from a peer.
-    pub(super) fn keeper_asked(&mut self, from: u8, place: (u16, u32, u64), question: Question, kernel: &mut Kernel) {
+    pub(super) fn maintenance_asked(
+        &mut self,
+        from: u8,
+        place: (u16, u32, u64),
+        question: Question,
+        kernel: &mut Kernel,
+    ) {
         self.keeping.next_place += 1;
         let call = self.keeping.next_place;
         self.keeping.places.insert(call, place);
-        self.drive_keeper(kernel, |keeper, at, effects| keeper.on_question(id_of(from), call, question, at, effects));
+        self.drive_maintenance(kernel, |maintenance, at, effects| {
+            maintenance.on_question(id_of(from), call, question, at, effects)
+        });
     }
 
     /// Takes a peer's answer.
-    pub(super) fn keeper_replied(&mut self, reply: ReplicaReply, kernel: &mut Kernel) {
+    pub(super) fn maintenance_replied(&mut self, reply: ReplicaReply, kernel: &mut Kernel) {
         let answer = match reply.reply {
             Reply::Keep(answer) => Some(*answer),
             _ => None,
         };
-        self.keeper_answered(reply.id & !MARK, answer, kernel);
+        self.maintenance_answered(reply.id & !MARK, answer, kernel);
     }
 
     /// This peer will not answer anything that was asked so far.
-    pub(super) fn keeper_lost(&mut self, peer: u8, kernel: &mut Kernel) {
+    pub(super) fn maintenance_lost(&mut self, peer: u8, kernel: &mut Kernel) {
         let lost = self.keeping.asked.iter().filter(|(_, asked)| asked.to == peer);
         let lost: Vec<u64> = lost.map(|(call, _)| *call).collect();
         for call in lost {
-            self.keeper_answered(call, None, kernel);
+            self.maintenance_answered(call, None, kernel);
         }
     }
 
-    fn keeper_answered(&mut self, call: u64, answer: Option<Answer>, kernel: &mut Kernel) {
+    fn maintenance_answered(&mut self, call: u64, answer: Option<Answer>, kernel: &mut Kernel) {
         if let Some(Asked { silence, .. }) = self.keeping.asked.remove(&call) {
             let answer = answer.or(silence);
-            self.drive_keeper(kernel, |keeper, at, effects| keeper.on_answer(call, answer, at, effects));
+            self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
     }
 
     /// This peer has a newer ring than this node.
     pub(super) fn pull_ring_from(&mut self, from: u8, kernel: &mut Kernel) {
         cover!("ring.heard_of_newer");
-        self.drive_keeper(kernel, |keeper, _, effects| keeper.pull_from(id_of(from), effects));
+        self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.pull_from(id_of(from), effects));
     }
 
     /// This peer has an older ring than this node.
     pub(super) fn tell_ring_to(&mut self, peer: u8, kernel: &mut Kernel) {
         cover!("ring.told_who_is_behind");
-        self.drive_keeper(kernel, |keeper, _, effects| keeper.tell_to(id_of(peer), effects));
+        self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.tell_to(id_of(peer), effects));
     }
 
-    pub(super) fn drive_keeper(
+    pub(super) fn drive_maintenance(
         &mut self,
         kernel: &mut Kernel,
-        step: impl FnOnce(&mut Keeper, &Situation<'_>, &mut Effects),
+        step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects),
     ) {
         let mut effects = Effects::new();
-        self.step_keeper(kernel, &mut effects, step);
-        self.carry_out_keeper(effects, kernel);
+        self.step_maintenance(kernel, &mut effects, step);
+        self.carry_out_maintenance(effects, kernel);
         // Answers the questions for which there was no link. Each answer may lead to another question.
         while let Some(call) = self.keeping.unsent.pop() {
             if let Some(Asked { silence, .. }) = self.keeping.asked.remove(&call) {
                 let mut effects = Effects::new();
-                self.step_keeper(kernel, &mut effects, |keeper, at, effects| {
-                    keeper.on_answer(call, silence, at, effects);
+                self.step_maintenance(kernel, &mut effects, |maintenance, at, effects| {
+                    maintenance.on_answer(call, silence, at, effects);
                 });
-                self.carry_out_keeper(effects, kernel);
+                self.carry_out_maintenance(effects, kernel);
             }
         }
         self.look_at_line(kernel);
@@ -292,12 +301,12 @@ impl Node {
 
     /// Selects the incarnation for new versions. The node uses its own only while it knows that no other disk has it.
     pub(super) fn look_at_line(&mut self, kernel: &mut Kernel) {
-        let keeper = &self.keeping.keeper;
+        let maintenance = &self.keeping.maintenance;
         let (life, stand_in) = self.keeping.names;
-        self.store.set_incarnation(if keeper.mints() { life } else { stand_in });
-        let outlived = match keeper.superseded() {
+        self.store.set_incarnation(if maintenance.mints() { life } else { stand_in });
+        let outlived = match maintenance.superseded() {
             Some(superseded) => Outlived::Copy(*superseded),
-            None if keeper.is_to_be_emptied() => Outlived::Collected,
+            None if maintenance.is_to_be_emptied() => Outlived::Collected,
             None => return,
         };
         if self.keeping.outlived.replace(outlived).is_none() {
@@ -315,24 +324,24 @@ impl Node {
 
     /// A quarantined disk does not serve nodes that have a newer ring.
     pub(super) fn is_too_old_for(&self, epoch: u64) -> bool {
-        epoch > self.epoch() && self.keeping.keeper.in_doubt()
+        epoch > self.epoch() && self.keeping.maintenance.in_doubt()
     }
 
-    fn step_keeper(
+    fn step_maintenance(
         &mut self,
         kernel: &Kernel,
         effects: &mut Effects,
-        step: impl FnOnce(&mut Keeper, &Situation<'_>, &mut Effects),
+        step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects),
     ) {
         let trees = LocalTrees { store: &self.store, known_bad: kernel.known_bad };
         let at = Situation { now: kernel.clock_us(), random: self.chance.next(), trees: &trees };
-        step(&mut self.keeping.keeper, &at, effects);
+        step(&mut self.keeping.maintenance, &at, effects);
     }
 
-    fn carry_out_keeper(&mut self, effects: Effects, kernel: &mut Kernel) {
+    fn carry_out_maintenance(&mut self, effects: Effects, kernel: &mut Kernel) {
         for effect in effects {
             match effect {
-                Effect::Ask { to, call, question } => self.ask_keeper(to, call, question, kernel),
+                Effect::Ask { to, call, question } => self.ask_maintenance(to, call, question, kernel),
                 Effect::Answer { call, answer } => {
                     if matches!(&answer, Answer::Report(report) if !report.lacking.is_empty()) {
                         cover!("ring.waits_for_whole");
@@ -342,8 +351,8 @@ impl Node {
                         kernel.send_reply(stream, generation, reply, 0);
                     }
                 }
-                Effect::Store { ticket, what } => self.keeper_stores(ticket, what, kernel),
-                Effect::Adopt { version, charter } => self.adopt(version, charter, kernel),
+                Effect::Store { ticket, what } => self.maintenance_stores(ticket, what, kernel),
+                Effect::Adopt { version, ring_config } => self.adopt(version, ring_config, kernel),
                 Effect::Whole(whole) => {
                     if whole.iter().zip(&*self.whole).any(|(now, before)| *now && !*before) {
                         cover!("keeper.whole");
@@ -366,7 +375,7 @@ impl Node {
         }
     }
 
-    fn ask_keeper(&mut self, to: NodeId, call: u64, question: Question, kernel: &mut Kernel) {
+    fn ask_maintenance(&mut self, to: NodeId, call: u64, question: Question, kernel: &mut Kernel) {
         let peer = index_of(to);
         self.note_question(peer, &question, kernel);
         let forked = kernel.known_bad == Some(KnownBad::TwoRegisters);
@@ -395,9 +404,9 @@ impl Node {
     }
 
     /// From now on, requests use another ring configuration.
-    fn adopt(&mut self, version: u64, charter: Arc<Charter>, kernel: &mut Kernel) {
+    fn adopt(&mut self, version: u64, ring_config: Arc<RingConfig>, kernel: &mut Kernel) {
         let before = self.view.clone();
-        self.view = kernel.view_of(version, &charter);
+        self.view = kernel.view_of(version, &ring_config);
         let epoch = self.view.epoch();
         say!(kernel, "node-{} goes by version {version} of the ring's register, epoch {epoch}", self.me);
         if !before.is_member(self.me) && self.view.is_member(self.me) {

@@ -1,4 +1,4 @@
-//! Carries out what maintenance (`Keeper`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
+//! Carries out what maintenance (`Maintenance`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
 
 use dynamo_keeping::{Asked, Task};
 use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item, registry};
@@ -16,17 +16,17 @@ use crate::{
 
 impl Node {
     /// Lets the store do it. Maintenance gets the result.
-    pub(super) fn keeper_stores(&mut self, ticket: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
+    pub(super) fn maintenance_stores(&mut self, ticket: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
         self.tell_of(&mut ask, kernel);
         let (task, asked) = match Task::begin(ask, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
-            Err(done) => return self.keeper_stored(ticket, done, kernel),
+            Err(done) => return self.maintenance_stored(ticket, done, kernel),
         };
         self.keeping.tasks.insert(ticket, task);
         for asked in asked {
             match asked {
-                Asked::Op(op) => self.submit(op, Done::Keeper { ticket }, kernel),
-                Asked::Read(read) => self.read(&read, Done::Keeper { ticket }, kernel),
+                Asked::Op(op) => self.submit(op, Done::Maintenance { ticket }, kernel),
+                Asked::Read(read) => self.read(&read, Done::Maintenance { ticket }, kernel),
             }
         }
     }
@@ -82,7 +82,12 @@ impl Node {
     }
 
     /// The store has finished one of the operations.
-    pub(super) fn keeper_engine_done(&mut self, ticket: u64, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
+    pub(super) fn maintenance_engine_done(
+        &mut self,
+        ticket: u64,
+        result: Result<Outcome, StoreError>,
+        kernel: &mut Kernel,
+    ) {
         let Some(task) = self.keeping.tasks.get_mut(&ticket) else { return };
         let failed = result.as_ref().err().map(ToString::to_string);
         let Some(done) = task.done(result) else { return };
@@ -104,11 +109,11 @@ impl Node {
             }
             _ => {}
         }
-        self.keeper_stored(ticket, done, kernel);
+        self.maintenance_stored(ticket, done, kernel);
     }
 
-    pub(super) fn keeper_stored(&mut self, ticket: u64, done: StoreDone, kernel: &mut Kernel) {
-        self.drive_keeper(kernel, |keeper, at, effects| keeper.on_stored(ticket, done, at, effects));
+    pub(super) fn maintenance_stored(&mut self, ticket: u64, done: StoreDone, kernel: &mut Kernel) {
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
     }
 
     /// Reports a damaged record, so that it is fetched from another home.
@@ -116,7 +121,7 @@ impl Node {
         if let StoreError::Corrupt { record: Some(record), .. } = error {
             cover!("keeper.damage_met");
             let key = record.as_bytes().clone();
-            self.drive_keeper(kernel, |keeper, _, effects| keeper.damaged(key, effects));
+            self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
         }
     }
 }

@@ -74,7 +74,7 @@ fn who_is_cut_off_says_that_it_is_not_known_and_learns_what_it_missed() {
         "1 of 5 members answered, and 3 are needed: what this node knows of the ring may be old"
     );
     assert!((2 * S..2200 * MS).contains(&took), "{took}");
-    world.change(1, 7, |charter, _| Some(charter.renew()));
+    world.change(1, 7, |ring_config, _| Some(ring_config.renew()));
     world.run_for(S);
     assert_eq!((look(&mut world, 2, 2).0, world.version(5)), (Ok(2), 1));
     // No node has told it about the newer ring yet. The voters that it asks do.
@@ -90,7 +90,7 @@ fn a_change_that_nobody_finishes_is_finished_by_who_looks() {
         world.clients = false;
         world.run_for(3 * S);
         world.cut.extend([(id(1), id(3)), (id(3), id(1))]);
-        world.change(1, 7, |charter, _| Some(charter.renew()));
+        world.change(1, 7, |ring_config, _| Some(ring_config.renew()));
         // The node dies at any point: while it has a ballot, collects promises or votes, or tells others the news.
         let lives_on = world.chance.below(16 * MS);
         world.run_for(lives_on);
@@ -120,7 +120,7 @@ fn in_bad_weather_nothing_old_is_told_as_the_newest() {
                 _ => {}
             }
             // The world checks each answer.
-            world.change(u128::from(by), round, |charter, _| Some(charter.renew()));
+            world.change(u128::from(by), round, |ring_config, _| Some(ring_config.renew()));
             world.look(u128::from(at), 1000 + round);
             let pause = world.chance.below(S);
             world.run_for(pause);

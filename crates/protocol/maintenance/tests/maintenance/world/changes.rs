@@ -4,32 +4,32 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_maintenance::{Keeper, registry};
-use dynamo_ring::charter::{Charter, Move, Proposed};
+use dynamo_maintenance::{Maintenance, registry};
+use dynamo_ring::ring_config::{Move, Proposed, RingConfig};
 use dynamo_ring::{Member, NodeId};
 
 use super::{Chance, Node, World, id};
 
 impl World {
-    pub fn charter(&self, number: u128) -> Arc<Charter> {
-        self.nodes[&id(number)].charter.clone()
+    pub fn ring_config(&self, number: u128) -> Arc<RingConfig> {
+        self.nodes[&id(number)].ring_config.clone()
     }
 
     pub fn version(&self, number: u128) -> u64 {
         self.nodes[&id(number)].version
     }
 
-    pub fn keeper(&self, number: u128) -> Option<&Keeper> {
-        self.nodes[&id(number)].keeper.as_ref()
+    pub fn maintenance(&self, number: u128) -> Option<&Maintenance> {
+        self.nodes[&id(number)].maintenance.as_ref()
     }
 
     /// Asks a node whether its ring is the newest. The version that it then confirms must be at least the newest by
     /// which other nodes go now.
     pub fn look(&mut self, number: u128, request: u64) {
-        if self.keeper(number).is_some() {
+        if self.maintenance(number).is_some() {
             let newest = self.nodes.values().map(|node| node.version).max().expect("there are nodes");
             self.looks.insert(request, newest);
-            self.drive(id(number), |keeper, at, effects| keeper.look(request, at, effects));
+            self.drive(id(number), |maintenance, at, effects| maintenance.look(request, at, effects));
         }
     }
 
@@ -40,17 +40,19 @@ impl World {
     }
 
     /// Asks a node to change the ring configuration that it knows.
-    pub fn change(&mut self, number: u128, request: u64, change: impl FnOnce(&Charter, u64) -> Option<Charter>) {
+    pub fn change(&mut self, number: u128, request: u64, change: impl FnOnce(&RingConfig, u64) -> Option<RingConfig>) {
         let node = &self.nodes[&id(number)];
-        let (charter, version) = (node.charter.clone(), node.version);
-        if let Some(charter) = change(&charter, version + 1) {
-            self.drive(id(number), |keeper, at, effects| keeper.change(request, version, charter, at, effects));
+        let (ring_config, version) = (node.ring_config.clone(), node.version);
+        if let Some(ring_config) = change(&ring_config, version + 1) {
+            self.drive(id(number), |maintenance, at, effects| {
+                maintenance.change(request, version, ring_config, at, effects)
+            });
         }
     }
 
     /// Moves tokens to a new node, or from a node to the others, in steps.
-    pub fn moves(charter: &Charter, members: &[Member], steps: usize, chance: &mut Chance) -> Vec<Vec<Move>> {
-        let ring = charter.ring();
+    pub fn moves(ring_config: &RingConfig, members: &[Member], steps: usize, chance: &mut Chance) -> Vec<Vec<Move>> {
+        let ring = ring_config.ring();
         let mut moves = Vec::new();
         for partition in ring.partitions().iter() {
             let owner = ring.owner(partition).id;
@@ -75,12 +77,12 @@ impl World {
     }
 
     pub fn propose(&mut self, by: u128, request: u64, members: Vec<Member>, lost: Vec<NodeId>, steps: usize) {
-        let charter = self.charter(by);
-        let moves = World::moves(&charter, &members, steps, &mut self.chance);
+        let ring_config = self.ring_config(by);
+        let moves = World::moves(&ring_config, &members, steps, &mut self.chance);
         let lives: BTreeMap<NodeId, u64> = self.nodes.iter().map(|(id, node)| (*id, node.disk.incarnation)).collect();
         let (what, accept_loss) = ("a change".into(), self.accept_loss);
         let proposed = Proposed { what, members, steps: moves, lost, accept_loss, lives };
-        self.change(by, request, |charter, version| charter.begin(version, proposed).ok());
+        self.change(by, request, |ring_config, version| ring_config.begin(version, proposed).ok());
     }
 
     pub fn settled(&self) -> bool {
@@ -89,29 +91,34 @@ impl World {
         self.newest().change().is_none()
             && members.iter().all(|id| {
                 let node = &self.nodes[id];
-                node.keeper.as_ref().is_some_and(|keeper| {
-                    Some(node.version) == newest && keeper.leftovers() == 0 && keeper.refilling() == 0
+                node.maintenance.as_ref().is_some_and(|maintenance| {
+                    Some(node.version) == newest && maintenance.leftovers() == 0 && maintenance.refilling() == 0
                 })
             })
     }
 
-    pub fn newest(&self) -> Arc<Charter> {
-        self.nodes.values().max_by_key(|node| node.version).unwrap().charter.clone()
+    pub fn newest(&self) -> Arc<RingConfig> {
+        self.nodes.values().max_by_key(|node| node.version).unwrap().ring_config.clone()
     }
 
     pub fn describe(&self) -> String {
         let node = |(id, node): (&NodeId, &Node)| {
-            let keeper = node.keeper.as_ref().map(|keeper| {
+            let maintenance = node.maintenance.as_ref().map(|maintenance| {
                 format!(
                     "votes {} leftovers {} refilling {} progress {:?} report {:?}",
-                    keeper.votes(),
-                    keeper.leftovers(),
-                    keeper.refilling(),
-                    keeper.progress(|id| id.0.to_string()),
-                    keeper.report()
+                    maintenance.votes(),
+                    maintenance.leftovers(),
+                    maintenance.refilling(),
+                    maintenance.progress(|id| id.0.to_string()),
+                    maintenance.report()
                 )
             });
-            format!("node {} version {} epoch {}: {keeper:?}\n", id.0, node.version, node.charter.ring().epoch())
+            format!(
+                "node {} version {} epoch {}: {maintenance:?}\n",
+                id.0,
+                node.version,
+                node.ring_config.ring().epoch()
+            )
         };
         self.nodes.iter().map(node).collect()
     }

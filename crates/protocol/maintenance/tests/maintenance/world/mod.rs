@@ -15,10 +15,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_maintenance::{
-    Effect, Effects, Found, Keeper, Kept, Question, Settings, Situation, Started, StoreDone, Superseded, registry,
+    Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, StoreDone, Superseded, registry,
 };
 use dynamo_merkle::Shape;
-use dynamo_ring::charter::Charter;
+use dynamo_ring::ring_config::RingConfig;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 
@@ -83,8 +83,8 @@ impl Chance {
 
 struct Node {
     disk: Disk,
-    keeper: Option<Keeper>,
-    charter: Arc<Charter>,
+    maintenance: Option<Maintenance>,
+    ring_config: Arc<RingConfig>,
     version: u64,
     /// Counts starts. What was under way before a crash is lost.
     life: u64,
@@ -146,7 +146,7 @@ pub struct World {
     pub superseded: Vec<Superseded>,
     pub emptied: Vec<u128>,
     dots: BTreeSet<(NodeId, u64, u64)>,
-    first: Charter,
+    first: RingConfig,
     pub log: Vec<String>,
     pub deletes: deletes::Deletes,
     pub collect_every_us: u64,
@@ -195,7 +195,7 @@ impl World {
             superseded: Vec::new(),
             emptied: Vec::new(),
             dots: BTreeSet::new(),
-            first: Charter::first(ring),
+            first: RingConfig::first(ring),
             log: Vec::new(),
             deletes: deletes::Deletes::default(),
             collect_every_us,
@@ -215,8 +215,8 @@ impl World {
     /// A node with an empty disk.
     pub fn add(&mut self, number: u128) {
         let disk = Disk { fences: vec![0; usize::from(Q)], incarnation: self.now + number as u64, ..Disk::default() };
-        let (charter, kept) = (Arc::new(self.first.clone()), BTreeMap::new());
-        let node = Node { disk, keeper: None, charter, version: 1, life: 0, lot: 0, kept };
+        let (ring_config, kept) = (Arc::new(self.first.clone()), BTreeMap::new());
+        let node = Node { disk, maintenance: None, ring_config, version: 1, life: 0, lot: 0, kept };
         self.nodes.insert(id(number), node);
         self.start(id(number));
     }
@@ -275,8 +275,8 @@ impl World {
             whole: get(dynamo_maintenance::WHOLE_KEY),
             fences: (0..Q).map(|partition| entry.disk.fence(partition)).collect(),
         };
-        let mut keeper =
-            Keeper::new(node, entry.disk.incarnation, &first, &kept, settings, (self.now, random)).unwrap();
+        let mut maintenance =
+            Maintenance::new(node, entry.disk.incarnation, &first, &kept, settings, (self.now, random)).unwrap();
         let found = entry.disk.commits;
         entry.disk.generation += 1;
         entry.lot = random | 1 << 63;
@@ -287,9 +287,9 @@ impl World {
         let lots = get(dynamo_maintenance::LOTS_KEY);
         let found =
             Found { born: first, empty: first, starts: starts.as_ref(), clear: clear.as_ref(), lots: lots.as_ref() };
-        keeper.started(started, found, self.now).unwrap();
-        (entry.charter, entry.version) = (keeper.charter().clone(), keeper.version());
-        entry.keeper = Some(keeper);
+        maintenance.started(started, found, self.now).unwrap();
+        (entry.ring_config, entry.version) = (maintenance.ring_config().clone(), maintenance.version());
+        entry.maintenance = Some(maintenance);
         self.at(MS, Event::Tick(node));
     }
 
@@ -322,13 +322,13 @@ impl World {
         Some(100 + self.chance.below(self.weather.slow_us))
     }
 
-    fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Keeper, &Situation<'_>, &mut Effects)) {
+    fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
         let (now, random) = (self.now, self.chance.next());
         let entry = self.nodes.get_mut(&node).unwrap();
-        let Some(keeper) = &mut entry.keeper else { return };
+        let Some(maintenance) = &mut entry.maintenance else { return };
         let mut effects = Effects::new();
-        step(keeper, &Situation { now, random, trees: &entry.disk }, &mut effects);
-        let (superseded, empty) = (keeper.superseded().copied(), keeper.is_to_be_emptied());
+        step(maintenance, &Situation { now, random, trees: &entry.disk }, &mut effects);
+        let (superseded, empty) = (maintenance.superseded().copied(), maintenance.is_to_be_emptied());
         self.watch.asked(node, &effects);
         for effect in effects {
             self.carry_out(node, effect);
@@ -345,7 +345,7 @@ impl World {
     /// Whether the node's disk may be older than what was collected since. Then it serves nothing that is newer than
     /// its ring.
     fn in_doubt(&self, node: NodeId) -> bool {
-        self.nodes[&node].keeper.as_ref().is_none_or(Keeper::in_doubt)
+        self.nodes[&node].maintenance.as_ref().is_none_or(Maintenance::in_doubt)
     }
 
     fn carry_out(&mut self, node: NodeId, effect: Effect) {
@@ -378,19 +378,19 @@ impl World {
                 let delay = 50 + self.chance.below(2 * MS);
                 self.at(delay, Event::Stored { node, life, ticket, done });
             }
-            Effect::Adopt { version, charter } => {
+            Effect::Adopt { version, ring_config } => {
                 let why = format!(
                     "{} node {} adopts v{version} epoch {} fills {:?}",
                     self.now,
                     node.0,
-                    charter.ring().epoch(),
-                    charter.change().map(|c| (c.steps.len(), c.cancelled))
+                    ring_config.ring().epoch(),
+                    ring_config.change().map(|c| (c.steps.len(), c.cancelled))
                 );
                 self.log.push(why);
                 let entry = self.nodes.get_mut(&node).unwrap();
                 assert!(version > entry.version);
-                (entry.version, entry.charter) = (version, charter.clone());
-                let ring = charter.ring();
+                (entry.version, entry.ring_config) = (version, ring_config.clone());
+                let ring = ring_config.ring();
                 let known = self.rings.entry(ring.epoch()).or_insert_with(|| ring.clone());
                 assert_eq!(known, ring, "two rings at epoch {}", ring.epoch());
             }
@@ -410,34 +410,34 @@ impl World {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Question { to, from, call, bytes } => {
-                if self.nodes[&to].keeper.is_none() {
+                if self.nodes[&to].maintenance.is_none() {
                     let (_, _, life, _) = self.calls[&call];
                     return self.at(MS, Event::Answer { to: from, life, call, answer: None });
                 }
                 let question = Question::decode(&bytes).unwrap();
-                self.drive(to, |keeper, at, effects| keeper.on_question(from, call, question, at, effects));
+                self.drive(to, |maintenance, at, effects| maintenance.on_question(from, call, question, at, effects));
             }
             Event::Answer { to, life, call, answer } => {
                 let Some((_, _, _, own)) = self.calls.get(&call).copied() else { return };
                 if self.nodes[&to].life == life {
                     let answer = answer.map(|bytes| dynamo_maintenance::Answer::decode(&bytes).unwrap());
-                    self.drive(to, |keeper, at, effects| keeper.on_answer(own, answer, at, effects));
+                    self.drive(to, |maintenance, at, effects| maintenance.on_answer(own, answer, at, effects));
                 }
             }
             Event::Stored { node, life, ticket, done } => {
                 if self.nodes[&node].life == life {
-                    self.drive(node, |keeper, at, effects| keeper.on_stored(ticket, done, at, effects));
+                    self.drive(node, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
                 }
             }
             Event::Tick(node) => {
-                if self.nodes[&node].keeper.is_some() {
+                if self.nodes[&node].maintenance.is_some() {
                     let (reachable, durable) = (self.reachable(node), self.nodes[&node].disk.commits);
                     let p99_us = self.foreground_us.get(&node).copied();
-                    self.drive(node, |keeper, at, effects| {
-                        keeper.on_foreground(p99_us, at.now);
-                        keeper.on_durable(durable);
-                        keeper.on_reachable(reachable, 2, at, effects);
-                        keeper.on_time(at, effects);
+                    self.drive(node, |maintenance, at, effects| {
+                        maintenance.on_foreground(p99_us, at.now);
+                        maintenance.on_durable(durable);
+                        maintenance.on_reachable(reachable, 2, at, effects);
+                        maintenance.on_time(at, effects);
                     });
                     self.at(20 * MS, Event::Tick(node));
                 }
@@ -448,7 +448,7 @@ impl World {
                     let others: Vec<NodeId> = self.nodes.keys().copied().filter(|other| *other != id).collect();
                     for other in others {
                         if self.chance.percent(40) && !self.cut.contains(&(id, other)) {
-                            self.drive(other, |keeper, _, _| keeper.on_version(id, version));
+                            self.drive(other, |maintenance, _, _| maintenance.on_version(id, version));
                         }
                     }
                 }
@@ -471,7 +471,7 @@ impl World {
     fn reachable(&self, node: NodeId) -> BTreeSet<NodeId> {
         let up = |(id, other): (&NodeId, &Node)| {
             let open = !self.cut.contains(&(node, *id)) && !self.cut.contains(&(*id, node));
-            (*id != node && other.keeper.is_some() && open).then_some(*id)
+            (*id != node && other.maintenance.is_some() && open).then_some(*id)
         };
         self.nodes.iter().filter_map(up).collect()
     }

@@ -6,7 +6,7 @@ use crate::{error::RingError, id::NodeId};
 
 /// Why a change does not fit the ring configuration, or why bytes are none. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum CharterError {
+pub enum RingConfigError {
     /// Another change is under way.
     UnderWay {
         /// Its name.
@@ -37,7 +37,7 @@ pub enum CharterError {
     },
 }
 
-impl fmt::Display for CharterError {
+impl fmt::Display for RingConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::UnderWay { id, what } => write!(
@@ -65,9 +65,9 @@ impl fmt::Display for CharterError {
     }
 }
 
-impl std::error::Error for CharterError {}
+impl std::error::Error for RingConfigError {}
 
-impl From<RingError> for CharterError {
+impl From<RingError> for RingConfigError {
     fn from(error: RingError) -> Self {
         Self::Ring(error)
     }

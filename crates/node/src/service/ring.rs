@@ -88,7 +88,7 @@ impl RingService {
         let (allow_fewer, accept_loss) = meant;
         let needed = self.coordinator.buckets.homes_needed(ring_config.ring().n());
         let tokens_at_once = edits::tokens_at_once(ring_config.ring());
-        let mismatch = language::mismatch;
+        let mismatch = protocol_version::mismatch;
         Edits { ring_config, known, allow_fewer, accept_loss, needed, tokens_at_once, mismatch }
     }
 

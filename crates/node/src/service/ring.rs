@@ -196,7 +196,7 @@ pub fn change_under_way(status: &MaintenanceStatus, known: &[Known]) -> Option<R
     let change = status.ring_config.change()?;
     let progress = status.progress.clone().unwrap_or_default();
     let (done, left) = (change.undo.len() as u32, change.steps.len() as u32);
-    let copies: usize = dynamo_maintenance::step::copies(&status.ring_config);
+    let copies: usize = dynamo_maintenance::topology::step::copies(&status.ring_config);
     Some(RingChange {
         change: change.id,
         what: change.what.clone(),

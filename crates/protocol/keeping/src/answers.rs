@@ -1,7 +1,7 @@
 //! Translates the store's outcomes into what the keeper is told.
 
 use bytes::Bytes;
-use dynamo_maintenance::{StoreDone, collect::Item};
+use dynamo_maintenance::{StoreDone, tombstones::Item};
 use dynamo_merkle::Entry;
 use dynamo_storage::{Hinted, Outcome, ScanEntry, StoreError, apply::is_spent};
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};

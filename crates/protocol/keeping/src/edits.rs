@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_maintenance::step::sources_needed;
+use dynamo_maintenance::topology::step::sources_needed;
 use dynamo_ring::{
     Member, NodeId, Ring, planner,
     ring_config::{Move, Proposed, RingConfig},

@@ -24,7 +24,7 @@ pub mod view;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item, registry};
+use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 use dynamo_ring::Partition;
 use dynamo_storage::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};

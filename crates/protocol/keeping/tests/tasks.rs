@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_keeping::{Asked, Task};
-use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item};
+use dynamo_maintenance::{StoreAsk, StoreDone, tombstones::Item};
 use dynamo_ring::Partition;
 use dynamo_storage::{Applied, Op, Outcome, RecordKey, ScanEntry, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};

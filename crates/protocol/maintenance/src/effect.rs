@@ -10,14 +10,14 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_transfer::{Record, Stored};
 
 use crate::{
-    collect::Item,
     message::{Answer, Question},
+    tombstones::Item,
 };
 
 /// What the driver has to do.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Keeper::on_answer), once.
+    /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Maintenance::on_answer), once.
     Ask {
         /// The node.
         to: NodeId,
@@ -26,14 +26,14 @@ pub enum Effect {
         /// The question.
         question: Question,
     },
-    /// Answer a question that [`Maintenance::on_question`](crate::Keeper::on_question) was given.
+    /// Answer a question that [`Maintenance::on_question`](crate::Maintenance::on_question) was given.
     Answer {
         /// The driver's name for the question.
         call: u64,
         /// The answer.
         answer: Answer,
     },
-    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Keeper::on_stored), once. Apply
+    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once. Apply
     /// changes in the order in which they are given.
     Store {
         /// The number of this operation.

@@ -4,12 +4,13 @@
 //! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the time
 //! go in, and [`Effect`]s come out.
 //!
-//! - [`registry`]: the register, with votes, attempts to change it, and the newest value.
-//! - [`step`]: what the present step of a ring change moves.
-//! - [`steward`]: the ring-change driver, which leads a change from step to step.
-//! - [`fill`]: partitions that are being copied to this node.
-//! - [`jobs`]: comparisons under way.
-//! - [`collect`]: how tombstones are collected.
+//! It consists of parts that each own their state. `router` passes events between them.
+//!
+//! - [`consensus`]: votes on the ring configuration, and adopts newer ones.
+//! - [`topology`]: join and leave.
+//! - [`repair`]: anti-entropy, the refill of an emptied disk, and the scrubber.
+//! - [`tombstones`]: collects tombstones.
+//! - `stale_disk`: rollback detection and quarantine.
 //! - [`message`]: what the keepers of two nodes say to each other.
 //!
 //! This crate does not handle clients' requests, hints or gossip (the driver says which nodes answer). It does not
@@ -18,35 +19,29 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
-mod adopt;
-pub mod collect;
-mod doubt;
+mod cluster;
+pub mod consensus;
 mod effect;
-pub mod fill;
-mod homes;
-mod incoming;
-pub mod jobs;
-mod leftovers;
-mod looking;
-mod lots;
-mod maintenance;
+mod input;
 pub mod message;
-mod recall;
-pub mod registry;
-pub mod report;
-mod scrub;
-pub mod step;
-pub mod steward;
-mod trouble;
-mod turn;
-mod yielding;
+mod outbox;
+pub mod repair;
+mod router;
+mod settings;
+mod stale_disk;
+pub mod tombstones;
+pub mod topology;
 
-pub use collect::CollectStatus;
-pub use doubt::CLEAR_KEY;
 pub use effect::{ChangeError, Effect, Effects, StoreAsk, StoreDone};
-pub use lots::LOTS_KEY;
-pub use maintenance::{Kept, Maintenance, Settings, Situation, Trees, WHOLE_KEY, with_tree};
+pub use input::{Situation, Trees, with_tree};
 pub use message::{Answer, Question};
-pub use recall::{Found, Mark, STARTS_KEY, Started, Superseded};
-pub use report::Report;
-pub use steward::StepProgress;
+pub use repair::completeness::WHOLE_KEY;
+pub use router::{Kept, Maintenance};
+pub use settings::Settings;
+pub use stale_disk::{
+    nonces::LOTS_KEY,
+    quarantine::CLEAR_KEY,
+    rollback::{Found, Mark, STARTS_KEY, Started, Superseded},
+};
+pub use tombstones::CollectStatus;
+pub use topology::{report::Report, step_tracker::StepProgress};

@@ -11,9 +11,9 @@ use dynamo_ring::{
 use dynamo_transfer::{RootsQuestion, RootsReply};
 
 use crate::{
-    collect::{Items, RoundAsk, RoundReply, decode_same, encode_same},
-    recall::{Mark, Started},
-    report::Report,
+    stale_disk::rollback::{Mark, Started},
+    tombstones::{Items, RoundAsk, RoundReply, decode_same, encode_same},
+    topology::report::Report,
 };
 
 /// A question of one node's keeper to that of another.

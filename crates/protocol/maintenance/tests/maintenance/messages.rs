@@ -1,8 +1,8 @@
 //! Messages between keepers can be read back, and anything else is refused without harm.
 
 use bytes::Bytes;
-use dynamo_maintenance::collect::{Item, Items, RoundAsk, RoundReply, Stage};
-use dynamo_maintenance::{Answer, Mark, Question, Report, Started, report::FillReport};
+use dynamo_maintenance::tombstones::{Item, Items, RoundAsk, RoundReply, Stage};
+use dynamo_maintenance::{Answer, Mark, Question, Report, Started, topology::report::FillReport};
 use dynamo_ring::NodeId;
 use dynamo_ring::register::{self, Ballot, Value, Voter};
 use dynamo_transfer::{RootsQuestion, RootsReply};

@@ -1,7 +1,7 @@
 //! Which nodes may vote as first members, and what a failing disk does to votes and changes.
 
 use dynamo_maintenance::ChangeError;
-use dynamo_maintenance::registry::{Kept, LIVES_KEY, Registry, RegistryEffect, STATE_KEY, Write};
+use dynamo_maintenance::consensus::registry::{Kept, LIVES_KEY, Registry, RegistryEffect, STATE_KEY, Write};
 use dynamo_ring::register::{Answer, Ask, Ballot, Request, Voter};
 use dynamo_ring::ring_config::RingConfig;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};

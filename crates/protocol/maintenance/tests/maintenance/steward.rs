@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_maintenance::fill::Fill;
-use dynamo_maintenance::report::{FillReport, Report};
-use dynamo_maintenance::step::{Affected, Step};
-use dynamo_maintenance::steward::{Decision, Steward};
+use dynamo_maintenance::repair::fill::Fill;
+use dynamo_maintenance::topology::report::{FillReport, Report};
+use dynamo_maintenance::topology::step::{Affected, Step};
+use dynamo_maintenance::topology::step_tracker::{Decision, Steward};
 use dynamo_ring::NodeId;
 use dynamo_transfer::Ended;
 
@@ -187,7 +187,7 @@ fn one_lost_home_is_allowed_and_a_second_only_where_enough_are_left() {
     ];
     for (needed, homes, lost, wanted) in cases {
         assert_eq!(
-            dynamo_maintenance::step::sources_needed(needed, homes, lost),
+            dynamo_maintenance::topology::step::sources_needed(needed, homes, lost),
             wanted,
             "{needed} of {homes}, {lost} lost"
         );

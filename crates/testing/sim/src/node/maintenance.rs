@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_keeping::{KEYS, Task, meta_key};
 use dynamo_maintenance::{
-    Answer, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, Trees, registry,
+    Answer, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, Trees,
+    consensus::registry,
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::{

@@ -1,7 +1,7 @@
 //! Carries out what maintenance (`Maintenance`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
 
 use dynamo_keeping::{Asked, Task};
-use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item, registry};
+use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 use dynamo_storage::{Outcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_maintenance::{Maintenance, registry};
+use dynamo_maintenance::{Maintenance, consensus::registry};
 use dynamo_ring::ring_config::{Move, Proposed, RingConfig};
 use dynamo_ring::{Member, NodeId};
 

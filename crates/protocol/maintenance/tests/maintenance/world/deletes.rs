@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_maintenance::collect::Item;
+use dynamo_maintenance::tombstones::Item;
 use dynamo_maintenance::{StoreAsk, StoreDone};
 use dynamo_ring::{NodeId, Partition};
 

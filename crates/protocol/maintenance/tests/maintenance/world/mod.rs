@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_maintenance::{
-    Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, StoreDone, Superseded, registry,
+    Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, StoreDone, Superseded,
+    consensus::registry,
 };
 use dynamo_merkle::Shape;
 use dynamo_ring::ring_config::RingConfig;

@@ -4,13 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_ring::NodeId;
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 
-use super::{RoundAsk, RoundReply, Stage};
 use crate::{
-    effect::Effects,
-    maintenance::{Asked, Maintenance, OWN_REQUEST, Situation},
+    cluster::{NodeView, Peers},
+    input::Situation,
     message::Question,
+    outbox::{Asked, Outbox},
+    settings::Settings,
+    tombstones::{CollectStatus, Figures, RoundAsk, RoundReply, Stage, participant::Participant, removal::Removal},
 };
 
 /// How long a member may be silent, or the register undecided, before a round is given up, in microseconds.
@@ -22,7 +24,7 @@ const MORE_US: u64 = 60_000_000;
 
 /// A round under way.
 #[derive(Debug)]
-pub(super) struct Caller {
+struct Caller {
     round: u64,
     version: u64,
     stage: Stage,
@@ -68,7 +70,7 @@ impl Caller {
         }
     }
 
-    pub(super) fn stage(&self) -> &'static str {
+    fn stage(&self) -> &'static str {
         match self.stage {
             Stage::Open => "asking who is there",
             Stage::List => "finding what all homes have alike",
@@ -138,127 +140,194 @@ impl Caller {
             Stage::Collect => Next::End,
         }
     }
+
+    fn ask(&self) -> RoundAsk {
+        let partitions = if self.stage == Stage::Collect { self.partitions.clone() } else { BTreeSet::new() };
+        RoundAsk { round: self.round, version: self.version, stage: self.stage, partitions }
+    }
 }
 
-impl Maintenance {
-    /// Begins a round when it is time, and continues the one that is under way.
-    pub(super) fn call_round(&mut self, at: &Situation<'_>, effects: &mut Effects) {
-        let Some(mut caller) = self.collecting.caller.take() else { return self.look_for_round(at) };
-        let members: Vec<NodeId> = self.ring_config().ring().members().iter().map(|member| member.id).collect();
-        if caller.turning {
-            return self.wait_for_turn(caller, at);
-        }
-        if caller.stage != Stage::Collect && (self.version() != caller.version || self.learning.is_some()) {
-            return self.give_up_round(&caller, BTreeSet::new(), at.now);
-        }
-        self.ask_myself(&mut caller, at, effects);
-        match caller.next(&members, at.now) {
-            Next::Ask => self.ask_members(&mut caller, &members, at, effects),
-            Next::Stage(stage) => {
-                caller.begin(stage, at.now);
-                self.ask_members(&mut caller, &members, at, effects);
-            }
-            Next::Turn => {
-                let Some(ring_config) =
-                    self.ring_config().raise_barrier(caller.round).filter(|_| !self.registry.is_changing())
-                else {
-                    return self.give_up_round(&caller, BTreeSet::new(), at.now);
-                };
-                (caller.turning, caller.since) = (true, at.now);
-                let version = caller.version;
-                self.collecting.caller = Some(caller);
-                return self.change(OWN_REQUEST, version, ring_config, at, effects);
-            }
-            Next::End => {
-                self.collecting.figures.rounds += u64::from(caller.stage == Stage::Collect);
-                self.collecting.waiting_for.clear();
-                let every = self.settings.collect_every_us;
-                let pause = if caller.more { every.min(MORE_US) } else { every };
-                self.collecting.not_before = at.now.saturating_add(pause);
-                return;
-            }
-            Next::GiveUp(on) => return self.give_up_round(&caller, on, at.now),
-        }
-        self.collecting.caller = Some(caller);
+/// Calls rounds of collection, if this node leads.
+#[derive(Default)]
+pub(crate) struct Rounds {
+    collect_every_us: u64,
+    ask_us: u64,
+    caller: Option<Caller>,
+    not_before: u64,
+    rounds: u64,
+    given_up: u64,
+    given_up_at: &'static str,
+    waiting_for: BTreeSet<NodeId>,
+}
+
+impl Rounds {
+    pub(crate) fn new(settings: &Settings, now: u64) -> Self {
+        let Settings { collect_every_us, ask_us, .. } = *settings;
+        Self { collect_every_us, ask_us, not_before: now.saturating_add(collect_every_us), ..Self::default() }
     }
 
-    fn look_for_round(&mut self, at: &Situation<'_>) {
-        let due = self.settings.collect_every_us > 0 && at.now >= self.collecting.not_before;
-        if !due || !self.is_steward() || self.in_doubt() {
+    pub(crate) fn is_calling(&self) -> bool {
+        self.caller.is_some()
+    }
+
+    /// The state of tombstone collection.
+    pub(crate) fn status(&self, removal: &Removal) -> CollectStatus {
+        CollectStatus {
+            figures: Figures { rounds: self.rounds, given_up: self.given_up, ..removal.figures() },
+            stage: self.caller.as_ref().map_or("", Caller::stage),
+            given_up_at: self.given_up_at,
+            waiting_for: self.waiting_for.clone(),
+        }
+    }
+
+    /// Has this node take part in a stage. A new round postpones this node's next call, whichever node called it.
+    pub(crate) fn take_part(
+        &mut self,
+        node: &NodeView,
+        participant: &mut Participant,
+        removal: &mut Removal,
+        ask: RoundAsk,
+        now: u64,
+        out: &mut Outbox,
+    ) -> RoundReply {
+        let before = participant.round();
+        let reply = participant.round_part(node, removal, ask, out);
+        if participant.round() != before {
+            self.not_before = now.saturating_add(self.collect_every_us);
+        }
+        reply
+    }
+
+    /// Begins a round when it is time, and continues the one that is under way. Returns the barrier to propose.
+    pub(crate) fn call_round(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        participant: &mut Participant,
+        removal: &mut Removal,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        let Some(mut caller) = self.caller.take() else {
+            self.look_for_round(node, peers, at);
+            return None;
+        };
+        let members: Vec<NodeId> = node.ring_config.ring().members().iter().map(|member| member.id).collect();
+        if caller.turning {
+            self.wait_for_turn(node, caller, at);
+            return None;
+        }
+        if caller.stage != Stage::Collect && (node.version != caller.version || node.adopting) {
+            self.give_up_round(&caller, BTreeSet::new(), at.now);
+            return None;
+        }
+        let own = self.take_part(node, participant, removal, caller.ask(), at.now, out);
+        caller.on_reply(node.me, own, at.now);
+        match caller.next(&members, at.now) {
+            Next::Ask => self.ask_members(node, peers, &mut caller, &members, at, out),
+            Next::Stage(stage) => {
+                caller.begin(stage, at.now);
+                self.ask_members(node, peers, &mut caller, &members, at, out);
+            }
+            Next::Turn => {
+                let Some(ring_config) = node.ring_config.raise_barrier(caller.round).filter(|_| !node.proposing) else {
+                    self.give_up_round(&caller, BTreeSet::new(), at.now);
+                    return None;
+                };
+                (caller.turning, caller.since) = (true, at.now);
+                self.caller = Some(caller);
+                return Some(ring_config);
+            }
+            Next::End => {
+                self.rounds += u64::from(caller.stage == Stage::Collect);
+                self.waiting_for.clear();
+                let every = self.collect_every_us;
+                let pause = if caller.more { every.min(MORE_US) } else { every };
+                self.not_before = at.now.saturating_add(pause);
+                return None;
+            }
+            Next::GiveUp(on) => {
+                self.give_up_round(&caller, on, at.now);
+                return None;
+            }
+        }
+        self.caller = Some(caller);
+        None
+    }
+
+    fn look_for_round(&mut self, node: &NodeView, peers: &Peers, at: &Situation<'_>) {
+        let due = self.collect_every_us > 0 && at.now >= self.not_before;
+        if !due || !peers.leads(node) || node.in_doubt {
             return;
         }
-        let ring_config = self.ring_config().clone();
-        if ring_config.change().is_some() || self.registry.is_changing() || self.learning.is_some() {
+        let ring_config = &node.ring_config;
+        if ring_config.change().is_some() || node.proposing || node.adopting {
             return;
         }
-        let alive = self.alive();
+        let alive = peers.alive(node.me);
         let absent = ring_config.ring().members().iter().map(|member| member.id).filter(|id| !alive.contains(id));
-        self.collecting.waiting_for = absent.chain(ring_config.leavers().iter().copied()).collect();
-        if self.collecting.waiting_for.is_empty() {
-            self.collecting.caller = Some(Caller::new(at.random, self.version(), at.now));
+        self.waiting_for = absent.chain(ring_config.leavers().iter().copied()).collect();
+        if self.waiting_for.is_empty() {
+            self.caller = Some(Caller::new(at.random, node.version, at.now));
         } else {
-            self.collecting.not_before = at.now.saturating_add(LOOK_US.min(self.settings.collect_every_us));
+            self.not_before = at.now.saturating_add(LOOK_US.min(self.collect_every_us));
         }
     }
 
     /// Waits for the epoch switch. The barrier is up once the register has this round's own switch: then all members
     /// had agreed before any node went by it.
-    fn wait_for_turn(&mut self, mut caller: Caller, at: &Situation<'_>) {
-        let version = self.version();
+    fn wait_for_turn(&mut self, node: &NodeView, mut caller: Caller, at: &Situation<'_>) {
+        let version = node.version;
         if version == caller.version {
             if at.now.saturating_sub(caller.since) > PATIENCE_US {
                 return self.give_up_round(&caller, BTreeSet::new(), at.now);
             }
-        } else if version == caller.version + 1 && self.ring_config().last_barrier().round == caller.round {
+        } else if version == caller.version + 1 && node.ring_config.last_barrier().round == caller.round {
             (caller.version, caller.turning) = (version, false);
             caller.begin(Stage::Passed, at.now);
         } else {
             return self.give_up_round(&caller, BTreeSet::new(), at.now);
         }
-        self.collecting.caller = Some(caller);
+        self.caller = Some(caller);
     }
 
-    fn ask_myself(&mut self, caller: &mut Caller, at: &Situation<'_>, effects: &mut Effects) {
-        let reply = self.round_part(caller.ask(), at, effects);
-        caller.on_reply(self.me, reply, at.now);
-    }
-
-    fn ask_members(&mut self, caller: &mut Caller, members: &[NodeId], at: &Situation<'_>, effects: &mut Effects) {
+    fn ask_members(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        caller: &mut Caller,
+        members: &[NodeId],
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) {
         if at.now < caller.next_ask {
             return;
         }
-        caller.next_ask = at.now.saturating_add(self.settings.ask_us);
+        caller.next_ask = at.now.saturating_add(self.ask_us);
         for id in members {
-            let asked = *id == self.me || caller.replies.contains_key(id) || self.is_asked(*id, Asked::Round);
-            if !asked && self.reachable.contains(id) {
-                self.ask(*id, Asked::Round, Question::Round(caller.ask()), effects);
+            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_asked(*id, Asked::Round);
+            if !asked && peers.reachable().contains(id) {
+                out.ask(*id, Asked::Round, Question::Round(caller.ask()));
             }
         }
     }
 
-    pub(super) fn round_replied(&mut self, from: NodeId, reply: RoundReply, at: &Situation<'_>) {
-        let Some(mut caller) = self.collecting.caller.take() else { return };
+    pub(crate) fn round_replied(&mut self, from: NodeId, reply: RoundReply, at: &Situation<'_>) {
+        let Some(mut caller) = self.caller.take() else { return };
         if caller.on_reply(from, reply, at.now) {
-            self.collecting.caller = Some(caller);
+            self.caller = Some(caller);
         } else {
             self.give_up_round(&caller, [from].into(), at.now);
         }
     }
 
     fn give_up_round(&mut self, caller: &Caller, on: BTreeSet<NodeId>, now: u64) {
-        self.collecting.figures.given_up += 1;
-        self.collecting.given_up_at = caller.stage();
-        self.collecting.waiting_for = on;
-        let every = self.settings.collect_every_us;
+        self.given_up += 1;
+        self.given_up_at = caller.stage();
+        self.waiting_for = on;
+        let every = self.collect_every_us;
         // The epoch was switched in vain, or everything was read, so the next round does not follow soon.
         let pause = if caller.stage >= Stage::Passed { every } else { every.min(MORE_US.max(every / 10)) };
-        self.collecting.not_before = now.saturating_add(pause);
-    }
-}
-
-impl Caller {
-    fn ask(&self) -> RoundAsk {
-        let partitions = if self.stage == Stage::Collect { self.partitions.clone() } else { BTreeSet::new() };
-        RoundAsk { round: self.round, version: self.version, stage: self.stage, partitions }
+        self.not_before = now.saturating_add(pause);
     }
 }

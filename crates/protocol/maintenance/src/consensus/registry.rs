@@ -26,8 +26,8 @@ use dynamo_ring::{
 };
 
 use crate::{
+    consensus::quorum_read::{Looks, Wants},
     effect::ChangeError,
-    looking::{Looks, Wants},
 };
 
 /// After this long without an answer an attempt's messages are sent again, in microseconds.

@@ -1,5 +1,4 @@
-//! The ring-change driver: it asks all nodes that take part how far they are, has the old homes seal, and switches the
-//! epoch (§4.9).
+//! Decides for the ring-change driver, from the nodes' reports, when the old homes seal and the epoch switches (§4.9).
 //!
 //! The driver stores nothing. It can fail at any moment, and another node continues from what the nodes report. Two
 //! drivers at once do no harm: a seal is the same whichever node asks for it, and of two epoch switches the register
@@ -16,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_ring::NodeId;
 
 use crate::{
-    report::Report,
-    step::{Affected, Step},
+    topology::report::Report,
+    topology::step::{Affected, Step},
 };
 
 /// How long the driver waits for old homes that are slow to seal, once enough have sealed, in microseconds.
@@ -58,7 +57,7 @@ pub struct StepProgress {
     pub blocked_by: Vec<String>,
 }
 
-/// Drives a step.
+/// The reports on a step, and its deadlines.
 #[derive(Debug, Default)]
 pub struct Steward {
     version: u64,
@@ -157,7 +156,7 @@ impl Steward {
         self.reports.get(&id).filter(|report| report.version == step.version)
     }
 
-    fn fill(&self, step: &Step, id: NodeId, partition: u16) -> Option<&crate::report::FillReport> {
+    fn fill(&self, step: &Step, id: NodeId, partition: u16) -> Option<&crate::topology::report::FillReport> {
         self.of(step, id)?.fills.iter().find(|fill| fill.partition == partition)
     }
 

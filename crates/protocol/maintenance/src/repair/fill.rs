@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 
 use dynamo_ring::NodeId;
-use dynamo_transfer::Ended;
+use dynamo_transfer::{Ended, Purpose};
+
+use super::jobs::{Job, Why};
 
 /// How long after a failure a source is asked again, in microseconds.
 const RETRY_US: u64 = 300_000;
@@ -78,6 +80,12 @@ impl Fill {
         }
         let fresh = self.sources.iter().filter(ready).find(|source| !source.caught_up);
         fresh.or_else(|| self.sources.iter().find(ready)).map(|source| source.node).into_iter().collect()
+    }
+
+    /// The comparisons with the sources of [`Fill::next`].
+    pub(crate) fn jobs(&self, why: Why, sealing: bool, reachable: &BTreeSet<NodeId>, now: u64) -> Vec<Job> {
+        let job = |peer| Job { partition: self.partition, peer, purpose: Purpose::Pull, why };
+        self.next(sealing, reachable, now).into_iter().map(job).collect()
     }
 
     /// A comparison with a source has begun.

@@ -5,16 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use dynamo_merkle::LeafRead;
-use dynamo_ring::NodeId;
+use dynamo_ring::{NodeId, Partition};
 use dynamo_transfer::{
-    Answering, AnsweringEffect, AnsweringEffects, AnsweringSettings, Class, Comparison, ComparisonEffect,
-    ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, PartitionView, Purpose, Question, StoreFailed,
+    Answering, AnsweringEffect, AnsweringEffects, Ask, Class, Comparison, ComparisonEffect, ComparisonEffects,
+    ComparisonSettings, Ended, MergeRefusal, Outcome, PartitionView, Purpose, Question, StoreFailed,
 };
 
 use crate::{
+    cluster::NodeView,
     effect::{StoreAsk, StoreDone},
-    maintenance::{Trees, with_tree},
+    input::{Trees, with_tree},
+    repair::throttle::Incoming,
+    settings::Settings,
 };
+
+/// The most comparisons at once with sources that are sealed.
+const JOBS_SEALED_MAX: usize = 256;
+
+/// The same with one source. A source answers as many questions of one peer.
+const JOBS_SEALED_PER_PEER_MAX: usize = 64;
 
 /// Why this node compares a partition with a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,13 +129,38 @@ pub struct Jobs {
     settings: ComparisonSettings,
     running: BTreeMap<u32, Running>,
     next: u32,
+    most: usize,
+    most_per_peer: usize,
     answering: Answering,
 }
 
 impl Jobs {
     /// No comparisons yet. `first` makes the names of this run's comparisons differ from those before a restart.
-    pub fn new(settings: ComparisonSettings, answering: AnsweringSettings, first: u32) -> Jobs {
-        Jobs { settings, running: BTreeMap::new(), next: first, answering: Answering::new(answering) }
+    pub fn new(settings: &Settings, first: u32) -> Jobs {
+        Jobs {
+            settings: settings.comparison,
+            running: BTreeMap::new(),
+            next: first,
+            most: settings.jobs_max,
+            most_per_peer: settings.jobs_per_peer_max,
+            answering: Answering::new(settings.answering),
+        }
+    }
+
+    /// Whether as many comparisons run as may while nothing is sealed.
+    pub fn is_full(&self) -> bool {
+        self.len() >= self.most
+    }
+
+    /// Whether a comparison may begin now. `sealing` says that the sources of the present step are sealed.
+    pub fn has_room(&self, job: Job, sealing: bool) -> bool {
+        // Clients wait while the sources are sealed, so all these comparisons run at once. There is next to nothing
+        // left to move.
+        let (most, most_per_peer) = match sealing && job.why == Why::Fill {
+            true => (JOBS_SEALED_MAX, JOBS_SEALED_PER_PEER_MAX),
+            false => (self.most, self.most_per_peer),
+        };
+        self.len() < most && self.with_peer(job.peer) < most_per_peer && !self.has(job.partition, job.peer)
     }
 
     /// How many comparisons are under way.
@@ -203,6 +237,35 @@ impl Jobs {
             }
             None => running.comparison.on_lost(out),
         });
+    }
+
+    /// Answers a peer, from the partition's tree if this node serves the partition to that peer.
+    pub(crate) fn serve(
+        &mut self,
+        node: &NodeView,
+        incoming: Incoming,
+        sealed: bool,
+        whole: bool,
+        trees: &dyn Trees,
+    ) -> Vec<JobEffect> {
+        let Incoming { from, call, question } = incoming;
+        let ring = node.ring_config.ring();
+        let partition = question.call.partition;
+        let known = u32::from(partition) < ring.partitions().get();
+        // A node outside of the ring may push records that are older than what was collected since it left.
+        let brings = matches!(question.ask, Ask::Push(_));
+        let taken = !brings || node.ring_config.takes_from(from);
+        let home = known && taken && ring.is_home(Partition(partition), node.me);
+        let view = PartitionView { epoch: ring.epoch(), sealed, whole, tree: None };
+        let mut out = Vec::new();
+        if home {
+            with_tree(trees, partition, |tree| {
+                self.on_question(from, call, question, PartitionView { tree: Some(tree), ..view }, &mut out);
+            });
+        } else {
+            self.on_question(from, call, question, view, &mut out);
+        }
+        out
     }
 
     /// A peer's question. `view` is the partition as it is at this node.

@@ -5,7 +5,7 @@
 //! Such a disk is harmless as long as no *barrier* was passed since it was written, because everything that was
 //! collected before was collected at this disk as well. So the node adopts no ring configuration whose last barrier
 //! differs from the one that the disk knows.
-//! - If there is such a configuration, the disk has to be emptied first ([`Maintenance::is_to_be_emptied`]).
+//! - If there is such a configuration, the disk has to be emptied first ([`crate::Verdict::Outlived`]).
 //! - If there is none, the disk is beyond doubt from then on, and the node stores that. The proof is that a majority of
 //!   the register, or every other member, knows no newer configuration. No round of collection can pass meanwhile,
 //!   because this node makes no promise.
@@ -23,16 +23,15 @@ use bytes::Bytes;
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 
 use crate::{
-    effect::{Effects, StoreAsk},
-    maintenance::{Asked, Maintenance, Situation, Ticket},
+    cluster::{NodeView, Peers},
+    effect::StoreAsk,
+    input::Situation,
     message::Question,
+    outbox::{Asked, Outbox, Ticket},
 };
 
 /// The key under which the store keeps which incarnation of the disk is beyond doubt.
 pub const CLEAR_KEY: &str = "clear";
-
-/// The number of the quarantine's own request to the register.
-pub(crate) const DOUBT_REQUEST: u64 = u64::MAX - 1;
 
 /// How often members are asked which version they go by, in microseconds.
 const ASK_US: u64 = 200_000;
@@ -86,90 +85,106 @@ impl Doubt {
     pub(crate) fn is_newest(&mut self, version: u64) {
         self.newest = Some(version);
     }
-}
 
-impl Maintenance {
-    /// Whether this disk's records may be older than what was collected since. Until it is known that they are not,
-    /// this node serves no request of a newer epoch than its own, and hands on no hints.
-    pub fn in_doubt(&self) -> bool {
-        !self.recall.known() || self.doubt.doubtful
+    /// Whether the incarnation began on old records that are not cleared yet.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.doubtful
+    }
+
+    /// Gives up the withheld value. Call this once the disk is verified.
+    pub(crate) fn take_withheld(&mut self) -> Option<Value> {
+        self.withheld.take()
+    }
+
+    /// The other members of the newest ring of which this node has heard, whether it has adopted that ring or not.
+    pub(crate) fn other_members(&self, node: &NodeView) -> Vec<NodeId> {
+        let withheld = self.withheld();
+        let ring_config = withheld.as_ref().unwrap_or(&node.ring_config);
+        ring_config.ring().members().iter().map(|member| member.id).filter(|id| *id != node.me).collect()
     }
 
     /// Whether something was collected since this disk was written. Then it has to be emptied, and to begin a new
     /// incarnation.
-    pub fn is_to_be_emptied(&self) -> bool {
-        self.doubt.to_be_emptied
+    pub(crate) fn is_to_be_emptied(&self) -> bool {
+        self.to_be_emptied
     }
 
     /// Whether this node may adopt a ring configuration with what is on its disk. If not, the configuration is kept for
     /// later, or the disk has to be emptied.
-    pub(crate) fn may_go_by(&mut self, value: &Value, ring_config: &RingConfig) -> bool {
-        if ring_config.last_barrier() == self.ring_config().last_barrier() || !self.in_doubt() {
-            return !self.doubt.to_be_emptied;
+    pub(crate) fn may_go_by(&mut self, node: &NodeView, value: &Value, ring_config: &RingConfig) -> bool {
+        if ring_config.last_barrier() == node.ring_config.last_barrier() || !node.in_doubt {
+            return !self.to_be_emptied;
         }
-        if !self.recall.known() {
-            if self.doubt.withheld.as_ref().is_none_or(|withheld| value.is_newer(withheld)) {
-                self.doubt.withheld = Some(value.clone());
+        if !node.verified {
+            if self.withheld.as_ref().is_none_or(|withheld| value.is_newer(withheld)) {
+                self.withheld = Some(value.clone());
             }
             return false;
         }
-        self.doubt.to_be_emptied = true;
-        self.registry.hold(true);
+        self.to_be_emptied = true;
+
         false
     }
 
-    /// Time has passed.
-    pub(crate) fn doubt_on(&mut self, at: &Situation<'_>, effects: &mut Effects) {
-        if !self.recall.known() || self.doubt.to_be_emptied {
-            return;
+    /// Tries to end the quarantine of a verified disk. Returns a ring configuration to propose for that.
+    pub(crate) fn doubt_on(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        if self.doubtful && !self.to_be_emptied {
+            self.look_at_doubt(node);
         }
-        if let Some(value) = self.doubt.withheld.take() {
-            self.learn(value, at, effects);
+        if std::mem::take(&mut self.unwritten) {
+            let value = Bytes::copy_from_slice(&node.incarnation.to_be_bytes());
+            out.store(Ticket::Clear, StoreAsk::Put { key: CLEAR_KEY, value });
         }
-        if self.doubt.doubtful && !self.doubt.to_be_emptied {
-            self.look_at_doubt();
+        if self.doubtful && !self.to_be_emptied {
+            return self.ask_what_is_newest(node, peers, at, out);
         }
-        if std::mem::take(&mut self.doubt.unwritten) {
-            let value = Bytes::copy_from_slice(&self.incarnation.to_be_bytes());
-            self.store(Ticket::Clear, StoreAsk::Put { key: CLEAR_KEY, value }, effects);
-        }
-        if self.doubt.doubtful && !self.doubt.to_be_emptied {
-            self.ask_what_is_newest(at, effects);
-        }
+        None
     }
 
     /// It could not be stored that this incarnation is beyond doubt.
     pub(crate) fn clear_kept(&mut self, kept: bool) {
-        self.doubt.unwritten |= !kept;
+        self.unwritten |= !kept;
     }
 
-    fn look_at_doubt(&mut self) {
-        let version = self.version();
-        let said = |id: &NodeId| self.doubt.heard.get(id).is_some_and(|said| *said <= version);
-        let all = self.other_members().iter().all(said);
-        if all || self.doubt.newest.is_some_and(|newest| newest <= version) {
-            (self.doubt.doubtful, self.doubt.unwritten) = (false, true);
+    fn look_at_doubt(&mut self, node: &NodeView) {
+        let version = node.version;
+        let said = |id: &NodeId| self.heard.get(id).is_some_and(|said| *said <= version);
+        let all = self.other_members(node).iter().all(said);
+        if all || self.newest.is_some_and(|newest| newest <= version) {
+            (self.doubtful, self.unwritten) = (false, true);
         }
     }
 
     /// Asks the members, and after a while the register. The latter is done by a change that writes the same
     /// configuration again.
-    fn ask_what_is_newest(&mut self, at: &Situation<'_>, effects: &mut Effects) {
-        let version = self.version();
-        if at.now >= self.doubt.next_ask {
-            self.doubt.next_ask = at.now.saturating_add(ASK_US);
-            for id in self.other_members() {
-                if self.reachable.contains(&id) && !self.is_asked(id, Asked::Report) {
-                    self.ask(id, Asked::Report, Question::Report { version }, effects);
+    fn ask_what_is_newest(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        let version = node.version;
+        if at.now >= self.next_ask {
+            self.next_ask = at.now.saturating_add(ASK_US);
+            for id in self.other_members(node) {
+                if peers.reachable().contains(&id) && !out.is_asked(id, Asked::Report) {
+                    out.ask(id, Asked::Report, Question::Report { version });
                 }
             }
         }
-        let member = self.ring_config().ring().member(self.me).is_some();
-        let free = self.learning.is_none() && !self.registry.is_changing();
-        if member && free && at.now >= self.doubt.next_register {
-            self.doubt.next_register = at.now.saturating_add(REGISTER_US + at.random % REGISTER_US);
-            let same = self.ring_config().as_ref().clone();
-            self.change(DOUBT_REQUEST, version, same, at, effects);
+        let member = node.ring_config.ring().member(node.me).is_some();
+        let free = !node.adopting && !node.proposing;
+        if member && free && at.now >= self.next_register {
+            self.next_register = at.now.saturating_add(REGISTER_US + at.random % REGISTER_US);
+            return Some(node.ring_config.as_ref().clone());
         }
+        None
     }
 }

@@ -20,17 +20,16 @@
 //! answers the others before it knows anything about itself.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_ring::NodeId;
 
 use crate::{
-    doubt::Doubt,
-    effect::{Effect, Effects, StoreAsk},
-    lots::{LOTS_KEY, Lots},
-    maintenance::{Asked, Maintenance, Situation, Ticket},
+    effect::{Effect, StoreAsk},
+    input::Situation,
     message::{Answer, Question},
+    outbox::{Asked, Outbox, Ticket},
+    stale_disk::nonces::{LOTS_KEY, Lots},
 };
 
 /// The key under which the store keeps what this node remembers of others' starts.
@@ -198,15 +197,13 @@ impl Recall {
         }
         Some(true)
     }
-}
 
-impl Maintenance {
-    /// Says which start of its disk this is, and what it found there. Call this before anything else.
+    /// The state at a start, from what the disk holds.
     ///
     /// # Errors
     /// What the disk holds is damaged. The text says so.
-    pub fn started(&mut self, started: Started, found: Found<'_>, now: u64) -> Result<(), String> {
-        let Found { born, empty, starts, clear, lots } = found;
+    pub(crate) fn new(started: Started, found: Found<'_>, now: u64) -> Result<Self, String> {
+        let Found { born, starts, lots, .. } = found;
         let marks = match starts {
             Some(bytes) => decode_marks(bytes).ok_or(
                 "what this disk remembers of other nodes can't be read: nothing was changed; move the data directory away and let the node be rebuilt from its replicas",
@@ -214,7 +211,7 @@ impl Maintenance {
             None => BTreeMap::new(),
         };
         let told = started.durable;
-        self.recall = Recall {
+        Ok(Recall {
             own: Some(started),
             known: born,
             sure: born,
@@ -224,145 +221,134 @@ impl Maintenance {
             marks,
             next_ask: now,
             ..Recall::default()
-        };
-        self.registry.hold(!born);
-        self.doubt = Doubt::of(started.life, empty, clear, now);
-        Ok(())
+        })
     }
 
     /// This much is durable on this node's disk by now.
-    pub fn on_durable(&mut self, durable: u64) {
-        if let Some(own) = &mut self.recall.own {
+    pub(crate) fn on_durable(&mut self, durable: u64) {
+        if let Some(own) = &mut self.own {
             own.durable = own.durable.max(durable);
         }
-    }
-
-    /// Whether it is known that this node's disk is no old copy, as far as the members that answer remember.
-    pub fn is_known(&self) -> bool {
-        self.recall.known()
     }
 
     /// Whether versions may be named after this node's incarnation. That needs a majority of the other members that
     /// remember nothing to the contrary. If a name were given twice, a write would be lost. A node that reaches only a
     /// few members does not need the incarnation's name: each start has a name of its own.
-    pub fn mints(&self) -> bool {
-        self.recall.own.is_none() || self.recall.sure
+    pub(crate) fn mints(&self) -> bool {
+        self.own.is_none() || self.sure
     }
 
     /// Set if this node's disk is an old copy. Then it has to begin a new incarnation.
-    pub fn superseded(&self) -> Option<&Superseded> {
-        self.recall.superseded.as_ref()
+    pub(crate) fn superseded(&self) -> Option<&Superseded> {
+        self.superseded.as_ref()
     }
 
     /// A node reports its start, and asks what this one remembers.
-    pub(crate) fn recalled(&mut self, from: NodeId, call: u64, started: Started, effects: &mut Effects) {
-        let (mark, newest_life) = self.recall.of(from, started.life);
+    pub(crate) fn recalled(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
+        let (mark, newest_life) = self.of(from, started.life);
         let answer = Answer::Recalled { mark, newest_life };
-        match self.recall.note(from, &started) {
-            None => effects.push(Effect::Answer { call, answer: Answer::Unable }),
-            Some(false) if self.recall.waiting.is_empty() => effects.push(Effect::Answer { call, answer }),
+        match self.note(from, &started) {
+            None => out.push(Effect::Answer { call, answer: Answer::Unable }),
+            Some(false) if self.waiting.is_empty() => out.push(Effect::Answer { call, answer }),
             Some(news) => {
-                self.recall.waiting.push((call, answer));
+                self.waiting.push((call, answer));
                 if news {
-                    self.keep_marks(effects);
+                    self.keep_marks(out);
                 }
             }
         }
     }
 
     /// The marks are durable, or could not be written.
-    pub(crate) fn marks_kept(&mut self, kept: bool, effects: &mut Effects) {
-        for (call, answer) in std::mem::take(&mut self.recall.waiting) {
+    pub(crate) fn marks_kept(&mut self, kept: bool, out: &mut Outbox) {
+        for (call, answer) in std::mem::take(&mut self.waiting) {
             let answer = if kept { answer } else { Answer::Unable };
-            effects.push(Effect::Answer { call, answer });
+            out.push(Effect::Answer { call, answer });
         }
-        self.recall.unwritten |= !kept;
+        self.unwritten |= !kept;
     }
 
     /// The own nonce is durable, or could not be written.
     pub(crate) fn lots_kept(&mut self, kept: bool) {
-        self.recall.lot_kept = kept.then_some(true);
+        self.lot_kept = kept.then_some(true);
     }
 
-    /// A member's answer: what it remembers.
+    /// A member's answer: what it remembers. Returns whether the verdict on the disk has changed.
     pub(crate) fn on_recalled(
         &mut self,
         from: NodeId,
         mark: Option<Mark>,
         newest_life: u64,
         now: u64,
-        effects: &mut Effects,
-    ) {
-        let Some(started) = self.recall.own else { return };
-        self.recall.newest_life = self.recall.newest_life.max(newest_life);
+        others: &[NodeId],
+    ) -> bool {
+        let Some(started) = self.own else { return false };
+        self.newest_life = self.newest_life.max(newest_life);
         // An incarnation is over once another one followed it, however much of it there is.
         let over = (newest_life > started.life).then(|| mark.unwrap_or_default());
-        let another = |mark: &Mark| mark.supersedes(&started) || self.recall.lots.lack(mark);
+        let another = |mark: &Mark| mark.supersedes(&started) || self.lots.lack(mark);
         if let Some(mark) = mark.filter(another).or(over) {
-            let newest_life = self.recall.newest_life;
-            self.recall.superseded = Some(Superseded { by: from, started, mark, newest_life });
+            let newest_life = self.newest_life;
+            self.superseded = Some(Superseded { by: from, started, mark, newest_life });
             // The node does nothing more under this incarnation, whatever was known before.
-            (self.recall.known, self.recall.sure) = (false, false);
-            self.registry.hold(true);
-            return effects.push(Effect::Whole(Arc::new(self.whole().to_vec())));
+            (self.known, self.sure) = (false, false);
+            return true;
         }
-        self.recall.noted_by.insert(from);
-        self.look_at_recall(now, effects);
+        self.noted_by.insert(from);
+        self.verify(others, now)
     }
 
-    /// Time has passed.
-    pub(crate) fn recall_on(&mut self, at: &Situation<'_>, effects: &mut Effects) {
-        if self.recall.unwritten && at.now >= self.recall.next_flush {
-            self.recall.next_flush = at.now.saturating_add(FLUSH_US);
-            self.keep_marks(effects);
+    /// Writes the counts that have risen, if it is time.
+    pub(crate) fn flush_marks(&mut self, at: &Situation<'_>, out: &mut Outbox) {
+        if self.unwritten && at.now >= self.next_flush {
+            self.next_flush = at.now.saturating_add(FLUSH_US);
+            self.keep_marks(out);
         }
-        let Some(own) = self.recall.own.filter(|_| self.recall.superseded.is_none()) else { return };
-        self.look_at_recall(at.now, effects);
-        if self.recall.lot_kept.is_none() {
-            self.recall.lot_kept = Some(false);
-            let value = self.recall.lots.encode();
-            self.store(Ticket::Lots, StoreAsk::Put { key: LOTS_KEY, value }, effects);
+    }
+
+    /// Stores the start nonce, then reports this start to the other members.
+    pub(crate) fn announce(&mut self, others: &[NodeId], at: &Situation<'_>, out: &mut Outbox) {
+        let Some(own) = self.own.filter(|_| self.superseded.is_none()) else { return };
+
+        if self.lot_kept.is_none() {
+            self.lot_kept = Some(false);
+            let value = self.lots.encode();
+            out.store(Ticket::Lots, StoreAsk::Put { key: LOTS_KEY, value });
         }
-        if at.now < self.recall.next_ask || self.recall.lot_kept != Some(true) {
+        if at.now < self.next_ask || self.lot_kept != Some(true) {
             return;
         }
-        self.recall.next_ask = at.now.saturating_add(ASK_US);
-        let grown = own.durable > self.recall.told;
-        self.recall.told = own.durable;
-        for id in self.other_members() {
-            let ask = grown || !self.recall.noted_by.contains(&id);
-            if ask && !self.is_asked(id, Asked::Recall) {
-                self.ask(id, Asked::Recall, Question::Recall(own), effects);
+        self.next_ask = at.now.saturating_add(ASK_US);
+        let grown = own.durable > self.told;
+        self.told = own.durable;
+        for &id in others {
+            let ask = grown || !self.noted_by.contains(&id);
+            if ask && !out.is_asked(id, Asked::Recall) {
+                out.ask(id, Asked::Recall, Question::Recall(own));
             }
         }
     }
 
-    fn look_at_recall(&mut self, now: u64, effects: &mut Effects) {
-        if self.recall.own.is_none() || self.recall.sure || self.recall.superseded.is_some() {
-            return;
+    /// Counts the members that have noted this start. Returns whether that has just verified the disk.
+    pub(crate) fn verify(&mut self, others: &[NodeId], now: u64) -> bool {
+        if self.own.is_none() || self.sure || self.superseded.is_some() {
+            return false;
         }
-        let others = self.other_members();
-        let noted = others.iter().filter(|id| self.recall.noted_by.contains(id)).count();
-        let late = now >= self.recall.since.saturating_add(PATIENCE_US);
-        self.recall.sure = others.is_empty() || noted > others.len() / 2;
-        if !self.recall.known && (self.recall.sure || (late && noted > 0)) {
-            self.recall.known = true;
-            self.registry.hold(false);
-            effects.push(Effect::Whole(Arc::new(self.whole().to_vec())));
+
+        let noted = others.iter().filter(|id| self.noted_by.contains(id)).count();
+        let late = now >= self.since.saturating_add(PATIENCE_US);
+        self.sure = others.is_empty() || noted > others.len() / 2;
+        if !self.known && (self.sure || (late && noted > 0)) {
+            self.known = true;
+            return true;
         }
+        false
     }
 
-    /// The other members of the newest ring of which this node has heard, whether it has adopted that ring or not.
-    pub(crate) fn other_members(&self) -> Vec<NodeId> {
-        let withheld = self.doubt.withheld();
-        let ring_config = withheld.as_ref().unwrap_or(self.ring_config());
-        ring_config.ring().members().iter().map(|member| member.id).filter(|id| *id != self.me).collect()
-    }
-
-    fn keep_marks(&mut self, effects: &mut Effects) {
-        self.recall.unwritten = false;
-        let value = encode_marks(&self.recall.marks);
-        self.store(Ticket::Marks, StoreAsk::Put { key: STARTS_KEY, value }, effects);
+    fn keep_marks(&mut self, out: &mut Outbox) {
+        self.unwritten = false;
+        let value = encode_marks(&self.marks);
+        out.store(Ticket::Marks, StoreAsk::Put { key: STARTS_KEY, value });
     }
 }
 

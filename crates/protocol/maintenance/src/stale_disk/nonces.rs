@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::recall::{Mark, Started};
+use crate::stale_disk::rollback::{Mark, Started};
 
 /// The key under which the store keeps the nonces of this disk's starts.
 pub const LOTS_KEY: &str = "lots";

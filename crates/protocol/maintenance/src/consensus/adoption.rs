@@ -1,0 +1,204 @@
+//! Adopts a newer ring configuration, in three steps. The node first refuses what belongs to the older epoch, then
+//! stores the new configuration, then goes by it.
+//!
+//! Because of this order, a crash in between leaves a node that refuses too much, never one that serves two epochs.
+
+use dynamo_ring::{NodeId, Partition, Ring, register::Value, ring_config::RingConfig};
+
+use crate::{
+    cluster::NodeView,
+    consensus::registry::KNOWN_KEY,
+    effect::StoreAsk,
+    outbox::{Outbox, Ticket},
+};
+
+/// How long a node may be fenced for a ring that it does not know before it asks the register, in microseconds.
+const AHEAD_US: u64 = 2_000_000;
+
+/// How long the node fences nothing after the disk refused a write, in microseconds: the first pause, and the longest
+/// one after repeated refusals.
+const REFUSED_MIN_US: u64 = 100_000;
+const REFUSED_MAX_US: u64 = 2_000_000;
+
+/// What the disk refused to store. A full or failing disk is tried again after a pause, not with every message that
+/// comes in.
+#[derive(Debug, Default)]
+struct Refused {
+    pause: u64,
+    until: u64,
+    /// The newest value that could not be stored.
+    value: Option<Value>,
+}
+
+impl Refused {
+    /// Whether the node leaves the disk alone at present.
+    fn holds(&self, now: u64) -> bool {
+        now < self.until
+    }
+
+    /// A write has ended.
+    fn ended(&mut self, done: bool, now: u64) {
+        if done {
+            (self.pause, self.until) = (0, 0);
+        } else {
+            self.pause = (2 * self.pause).clamp(REFUSED_MIN_US, REFUSED_MAX_US);
+            self.until = now.saturating_add(self.pause);
+        }
+    }
+
+    fn keep(&mut self, value: Value) {
+        if self.value.as_ref().is_none_or(|kept| value.is_newer(kept)) {
+            self.value = Some(value);
+        }
+    }
+}
+
+/// A value that is being stored.
+#[derive(Debug)]
+struct Learning {
+    value: Value,
+
+    /// A value that is newer still.
+    next: Option<Value>,
+}
+
+/// Takes chosen values to the disk, one at a time.
+pub(crate) struct Adoption {
+    learning: Option<Learning>,
+    refused: Refused,
+    /// The highest epoch for which this node has raised a fence.
+    fenced_to: u64,
+    /// Since when that epoch has been ahead of the ring.
+    ahead_since: Option<u64>,
+}
+
+impl Adoption {
+    pub(crate) fn new(fences: &[u64]) -> Self {
+        let fenced_to = fences.iter().copied().max().unwrap_or(0);
+        Self { learning: None, refused: Refused::default(), fenced_to, ahead_since: None }
+    }
+
+    /// Whether a value is on its way to the disk.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.learning.is_some()
+    }
+
+    /// Whether the node leaves the disk alone, because the disk refused a write.
+    pub(crate) fn backs_off(&self, now: u64) -> bool {
+        self.refused.holds(now)
+    }
+
+    /// The write of a seal has ended. A seal is a fence too, and shares the pause after a refusal.
+    pub(crate) fn on_seal_written(&mut self, done: bool, now: u64) {
+        self.refused.ended(done, now);
+    }
+
+    /// A value is chosen. Returns it with its ring configuration if its adoption can begin now.
+    pub(crate) fn offer(&mut self, value: Value, known: &Value, now: u64) -> Option<(Value, RingConfig)> {
+        if let Some(learning) = &mut self.learning {
+            let newest = learning.next.as_ref().unwrap_or(&learning.value);
+            if value.is_newer(newest) {
+                learning.next = Some(value);
+            }
+            return None;
+        }
+        if !value.is_newer(known) {
+            return None;
+        }
+        if self.refused.holds(now) {
+            self.refused.keep(value);
+            return None;
+        }
+        let ring_config = RingConfig::decode(value.payload()).ok()?;
+        Some((value, ring_config))
+    }
+
+    /// Fences, then stores the value.
+    pub(crate) fn begin(&mut self, node: &NodeView, value: Value, ring_config: &RingConfig, out: &mut Outbox) {
+        let partitions = changed(node.ring_config.ring(), ring_config.ring(), node.me);
+        let floor = floor(&node.ring_config, ring_config, node.me);
+        self.learning = Some(Learning { value, next: None });
+        if partitions.is_empty() && floor == 0 {
+            return self.store_value(out);
+        }
+        let epoch = ring_config.ring().epoch();
+        self.fenced_to = self.fenced_to.max(epoch);
+        out.store(Ticket::LearntFence, StoreAsk::Fence { partitions, epoch, floor });
+    }
+
+    /// The write of the fence has ended.
+    pub(crate) fn on_fenced(&mut self, done: bool, now: u64, out: &mut Outbox) {
+        self.write_ended(done, now);
+        self.store_value(out);
+    }
+
+    /// The write of the value has ended. Returns the value if it is durable, and a newer one that came meanwhile.
+    pub(crate) fn on_value_stored(&mut self, done: bool, now: u64) -> Option<(Value, Option<Value>)> {
+        self.write_ended(done, now);
+        self.learning.take().map(|Learning { value, next }| (value, next))
+    }
+
+    /// A failed write ends the adoption. Its values wait for [`Adoption::retry`].
+    fn write_ended(&mut self, done: bool, now: u64) {
+        self.refused.ended(done, now);
+        if let Some(Learning { value, next }) = self.learning.take_if(|_| !done) {
+            self.refused.keep(value);
+            next.into_iter().for_each(|next| self.refused.keep(next));
+        }
+    }
+
+    /// Returns the value that the disk refused, once it is time to try again.
+    pub(crate) fn retry(&mut self, now: u64) -> Option<Value> {
+        if self.is_busy() || self.backs_off(now) { None } else { self.refused.value.take() }
+    }
+
+    fn store_value(&self, out: &mut Outbox) {
+        let Some(learning) = &self.learning else { return };
+        let value = learning.value.encode().into();
+        out.store(Ticket::LearntValue, StoreAsk::Put { key: KNOWN_KEY, value });
+    }
+
+    /// Looks for a ring that this node has fenced for and does not know. A node may crash between fencing and storing a
+    /// value that no other node has learnt. Then it refuses all requests, and no node would ever tell it why. So it
+    /// asks the register, by making an epoch switch of its own. That finds the value if it was chosen.
+    pub(crate) fn recover_fenced_ring(&mut self, node: &NodeView, now: u64) -> Option<RingConfig> {
+        let ring_config = &node.ring_config;
+        let ahead = self.fenced_to > ring_config.ring().epoch() && ring_config.change().is_none();
+        if !ahead || node.adopting || ring_config.ring().member(node.me).is_none() {
+            self.ahead_since = None;
+            return None;
+        }
+        let since = *self.ahead_since.get_or_insert(now);
+        if now >= since.saturating_add(AHEAD_US) && !node.proposing {
+            self.ahead_since = Some(now);
+            return Some(ring_config.renew());
+        }
+        None
+    }
+}
+
+/// The epoch below which the node accepts nothing at all any more, or 0 if that stays the same. A node that has left
+/// accepts nothing older than the ring that it is not in. So when it says that it holds nothing for others, that
+/// remains true.
+fn floor(before: &RingConfig, after: &RingConfig, me: NodeId) -> u64 {
+    let epoch = after.ring().epoch();
+    let outside = after.ring().member(me).is_none() && epoch > before.ring().epoch();
+    let barrier = after.last_barrier().epoch;
+    match barrier > before.last_barrier().epoch {
+        _ if outside => epoch,
+        true => barrier,
+        false => 0,
+    }
+}
+
+/// Partitions with a changed preference list of which this node is or was a home.
+fn changed(before: &Ring, after: &Ring, me: NodeId) -> Vec<u16> {
+    let concerns = |partition: &Partition| before.is_home(*partition, me) || after.is_home(*partition, me);
+    let differs = |partition: &Partition| {
+        let (mut old, mut new) = (before.preference_list(*partition), after.preference_list(*partition));
+        old.sort();
+        new.sort();
+        old != new
+    };
+    after.partitions().iter().filter(concerns).filter(differs).map(|partition| partition.0).collect()
+}

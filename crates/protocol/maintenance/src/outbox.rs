@@ -1,0 +1,101 @@
+//! Collects the effects of all parts in order, and remembers which part waits for each answer and disk operation.
+
+use std::collections::BTreeMap;
+
+use dynamo_ring::NodeId;
+
+use crate::{
+    consensus::registry::Write,
+    effect::{Effect, Effects, StoreAsk},
+    message::Question,
+    repair::jobs::Owner,
+    tombstones::RoundTicket,
+};
+
+/// The purpose of a disk operation.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Ticket {
+    Registry(Write),
+    LearntFence,
+    LearntValue,
+    Sealed(u64, Vec<u16>),
+    Whole,
+    Fenced,
+    Scrubbed,
+    Marks,
+    Clear,
+    Lots,
+    Job(Owner),
+    Forgot(u16),
+    Round(RoundTicket),
+    Release,
+}
+
+/// The purpose of a question to another node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Asked {
+    Vote,
+    Attest,
+    Newer,
+    Report,
+    Compare(u32),
+    Roots,
+    Recall,
+    Round,
+    Held(u64),
+    Collect,
+}
+
+/// The effects of the present event, and the questions and disk operations that are still open.
+pub(crate) struct Outbox {
+    effects: Effects,
+    tickets: BTreeMap<u64, Ticket>,
+    asked: BTreeMap<u64, (NodeId, Asked)>,
+    next_number: u64,
+}
+
+impl Outbox {
+    /// Numbers begin at random, so that an answer to a question of an earlier boot matches no question of this one.
+    pub(crate) fn new(random: u64) -> Self {
+        Self { effects: Effects::new(), tickets: BTreeMap::new(), asked: BTreeMap::new(), next_number: random >> 1 }
+    }
+
+    pub(crate) fn push(&mut self, effect: Effect) {
+        self.effects.push(effect);
+    }
+
+    pub(crate) fn ask(&mut self, to: NodeId, asked: Asked, question: Question) {
+        self.next_number += 1;
+        self.asked.insert(self.next_number, (to, asked));
+        self.effects.push(Effect::Ask { to, call: self.next_number, question });
+    }
+
+    pub(crate) fn is_asked(&self, to: NodeId, what: Asked) -> bool {
+        self.asked.values().any(|asked| *asked == (to, what))
+    }
+
+    pub(crate) fn store(&mut self, owner: Ticket, what: StoreAsk) {
+        self.next_number += 1;
+        self.tickets.insert(self.next_number, owner);
+        self.effects.push(Effect::Store { ticket: self.next_number, what });
+    }
+
+    pub(crate) fn is_sealing(&self) -> bool {
+        self.tickets.values().any(|ticket| matches!(ticket, Ticket::Sealed(..)))
+    }
+
+    /// Closes a question. Returns the node that was asked, and the purpose.
+    pub(crate) fn answered(&mut self, call: u64) -> Option<(NodeId, Asked)> {
+        self.asked.remove(&call)
+    }
+
+    /// Closes a disk operation. Returns its purpose.
+    pub(crate) fn stored(&mut self, ticket: u64) -> Option<Ticket> {
+        self.tickets.remove(&ticket)
+    }
+
+    /// Hands the collected effects to the driver.
+    pub(crate) fn flush(&mut self, effects: &mut Effects) {
+        effects.append(&mut self.effects);
+    }
+}

@@ -1,0 +1,81 @@
+//! Anti-entropy (§4.7): the homes of each partition compare what they have, all the time, and move what differs.
+//!
+//! Homes exchange the roots of their Merkle trees. Where the roots differ, a comparison follows.
+
+use std::collections::BTreeSet;
+
+use dynamo_merkle::Tree;
+use dynamo_ring::NodeId;
+use dynamo_transfer::{Ended, RootsQuestion, RootsReply, Schedule, ScheduleEffects, ScheduleSettings};
+
+use crate::{
+    cluster::NodeView,
+    input::{Situation, Trees, with_tree},
+    repair::jobs::Job,
+};
+
+/// Decides when this node compares which partition with which home.
+pub(crate) struct AntiEntropy {
+    schedule: Schedule,
+}
+
+impl AntiEntropy {
+    pub(crate) fn new(me: NodeId, settings: ScheduleSettings, now: u64, random: u64) -> Self {
+        Self { schedule: Schedule::new(me, settings, now, random) }
+    }
+
+    /// The settled ring has changed, so other homes have to be equal.
+    pub(crate) fn schedule_ring(&mut self, node: &NodeView, now: u64) {
+        let (me, ring_config) = (node.me, node.ring_config.clone());
+        let ring = ring_config.ring();
+        let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)).map(|partition| {
+            let others = ring.preference_list(partition).into_iter().filter(|id| *id != me).collect();
+            (partition.0, others)
+        });
+        self.schedule.set_ring(ring.epoch(), homes, now);
+    }
+
+    pub(crate) fn compare_homes(&mut self, node: &NodeView, at: &Situation<'_>) -> ScheduleEffects {
+        if node.in_doubt {
+            return ScheduleEffects::new();
+        }
+        let mut out = ScheduleEffects::new();
+        self.schedule.on_time(at.now, |partition| Some(with_tree(at.trees, partition, |tree| tree.root())), &mut out);
+        out
+    }
+
+    pub(crate) fn roots_answered(&mut self, from: NodeId, reply: RootsReply, at: &Situation<'_>) -> ScheduleEffects {
+        let mut out = ScheduleEffects::new();
+        let root_of = |partition| Some(with_tree(at.trees, partition, |tree| tree.root()));
+        // The schedule learns nothing from a reply that makes no sense. The next round asks again.
+        let _ = self.schedule.on_reply(from, reply, at.now, root_of, &mut out);
+        out
+    }
+
+    pub(crate) fn homes_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) -> ScheduleEffects {
+        let mut out = ScheduleEffects::new();
+        self.schedule.on_compared(job.partition, job.peer, &ended, at.now, &mut out);
+        out
+    }
+
+    /// The longest time for which two homes of some partition have not been known to be equal, in microseconds.
+    pub(crate) fn stalest_us(&self, now: u64) -> u64 {
+        self.schedule.stalest().map_or(0, |(_, _, since)| now.saturating_sub(since))
+    }
+
+    pub(crate) fn on_reachable(&mut self, before: &BTreeSet<NodeId>, now: &BTreeSet<NodeId>) {
+        for id in before.symmetric_difference(now) {
+            self.schedule.set_up(*id, now.contains(id));
+        }
+    }
+
+    /// A peer compares a partition with this node.
+    pub(crate) fn on_asked(&mut self, partition: u16, from: NodeId) {
+        self.schedule.on_asked(partition, from);
+    }
+
+    /// Answers a peer's question about the roots.
+    pub(crate) fn answer(&mut self, from: NodeId, question: &RootsQuestion, trees: &dyn Trees) -> RootsReply {
+        self.schedule.answer(from, question, |partition| Some(with_tree(trees, partition, Tree::root)))
+    }
+}

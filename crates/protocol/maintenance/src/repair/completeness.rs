@@ -1,0 +1,169 @@
+//! Tracks which partitions are *complete* at this node: it has everything of them that it ever acknowledged. A home
+//! refuses strict reads of an incomplete partition, and refills it from the other homes.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use dynamo_ring::{NodeId, Ring};
+use dynamo_transfer::Ended;
+
+use crate::{
+    cluster::{NodeView, Peers},
+    effect::{Effect, StoreAsk},
+    input::Situation,
+    outbox::{Outbox, Ticket},
+    repair::{
+        fill::Fill,
+        jobs::{Job, Why},
+    },
+};
+
+/// The key under which the store keeps which partitions are complete at this node.
+pub const WHOLE_KEY: &str = "whole";
+
+/// The complete partitions, and the refills of the others.
+pub(crate) struct Completeness {
+    whole: Vec<bool>,
+    /// What the node says instead while it is not known whether its disk is an old copy.
+    none: Vec<bool>,
+    refills: BTreeMap<u16, Fill>,
+}
+
+impl Completeness {
+    pub(crate) fn new(kept: Option<&[u8]>, incarnation: u64, partitions: usize) -> Self {
+        let none = vec![false; partitions];
+        let whole = kept.and_then(|bytes| decode_whole(bytes, incarnation, partitions));
+        Self { whole: whole.unwrap_or_else(|| none.clone()), none, refills: BTreeMap::new() }
+    }
+
+    /// By partition: whether it is complete. None is, unless the disk is `verified` to be no old copy.
+    pub(crate) fn flags(&self, verified: bool) -> &[bool] {
+        if verified { &self.whole } else { &self.none }
+    }
+
+    pub(crate) fn has(&self, node: &NodeView, partition: u16) -> bool {
+        self.flags(node.verified).get(usize::from(partition)) == Some(&true)
+    }
+
+    /// Partitions of which this node is a home and that are not filled yet.
+    pub(crate) fn refilling(&self) -> usize {
+        self.refills.len()
+    }
+
+    /// Updates which partitions are complete. A partition that this epoch switch gave to the node is complete if the
+    /// node has everything from as many sources as needed. A partition that it took away is not.
+    pub(crate) fn switch_epoch(
+        &mut self,
+        node: &NodeView,
+        before: &Ring,
+        filled: impl Fn(u16) -> bool,
+        out: &mut Outbox,
+    ) {
+        let ring_config = &node.ring_config;
+        let ring = ring_config.ring();
+        let old = self.whole.clone();
+        for partition in ring.partitions().iter() {
+            let at = usize::from(partition.0);
+            let home = ring.is_home(partition, node.me);
+            let was = before.is_home(partition, node.me);
+
+            self.whole[at] = home && if was { old[at] } else { filled(partition.0) };
+        }
+        if self.whole != old {
+            self.keep_whole(node, out);
+        }
+        self.refills.clear();
+    }
+
+    /// Plans a refill of each incomplete partition of which this node is a home.
+    pub(crate) fn plan_refills(&mut self, node: &NodeView) {
+        let (me, ring) = (node.me, node.ring_config.ring());
+        let mut refills = BTreeMap::new();
+        for partition in ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)) {
+            if !self.whole[usize::from(partition.0)] {
+                let others = ring.preference_list(partition).into_iter().filter(|id| *id != me);
+                let kept = self.refills.remove(&partition.0);
+                refills.insert(partition.0, kept.unwrap_or_else(|| Fill::new(partition.0, others)));
+            }
+        }
+        self.refills = refills;
+    }
+
+    /// The comparisons that are due.
+    pub(crate) fn due(&self, peers: &Peers, now: u64) -> Vec<Job> {
+        self.refills.values().flat_map(|fill| fill.jobs(Why::Refill, false, peers.reachable(), now)).collect()
+    }
+
+    pub(crate) fn on_begun(&mut self, job: Job) {
+        if let Some(fill) = self.refills.get_mut(&job.partition) {
+            fill.begun(job.peer);
+        }
+    }
+
+    /// A comparison that refills an emptied home has ended. The home is complete once it has everything from so many
+    /// others that each write it acknowledged before reached one of them: see [`Fill::is_refilled`].
+    pub(crate) fn refilled(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        job: Job,
+        ended: Ended,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) {
+        let Some(fill) = self.refills.get_mut(&job.partition) else { return };
+        fill.ended(job.peer, ended, at.now);
+        self.look_at_refill(node, peers, job.partition, out);
+    }
+
+    fn look_at_refill(&mut self, node: &NodeView, peers: &Peers, partition: u16, out: &mut Outbox) {
+        let Some(fill) = self.refills.get(&partition) else { return };
+        if fill.is_refilled(peers.needed()) {
+            self.refills.remove(&partition);
+            self.whole[usize::from(partition)] = true;
+            self.keep_whole(node, out);
+        }
+    }
+
+    /// Partitions that have no other home are complete.
+    pub(crate) fn look_at_lonely(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
+        let lonely: Vec<u16> =
+            self.refills.values().filter(|fill| fill.sources() == 0).map(|fill| fill.partition).collect();
+        lonely.into_iter().for_each(|partition| self.look_at_refill(node, peers, partition, out));
+    }
+
+    /// A record is about to be removed. Its partition is incomplete until it is refilled from `others`.
+    pub(crate) fn on_loss(&mut self, node: &NodeView, partition: u16, others: Vec<NodeId>, out: &mut Outbox) {
+        if std::mem::take(&mut self.whole[usize::from(partition)]) {
+            self.keep_whole(node, out);
+        }
+        self.refills.insert(partition, Fill::new(partition, others));
+    }
+
+    /// Tells the driver which partitions are complete.
+    pub(crate) fn publish(&self, verified: bool, out: &mut Outbox) {
+        out.push(Effect::Whole(Arc::new(self.flags(verified).to_vec())));
+    }
+
+    fn keep_whole(&self, node: &NodeView, out: &mut Outbox) {
+        self.publish(node.verified, out);
+        let value = encode_whole(node.incarnation, &self.whole);
+        out.store(Ticket::Whole, StoreAsk::Put { key: WHOLE_KEY, value });
+    }
+}
+
+/// `incarnation u64 | a bit for each partition`.
+fn encode_whole(incarnation: u64, whole: &[bool]) -> Bytes {
+    let mut out = incarnation.to_be_bytes().to_vec();
+    out.extend(whole.chunks(8).map(|bits| bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit))));
+    out.into()
+}
+
+/// None if the bytes belong to another incarnation, or make no sense. Then no partition is complete.
+fn decode_whole(bytes: &[u8], incarnation: u64, partitions: usize) -> Option<Vec<bool>> {
+    let (life, bits) = bytes.split_first_chunk::<8>()?;
+    if u64::from_be_bytes(*life) != incarnation || bits.len() != partitions.div_ceil(8) {
+        return None;
+    }
+    Some((0..partitions).map(|at| bits[at / 8] >> (at % 8) & 1 == 1).collect())
+}

@@ -1,0 +1,324 @@
+//! Passes each event from the driver to the part that it concerns.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use dynamo_ring::{NodeId, ring_config::RingConfig};
+use dynamo_transfer::Class;
+
+use crate::{
+    consensus::spread,
+    effect::{Effect, Effects, StoreDone},
+    input::Situation,
+    message::{Answer, Question},
+    outbox::{Asked, Ticket},
+    repair::throttle::Incoming,
+    router::Maintenance,
+    tombstones::{RoundTicket, listing, removal},
+    topology::release,
+};
+
+impl Maintenance {
+    /// Time has passed. Call this some ten times a second, and more often while a change is under way.
+    pub fn on_time(&mut self, at: &Situation<'_>, effects: &mut Effects) {
+        let mut out = Vec::new();
+        self.registry.on_time(at.now, at.random, &mut out);
+        self.registered(out, at);
+        self.detect_rollback(at);
+        self.review_quarantine(at);
+        let mut out = Vec::new();
+        self.jobs.on_time(at.now, &mut out);
+        self.job_effects(out, at);
+        if let Some(value) = self.adoption.retry(at.now) {
+            self.learn(value, at);
+        }
+        if !self.adoption.backs_off(at.now) {
+            self.spread.pull(&self.view(), &self.peers, at, &mut self.outbox);
+        }
+        let due = self.anti_entropy.compare_homes(&self.view(), at);
+        self.scheduled(due, at);
+        self.scrub.scrub_on(&mut self.slices, at, &mut self.outbox);
+        self.leftovers.scan(&self.view(), &self.handover, at);
+        self.completeness.look_at_lonely(&self.view(), &self.peers, &mut self.outbox);
+        let admission = self.admission.proposal(&self.view(), &self.registry, self.refilling() == 0, at.now);
+        self.propose_own(admission, at);
+        self.release.ask_to_be_released(&self.view(), &self.leftovers, at, &mut self.outbox);
+        let renewal = self.adoption.recover_fenced_ring(&self.view(), at.now);
+        self.propose_own(renewal, at);
+        self.advance(at);
+        self.outbox.flush(effects);
+    }
+
+    /// A question of another node. [`Effect::Answer`] returns `call`, at most once.
+    pub fn on_question(
+        &mut self,
+        from: NodeId,
+        call: u64,
+        question: Question,
+        at: &Situation<'_>,
+        effects: &mut Effects,
+    ) {
+        let mut out = Vec::new();
+        match question {
+            // An old copy must not answer these questions, and this disk may be one. It does answer questions that help
+            // other nodes to learn about themselves.
+            Question::Vote(_) | Question::Attest { .. } | Question::Seal { .. } if !self.recall.known() => {
+                self.outbox.push(Effect::Answer { call, answer: Answer::Unable });
+            }
+            // The records of this disk may be older than what was collected since, and no node must get such records
+            // from it.
+            Question::Compare(_) | Question::Round(_) if self.in_doubt() => {
+                self.outbox.push(Effect::Answer { call, answer: Answer::Unable });
+            }
+            Question::Recall(started) => self.recall.recalled(from, call, started, &mut self.outbox),
+            Question::Vote(request) => self.registry.on_vote(call, request, &mut out),
+            Question::Attest { incarnation } => self.registry.on_attest(from, call, incarnation, &mut out),
+            Question::Pull { version } => {
+                let newer = (self.version() > version).then(|| self.known().clone());
+                self.outbox.push(Effect::Answer { call, answer: Answer::Newer(newer) });
+            }
+            Question::Tell(value) => {
+                let newer = self.known().is_newer(&value).then(|| self.known().clone());
+                self.outbox.push(Effect::Answer { call, answer: Answer::Newer(newer) });
+                self.registry.on_chosen(value, &mut out);
+            }
+            Question::Report { version } => {
+                self.peers.set_version(from, version);
+                self.outbox.push(Effect::Answer { call, answer: Answer::Report(self.report()) });
+            }
+            Question::Seal { version } => {
+                self.peers.set_version(from, version);
+                self.seal(version, at.now);
+                self.outbox.push(Effect::Answer { call, answer: Answer::Report(self.report()) });
+            }
+            Question::Compare(question) => {
+                self.anti_entropy.on_asked(question.call.partition, from);
+                let incoming = Incoming { from, call, question };
+                let admitted = self.waiting.admit(
+                    &self.view(),
+                    &self.handover,
+                    &mut self.slices,
+                    incoming,
+                    at.now,
+                    &mut self.outbox,
+                );
+                if let Some(incoming) = admitted {
+                    self.answer_comparison(incoming, at);
+                }
+            }
+            Question::Roots(question) => {
+                let reply = self.anti_entropy.answer(from, &question, at.trees);
+                self.outbox.push(Effect::Answer { call, answer: Answer::Roots(reply) });
+            }
+            Question::Round(ask) => {
+                let reply = self.rounds.take_part(
+                    &self.view(),
+                    &mut self.participant,
+                    &mut self.removal,
+                    ask,
+                    at.now,
+                    &mut self.outbox,
+                );
+                self.outbox.push(Effect::Answer { call, answer: Answer::Round(reply) });
+            }
+            Question::Held(items) => listing::asked_what_is_held(&self.view(), call, items, &mut self.outbox),
+            Question::Collect(items) => removal::asked_to_collect(&self.view(), from, call, items, &mut self.outbox),
+        }
+        self.registered(out, at);
+        self.advance(at);
+        self.outbox.flush(effects);
+    }
+
+    /// The answer to an [`Effect::Ask`]. `None` means that there will be none.
+    pub fn on_answer(&mut self, call: u64, answer: Option<Answer>, at: &Situation<'_>, effects: &mut Effects) {
+        let Some((from, asked)) = self.outbox.answered(call) else { return };
+        let mut out = Vec::new();
+        match (asked, answer) {
+            (Asked::Compare(job), answer) => {
+                let answer = if let Some(Answer::Compare(answer)) = answer { Some(answer) } else { None };
+                let mut out = Vec::new();
+                self.jobs.on_answer(job, answer, at.trees, at.now, &mut out);
+                self.job_effects(out, at);
+            }
+            (Asked::Roots, Some(Answer::Roots(reply))) => {
+                let due = self.anti_entropy.roots_answered(from, reply, at);
+                self.scheduled(due, at);
+            }
+            (Asked::Vote, Some(Answer::Vote(reply))) => self.registry.on_voted(reply, at.now, at.random, &mut out),
+            (Asked::Attest, Some(Answer::Attested { incarnation })) => {
+                self.registry.on_attested(from, incarnation, &mut out);
+            }
+            (Asked::Recall, Some(Answer::Recalled { mark, newest_life })) => {
+                let others = self.doubt.other_members(&self.view());
+                if self.recall.on_recalled(from, mark, newest_life, at.now, &others) {
+                    self.verdict_changed();
+                }
+            }
+            (Asked::Newer, Some(Answer::Newer(Some(value)))) => self.registry.on_chosen(value, &mut out),
+            (Asked::Report, Some(Answer::Report(report))) => {
+                self.peers.set_version(from, report.version);
+                self.doubt.heard(from, report.version);
+                self.change_driver.on_report(from, report);
+            }
+            (Asked::Round, Some(Answer::Round(reply))) => self.rounds.round_replied(from, reply, at),
+            (Asked::Held(round), answer) => {
+                let held = if let Some(Answer::Held { version, same }) = answer { Some((version, same)) } else { None };
+                if let Some(listing) = self.participant.listing_of(round) {
+                    listing.held(from, held);
+                }
+            }
+            (Asked::Collect, Some(Answer::Collected { changed })) => self.removal.swept(from, Some(changed)),
+            (Asked::Collect, _) => self.removal.swept(from, None),
+            _ => {}
+        }
+        self.registered(out, at);
+        self.advance(at);
+        self.outbox.flush(effects);
+    }
+
+    /// The store has done what [`Effect::Store`] asked for.
+    pub fn on_stored(&mut self, ticket: u64, done: StoreDone, at: &Situation<'_>, effects: &mut Effects) {
+        let Some(owner) = self.outbox.stored(ticket) else { return };
+        let kept = done == StoreDone::Kept;
+        match owner {
+            Ticket::Registry(write) => {
+                let mut out = Vec::new();
+                self.registry.on_kept(write, kept, at.now, &mut out);
+                self.registered(out, at);
+            }
+            Ticket::LearntFence => self.adoption.on_fenced(kept, at.now, &mut self.outbox),
+            Ticket::LearntValue => self.adopt(kept, at),
+            Ticket::Sealed(epoch, partitions) => {
+                self.adoption.on_seal_written(kept, at.now);
+                if kept {
+                    self.handover.on_sealed(&self.view(), epoch, partitions);
+                }
+            }
+            // After a failure this is stored again with its next change.
+            Ticket::Whole | Ticket::Fenced => {}
+            Ticket::Marks => self.recall.marks_kept(kept, &mut self.outbox),
+            Ticket::Clear => self.doubt.clear_kept(kept),
+            Ticket::Lots => self.recall.lots_kept(kept),
+            Ticket::Job(owner) => {
+                let mut out = Vec::new();
+                self.jobs.on_stored(owner, done, at.trees, at.now, &mut out);
+                self.job_effects(out, at);
+            }
+            Ticket::Forgot(partition) => self.leftovers.forgot(&self.view(), &self.handover, partition, done, at),
+            Ticket::Round(ticket) => self.round_stored(ticket, done, at),
+            Ticket::Release => self.propose_own(release::proposal(&self.view(), &self.leftovers, &done, at), at),
+            Ticket::Scrubbed => {
+                for key in self.scrub.scrubbed(&self.view(), &mut self.slices, done, at) {
+                    self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
+                }
+            }
+        }
+        self.advance(at);
+        self.outbox.flush(effects);
+    }
+
+    fn round_stored(&mut self, ticket: RoundTicket, done: StoreDone, at: &Situation<'_>) {
+        let node = &self.view();
+        match ticket {
+            RoundTicket::Page(round) => {
+                let page = listing::page(done, &mut self.slices);
+                if let Some(listing) = self.participant.listing_of(round) {
+                    listing.listed(node, page, &mut self.outbox);
+                }
+            }
+            RoundTicket::Held { call, version, partition, digests } => {
+                listing::held_here(node, call, (version, partition, digests), done, &mut self.outbox);
+            }
+            RoundTicket::Promise(round) => self.participant.promised(node, &self.leftovers, round, done, at),
+            RoundTicket::Passed(round) => self.participant.passed(node, &self.leftovers, round, done, at),
+            RoundTicket::Removed(call) => self.removal.removed(node, call, done, &mut self.outbox),
+        }
+    }
+
+    /// Asks for a change: `ring_config` is to be the register's value after version `expected`. [`Effect::Done`] tells the
+    /// result.
+    pub fn change(
+        &mut self,
+        request: u64,
+        expected: u64,
+        ring_config: RingConfig,
+        at: &Situation<'_>,
+        effects: &mut Effects,
+    ) {
+        self.propose(request, expected, ring_config, at);
+        self.outbox.flush(effects);
+    }
+
+    /// Asks whether the ring by which this node goes is the newest. [`Effect::Looked`] tells the result within some two
+    /// seconds.
+    pub fn look(&mut self, request: u64, at: &Situation<'_>, effects: &mut Effects) {
+        let mut out = Vec::new();
+        self.registry.look(request, at.now, &mut out);
+        self.registered(out, at);
+        self.outbox.flush(effects);
+    }
+
+    /// Says which nodes answer now, and how many old homes a step needs: max(R, N - R + 1), the largest over the
+    /// buckets.
+    pub fn on_reachable(
+        &mut self,
+        reachable: BTreeSet<NodeId>,
+        needed: usize,
+        at: &Situation<'_>,
+        effects: &mut Effects,
+    ) {
+        self.anti_entropy.on_reachable(self.peers.reachable(), &reachable);
+        self.peers.set_reachable(reachable, needed);
+        let mut out = Vec::new();
+        self.jobs.on_reachable(self.peers.reachable(), &mut out);
+        self.job_effects(out, at);
+        self.outbox.flush(effects);
+    }
+
+    /// Gossip says which version of the register a node has.
+    pub fn on_version(&mut self, of: NodeId, version: u64) {
+        self.peers.set_version(of, version);
+    }
+
+    /// A user watches the step. Until that time this node asks the nodes that take part, even if another node drives
+    /// the step.
+    pub fn watch(&mut self, until: u64) {
+        self.change_driver.watch(until);
+    }
+
+    /// Another node goes by a newer ring than this one.
+    pub fn pull_from(&mut self, from: NodeId, effects: &mut Effects) {
+        spread::pull_from(from, self.version(), &mut self.outbox);
+        self.outbox.flush(effects);
+    }
+
+    /// Another node goes by an older ring than this one.
+    pub fn tell_to(&mut self, to: NodeId, effects: &mut Effects) {
+        spread::tell_to(to, self.registry.known(), &mut self.outbox);
+        self.outbox.flush(effects);
+    }
+
+    /// A record is damaged. The node removes it, and gets it again from the other homes. If there are no other homes
+    /// the record stays, because a person may still make use of what is left.
+    pub fn damaged(&mut self, key: Bytes, effects: &mut Effects) {
+        self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
+        self.outbox.flush(effects);
+    }
+
+    /// This much is durable on this node's disk by now.
+    pub fn on_durable(&mut self, durable: u64) {
+        self.recall.on_durable(durable);
+    }
+
+    /// Reports how the foreground fares (§6.5): its 99th percentile latency since the last call, in microseconds. None
+    /// if there were no requests.
+    pub fn on_foreground(&mut self, p99_us: Option<u64>, now: u64) {
+        self.slices.on_sample(p99_us, None, now);
+    }
+
+    /// This many bytes of hints were delivered since the last call, and there are more to deliver. Returns how many
+    /// bytes may be delivered in a second.
+    pub fn hints_moved(&mut self, bytes: u64, now: u64) -> u64 {
+        self.slices.paced(Class::Hints, bytes, now)
+    }
+}

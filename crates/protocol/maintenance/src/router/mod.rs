@@ -1,0 +1,267 @@
+//! [`Maintenance`] holds the parts and routes between them. It has no protocol state of its own.
+//!
+//! This file creates the parts and answers queries. `events` passes the driver's events to the parts. `wiring` passes
+//! the results of one part to the next.
+
+mod events;
+mod wiring;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
+use dynamo_transfer::{SliceState, Slices, Watch};
+
+use crate::{
+    cluster::{NodeView, Peers},
+    consensus::{
+        admission::Admission,
+        adoption::Adoption,
+        registry::{self, Registry},
+        spread::Spread,
+    },
+    outbox::Outbox,
+    repair::{anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::Waiting},
+    settings::Settings,
+    stale_disk::{
+        quarantine::Doubt,
+        rollback::{Found, Recall, Started, Superseded},
+    },
+    tombstones::{CollectStatus, caller::Rounds, participant::Participant, removal::Removal},
+    topology::{
+        handover::Handover, join_leave::ChangeDriver, release::Release, report::Report, step_tracker::StepProgress,
+        surrendered::Leftovers,
+    },
+};
+
+/// What the disk holds for the keeper.
+#[derive(Debug, Clone, Default)]
+pub struct Kept {
+    /// For the register.
+    pub register: registry::Kept,
+    /// The value under [`WHOLE_KEY`].
+    pub whole: Option<Bytes>,
+    /// By partition: the oldest epoch that the store accepts.
+    pub fences: Vec<u64>,
+}
+
+/// The maintenance of one node.
+pub struct Maintenance {
+    me: NodeId,
+    incarnation: u64,
+    peers: Peers,
+    outbox: Outbox,
+    /// The rate that all background work shares.
+    slices: Slices,
+
+    // Consensus.
+    registry: Registry,
+    adoption: Adoption,
+    spread: Spread,
+    admission: Admission,
+
+    // Topology.
+    change_driver: ChangeDriver,
+    handover: Handover,
+    leftovers: Leftovers,
+    release: Release,
+
+    // Repair.
+    anti_entropy: AntiEntropy,
+    completeness: Completeness,
+    jobs: Jobs,
+    waiting: Waiting,
+    scrub: Scrub,
+
+    // Tombstones.
+    rounds: Rounds,
+    participant: Participant,
+    removal: Removal,
+
+    // Stale disks.
+    recall: Recall,
+    doubt: Doubt,
+}
+
+impl Maintenance {
+    /// A keeper with what the disk holds. `first` is the ring configuration that the configuration file makes.
+    ///
+    /// # Errors
+    /// The disk holds something that can't be used. The text says what.
+    pub fn new(
+        me: NodeId,
+        incarnation: u64,
+        first: &RingConfig,
+        kept: &Kept,
+        settings: Settings,
+        (now, random): (u64, u64),
+    ) -> Result<Maintenance, String> {
+        let registry = Registry::new(me, incarnation, first, &kept.register)?;
+        let ring_config = registry.ring_config().clone();
+        let ring = ring_config.ring();
+        let mut maintenance = Maintenance {
+            me,
+            incarnation,
+            peers: Peers::new(ring),
+            outbox: Outbox::new(random),
+            slices: Slices::new(settings.slices, now),
+            registry,
+            adoption: Adoption::new(&kept.fences),
+            spread: Spread::default(),
+            admission: Admission::default(),
+            change_driver: ChangeDriver::new(&settings),
+            handover: Handover::new(&kept.fences, ring.epoch()),
+            leftovers: Leftovers::new(settings.forget_max),
+            release: Release::default(),
+            anti_entropy: AntiEntropy::new(me, settings.schedule, now, random),
+            completeness: Completeness::new(kept.whole.as_deref(), incarnation, ring.partitions().get() as usize),
+            jobs: Jobs::new(&settings, random as u32),
+            waiting: Waiting::default(),
+            scrub: Scrub::default(),
+            rounds: Rounds::new(&settings, now),
+            participant: Participant::new(random),
+            removal: Removal::default(),
+            recall: Recall::default(),
+            doubt: Doubt::default(),
+        };
+        maintenance.begin_step();
+        maintenance.anti_entropy.schedule_ring(&maintenance.view(), now);
+        Ok(maintenance)
+    }
+
+    /// Says which start of its disk this is, and what it found there. Call this before anything else.
+    ///
+    /// # Errors
+    /// What the disk holds is damaged. The text says so.
+    pub fn started(&mut self, started: Started, found: Found<'_>, now: u64) -> Result<(), String> {
+        self.recall = Recall::new(started, found, now)?;
+        self.doubt = Doubt::of(started.life, found.empty, found.clear, now);
+        self.update_vote();
+        Ok(())
+    }
+
+    /// Take a new view for each call of a part, because the call before may have changed what it shows.
+    fn view(&self) -> NodeView {
+        NodeView {
+            me: self.me,
+            incarnation: self.incarnation,
+            version: self.version(),
+            ring_config: self.ring_config().clone(),
+            adopting: self.adoption.is_busy(),
+            proposing: self.registry.is_changing(),
+            verified: self.recall.known(),
+            in_doubt: self.in_doubt(),
+        }
+    }
+
+    /// The version of the register that this node knows.
+    pub fn version(&self) -> u64 {
+        self.registry.known().version()
+    }
+
+    /// The ring configuration by which requests go.
+    pub fn ring_config(&self) -> &Arc<RingConfig> {
+        self.registry.ring_config()
+    }
+
+    /// The newest value known to be chosen.
+    pub fn known(&self) -> &Value {
+        self.registry.known()
+    }
+
+    /// Whether this node's disk has a vote.
+    pub fn votes(&self) -> bool {
+        self.registry.votes()
+    }
+
+    /// Surrendered partitions: this node has records of them and is no home of them.
+    pub fn leftovers(&self) -> usize {
+        self.leftovers.len()
+    }
+
+    /// By partition: whether this node is complete and knows it. Complete means that it has everything that it
+    /// acknowledged in any incarnation.
+    pub fn whole(&self) -> &[bool] {
+        self.completeness.flags(self.recall.known())
+    }
+
+    /// The same, as the disk says. It may not yet be known whether the disk is an old copy of itself.
+    pub fn whole_if_newest(&self) -> &[bool] {
+        self.completeness.flags(true)
+    }
+
+    /// Partitions of which this node is a home and that are not filled yet.
+    pub fn refilling(&self) -> usize {
+        self.completeness.refilling()
+    }
+
+    /// How far the present step has come, from what the nodes reported. `None` if there is no step.
+    pub fn progress(&self, name: impl Fn(NodeId) -> String) -> Option<StepProgress> {
+        self.change_driver.progress(&self.view(), &self.peers, &self.handover, name)
+    }
+
+    /// This node's part in the present step.
+    pub fn report(&self) -> Report {
+        self.handover.report(&self.view(), &self.leftovers, &self.completeness)
+    }
+
+    /// Whether there is something to do. Then the keeper has to be told the time more often.
+    pub fn is_busy(&self) -> bool {
+        let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.leftovers.is_empty();
+        let deciding = self.registry.is_changing() || self.registry.is_looked_at() || self.adoption.is_busy();
+        let collecting = self.rounds.is_calling() || self.participant.is_listing() || !self.removal.is_done();
+        filling || deciding || collecting || !self.jobs.is_empty() || !self.waiting.is_empty()
+    }
+
+    /// How many damaged records were found since the start, and how many passes over the disk were completed.
+    pub fn scrubbing(&self) -> (u64, u64) {
+        self.scrub.figures()
+    }
+
+    /// The longest time for which two homes of some partition have not been known to be equal, in microseconds.
+    pub fn stalest_us(&self, now: u64) -> u64 {
+        self.anti_entropy.stalest_us(now)
+    }
+
+    /// What the driver waits for before the next call of [`Maintenance::on_foreground`].
+    pub fn foreground_watch(&self) -> Watch {
+        self.slices.watch()
+    }
+
+    /// What background work may do at present, and what it does.
+    pub fn slices(&self, now: u64) -> SliceState {
+        self.slices.state(now)
+    }
+
+    /// The state of tombstone collection.
+    pub fn collecting(&self) -> CollectStatus {
+        self.rounds.status(&self.removal)
+    }
+
+    /// Whether it is known that this node's disk is no old copy, as far as the members that answer remember.
+    pub fn is_known(&self) -> bool {
+        self.recall.known()
+    }
+
+    /// Whether versions may be named after this node's incarnation.
+    pub fn mints(&self) -> bool {
+        self.recall.mints()
+    }
+
+    /// Set if this node's disk is an old copy. Then it has to begin a new incarnation.
+    pub fn superseded(&self) -> Option<&Superseded> {
+        self.recall.superseded()
+    }
+
+    /// Whether this disk's records may be older than what was collected since. Until it is known that they are not,
+    /// this node serves no request of a newer epoch than its own, and hands on no hints.
+    pub fn in_doubt(&self) -> bool {
+        !self.recall.known() || self.doubt.is_suspect()
+    }
+
+    /// Whether something was collected since this disk was written. Then it has to be emptied, and to begin a new
+    /// incarnation.
+    pub fn is_to_be_emptied(&self) -> bool {
+        self.doubt.is_to_be_emptied()
+    }
+}

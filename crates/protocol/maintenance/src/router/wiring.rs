@@ -1,0 +1,326 @@
+//! Passes the results of one part to the parts that depend on them. The order of the calls is the order of the effects.
+
+use dynamo_ring::{Ring, register::Value, ring_config::RingConfig};
+use dynamo_transfer::{Ended, Outcome, Purpose, ScheduleEffect, ScheduleEffects};
+
+use crate::{
+    consensus::{registry::RegistryEffect, spread},
+    effect::{ChangeError, Effect, StoreAsk},
+    input::Situation,
+    message::{Answer, Question},
+    outbox::{Asked, Ticket},
+    repair::{
+        jobs::{Job, JobEffect, Why},
+        throttle::{self, Incoming, Pass},
+    },
+    router::Maintenance,
+    topology::step_tracker::Decision,
+};
+
+/// The number of the keeper's own requests. Administrators' requests have others.
+const OWN_REQUEST: u64 = u64::MAX;
+
+/// The number of the quarantine's own request to the register.
+const DOUBT_REQUEST: u64 = u64::MAX - 1;
+
+/// The number under which this node asks itself for its vote, because a node has no link to itself.
+const OWN_CALL: u64 = u64::MAX;
+
+impl Maintenance {
+    /// Continues everything that can continue.
+    pub(super) fn advance(&mut self, at: &Situation<'_>) {
+        self.drive_step(at);
+        self.begin_jobs(at);
+        let deleting = self.leftovers.delete_next(&self.view(), &self.peers, &mut self.slices, at, &mut self.outbox);
+        if let Some(partition) = deleting {
+            self.participant.forgets(partition);
+        }
+        self.collect_tombstones(at);
+        self.answer_waiting(at);
+        let granted = throttle::grant(&mut self.slices, &mut self.jobs, self.handover.is_sealing(), at.now);
+        self.job_effects(granted, at);
+    }
+
+    /// Proposes what a part wants as the next ring configuration, if it wants one.
+    pub(super) fn propose_own(&mut self, proposal: Option<RingConfig>, at: &Situation<'_>) {
+        if let Some(ring_config) = proposal {
+            self.propose(OWN_REQUEST, self.version(), ring_config, at);
+        }
+    }
+
+    pub(super) fn propose(&mut self, request: u64, expected: u64, ring_config: RingConfig, at: &Situation<'_>) {
+        let begins = ring_config.change().is_some_and(|change| change.id > expected);
+        let ring_config = match ring_config.clone().with_lives(|id| self.recall.newest_life(id)) {
+            Ok(ring_config) => ring_config,
+            Err(error) if begins => {
+                let result = Err(ChangeError::Refused(error.to_string()));
+                return self.outbox.push(Effect::Done { request, result });
+            }
+            // The change has begun already. Its end must not depend on what this node remembers.
+            Err(_) => ring_config,
+        };
+        let mut out = Vec::new();
+        self.registry.change(request, expected, ring_config, at.now, &mut out);
+        self.registered(out, at);
+    }
+
+    pub(super) fn registered(&mut self, mut out: Vec<RegistryEffect>, at: &Situation<'_>) {
+        let mut next = 0;
+        while next < out.len() {
+            let effect = out[next].clone();
+            next += 1;
+            match effect {
+                RegistryEffect::Vote(request) if request.to.id == self.me => {
+                    self.registry.on_vote(OWN_CALL, request, &mut out);
+                }
+                RegistryEffect::Voted { call: OWN_CALL, reply } => {
+                    self.registry.on_voted(reply, at.now, at.random, &mut out);
+                }
+                RegistryEffect::Vote(request) => self.outbox.ask(request.to.id, Asked::Vote, Question::Vote(request)),
+                RegistryEffect::Voted { call, reply } => {
+                    self.outbox.push(Effect::Answer { call, answer: Answer::Vote(reply) });
+                }
+                RegistryEffect::Attest(to) => {
+                    let question = Question::Attest { incarnation: self.incarnation };
+                    self.outbox.ask(to, Asked::Attest, question);
+                }
+                RegistryEffect::Attested { call, incarnation } => {
+                    self.outbox.push(Effect::Answer { call, answer: Answer::Attested { incarnation } });
+                }
+                RegistryEffect::Put { write, key, value } => {
+                    self.outbox.store(Ticket::Registry(write), StoreAsk::Put { key, value });
+                }
+                RegistryEffect::Looked { request, result } => self.outbox.push(Effect::Looked { request, result }),
+                RegistryEffect::Learnt(value) => self.learn(value, at),
+                RegistryEffect::Done { request, result } => {
+                    self.spread.on_proposed(result.is_ok());
+                    match (request, result) {
+                        (OWN_REQUEST, _) | (DOUBT_REQUEST, Err(_)) => {}
+                        (DOUBT_REQUEST, Ok(version)) => self.doubt.is_newest(version),
+                        (request, result) => self.outbox.push(Effect::Done { request, result }),
+                    }
+                }
+            }
+        }
+    }
+
+    /// A value is chosen. Its adoption begins if the quarantine allows it.
+    pub(super) fn learn(&mut self, value: Value, at: &Situation<'_>) {
+        let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), at.now) else { return };
+        if self.doubt.may_go_by(&self.view(), &value, &ring_config) {
+            self.adoption.begin(&self.view(), value, &ring_config, &mut self.outbox);
+        } else {
+            self.update_vote();
+        }
+    }
+
+    /// The write of a chosen value has ended. If the value is durable, all parts go by it.
+    pub(super) fn adopt(&mut self, kept: bool, at: &Situation<'_>) {
+        let Some((value, next)) = self.adoption.on_value_stored(kept, at.now) else { return };
+        let before = self.ring_config().clone();
+        if self.registry.on_known(value) == Ok(true) {
+            self.adopted(before.ring(), at);
+        }
+        if let Some(next) = next {
+            self.learn(next, at);
+        }
+    }
+
+    fn adopted(&mut self, before: &Ring, at: &Situation<'_>) {
+        let epoch = self.ring_config().ring().epoch();
+        let turned = epoch != before.epoch();
+        self.outbox.push(Effect::Adopt { version: self.version(), ring_config: self.ring_config().clone() });
+        if turned {
+            self.handover.on_epoch_switch();
+            let filled = |partition| self.handover.has_filled(partition, self.peers.needed());
+            self.completeness.switch_epoch(&self.view(), before, filled, &mut self.outbox);
+            let mut out = Vec::new();
+            self.jobs.on_epoch(epoch, &mut out);
+            self.job_effects(out, at);
+        }
+        self.leftovers.on_new_ring();
+        self.begin_step();
+        if turned {
+            self.anti_entropy.schedule_ring(&self.view(), at.now);
+        }
+        self.spread.tell(&mut self.peers, self.registry.known(), &mut self.outbox);
+    }
+
+    pub(super) fn begin_step(&mut self) {
+        self.handover.begin_step(&self.view());
+        self.change_driver.on_new_step();
+        self.completeness.plan_refills(&self.view());
+    }
+
+    fn drive_step(&mut self, at: &Situation<'_>) {
+        if !self.change_driver.is_active(&self.view(), &self.peers, &self.handover, at.now) {
+            return;
+        }
+        self.change_driver.on_report(self.me, self.report());
+        let (decision, proposal) = self.change_driver.decide(&self.view(), &self.peers, &self.handover, at.now);
+        self.propose_own(proposal, at);
+        if decision == Decision::Seal {
+            self.seal(self.version(), at.now);
+        }
+        self.change_driver.poll(&self.view(), &self.peers, &self.handover, &decision, at.now, &mut self.outbox);
+    }
+
+    pub(super) fn seal(&mut self, version: u64, now: u64) {
+        self.handover.seal(&self.view(), version, !self.adoption.backs_off(now), &mut self.outbox);
+    }
+
+    /// Begins comparisons that are due, as many as are allowed at once.
+    fn begin_jobs(&mut self, at: &Situation<'_>) {
+        if self.adoption.is_busy() || (!self.handover.is_sealing() && self.jobs.is_full()) {
+            return;
+        }
+        let mut jobs = self.handover.due(&self.peers, at.now);
+        jobs.extend(self.completeness.due(&self.peers, at.now));
+        jobs.extend(self.leftovers.due_pushes(&self.view(), &self.peers, at.now));
+        for job in jobs {
+            self.begin(job, at);
+        }
+    }
+
+    /// Begins a comparison. Returns whether it did.
+    fn begin(&mut self, job: Job, at: &Situation<'_>) -> bool {
+        if !self.jobs.has_room(job, self.handover.is_sealing()) || self.leftovers.is_deleting(job.partition) {
+            return false;
+        }
+        match job.why {
+            Why::Fill => self.handover.on_begun(job),
+            Why::Refill => self.completeness.on_begun(job),
+            Why::Leftover | Why::AntiEntropy => {}
+        }
+        let epoch = self.ring_config().ring().epoch();
+        let mut out = Vec::new();
+        self.jobs.begin(job, epoch, at.trees, at.now, &mut out);
+        self.job_effects(out, at);
+        true
+    }
+
+    /// A comparison has ended.
+    fn job_ended(&mut self, job: Job, outcome: Outcome, at: &Situation<'_>) {
+        if let Ended::Refused { epoch, .. } = outcome.ended
+            && epoch > self.ring_config().ring().epoch()
+        {
+            spread::pull_from(job.peer, self.version(), &mut self.outbox);
+        }
+        match job.why {
+            Why::Fill => self.handover.on_ended(job, &outcome, at.now),
+            Why::Refill => {
+                self.completeness.refilled(&self.view(), &self.peers, job, outcome.ended, at, &mut self.outbox)
+            }
+            Why::Leftover => self.leftovers.handed_over(job, outcome.ended, at.now),
+            Why::AntiEntropy => self.homes_compared(job, outcome.ended, at),
+        }
+    }
+
+    pub(super) fn job_effects(&mut self, out: Vec<JobEffect>, at: &Situation<'_>) {
+        for effect in out {
+            match effect {
+                JobEffect::Ask { to, job, question } => {
+                    self.outbox.ask(to, Asked::Compare(job), Question::Compare(question));
+                }
+                JobEffect::Answer { call, answer } => {
+                    throttle::charge_answer(&mut self.slices, &self.handover, &answer, at.now);
+                    self.outbox.push(Effect::Answer { call, answer: Answer::Compare(answer) });
+                }
+                JobEffect::Store { owner, what } => self.outbox.store(Ticket::Job(owner), what),
+                JobEffect::Ended { job, outcome, left } => {
+                    self.slices.give_back(job.why.class(), left);
+                    self.job_ended(job, outcome, at);
+                }
+            }
+        }
+    }
+
+    pub(super) fn scheduled(&mut self, out: ScheduleEffects, at: &Situation<'_>) {
+        for effect in out {
+            match effect {
+                ScheduleEffect::Ask { peer, question } => {
+                    self.outbox.ask(peer, Asked::Roots, Question::Roots(question));
+                }
+                ScheduleEffect::Compare { partition, peer } => {
+                    let job = Job { partition, peer, purpose: Purpose::Both, why: Why::AntiEntropy };
+                    if !self.begin(job, at) {
+                        // There is no room now. The comparison begins some other time, like one that failed.
+                        self.homes_compared(job, Ended::Unreachable, at);
+                    }
+                }
+            }
+        }
+    }
+
+    fn homes_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) {
+        let due = self.anti_entropy.homes_compared(job, ended, at);
+        self.scheduled(due, at);
+    }
+
+    fn answer_waiting(&mut self, at: &Situation<'_>) {
+        let mut pass = Pass::default();
+        while let Some(incoming) =
+            self.waiting.next_ready(&self.view(), &self.handover, &mut self.slices, &mut pass, at.now, &mut self.outbox)
+        {
+            self.answer_comparison(incoming, at);
+        }
+    }
+
+    pub(super) fn answer_comparison(&mut self, incoming: Incoming, at: &Situation<'_>) {
+        let node = &self.view();
+        let whole = self.completeness.has(node, incoming.partition());
+        let sealed = self.handover.gives_all(node, incoming.partition(), whole);
+        throttle::charge_push(&mut self.slices, &self.handover, &incoming, at.now);
+        let out = self.jobs.serve(node, incoming, sealed, whole, at.trees);
+        self.job_effects(out, at);
+    }
+
+    fn collect_tombstones(&mut self, at: &Situation<'_>) {
+        let barrier = self.rounds.call_round(
+            &self.view(),
+            &self.peers,
+            &mut self.participant,
+            &mut self.removal,
+            at,
+            &mut self.outbox,
+        );
+        self.propose_own(barrier, at);
+        let node = &self.view();
+        if let Some(listing) = self.participant.listing() {
+            listing.list_on(node, &mut self.slices, at, &mut self.outbox);
+        }
+        self.removal.sweep_on(node, at, &mut self.outbox);
+    }
+
+    pub(super) fn detect_rollback(&mut self, at: &Situation<'_>) {
+        self.recall.flush_marks(at, &mut self.outbox);
+        let others = self.doubt.other_members(&self.view());
+        if self.recall.verify(&others, at.now) {
+            self.verdict_changed();
+        }
+        self.recall.announce(&others, at, &mut self.outbox);
+    }
+
+    pub(super) fn review_quarantine(&mut self, at: &Situation<'_>) {
+        if !self.recall.known() || self.doubt.is_to_be_emptied() {
+            return;
+        }
+        if let Some(value) = self.doubt.take_withheld() {
+            self.learn(value, at);
+        }
+        if let Some(same) = self.doubt.doubt_on(&self.view(), &self.peers, at, &mut self.outbox) {
+            self.propose(DOUBT_REQUEST, self.version(), same, at);
+        }
+    }
+
+    /// Rollback detection has verified the disk, or has found that it is an old copy.
+    pub(super) fn verdict_changed(&mut self) {
+        self.update_vote();
+        self.completeness.publish(self.recall.known(), &mut self.outbox);
+    }
+
+    /// Only a verified disk that may keep its records votes.
+    pub(super) fn update_vote(&mut self) {
+        self.registry.hold(!self.recall.known() || self.doubt.is_to_be_emptied());
+    }
+}

@@ -1,0 +1,201 @@
+//! The first stage of a round. A token's owner finds what is spent in its partitions, and asks the other homes whether
+//! they have exactly that.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use dynamo_ring::{NodeId, Partition};
+use dynamo_transfer::{Class, Slices};
+
+use crate::{
+    cluster::NodeView,
+    effect::{Effect, StoreAsk, StoreDone},
+    input::Situation,
+    message::{Answer, Question},
+    outbox::{Asked, Outbox, Ticket},
+    tombstones::{Item, Items, RoundReply, RoundTicket, retired},
+};
+
+/// How many bytes of records are read at once. No question has more keys than such a page.
+const PAGE_BYTES: usize = 256 << 10;
+
+/// How many bytes of keys an owner brings into one round. The rest comes with the next round.
+const ROUND_BYTES: usize = 8 << 20;
+
+/// What an owner has found so far.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    round: u64,
+    version: u64,
+    /// Partitions still to be read. The first one is being read.
+    todo: VecDeque<u16>,
+    after: Option<Bytes>,
+    reading: bool,
+    asking: Option<Asking>,
+    /// What all homes have alike, in pages.
+    agreed: BTreeMap<u16, Vec<Vec<Item>>>,
+    found: u32,
+    bytes: usize,
+    /// Whether there is more than this round takes.
+    more: bool,
+}
+
+/// A page about which the other homes are being asked.
+#[derive(Debug)]
+struct Asking {
+    partition: u16,
+    items: Vec<Item>,
+    same: Vec<bool>,
+    waiting: BTreeSet<NodeId>,
+}
+
+impl Listing {
+    pub(super) fn new(round: u64, version: u64, owned: impl IntoIterator<Item = u16>) -> Listing {
+        Listing { round, version, todo: owned.into_iter().collect(), ..Listing::default() }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.todo.is_empty() && !self.reading && self.asking.is_none()
+    }
+
+    /// All homes have answered about the page.
+    fn settle(&mut self) {
+        let Some(Asking { partition, items, same, .. }) = self.asking.take() else { return };
+        let agreed: Vec<Item> = items.into_iter().zip(same).filter_map(|(item, same)| same.then_some(item)).collect();
+        if agreed.is_empty() {
+            return;
+        }
+        self.found += agreed.len() as u32;
+        self.bytes += agreed.iter().map(|item| item.key.len() + 64).sum::<usize>();
+        self.agreed.entry(partition).or_default().push(agreed);
+        if self.bytes >= ROUND_BYTES {
+            self.more = true;
+            self.todo.clear();
+        }
+    }
+
+    /// Writes into a reply how far the listing has come.
+    pub(super) fn describe(&self, reply: &mut RoundReply) {
+        (reply.done, reply.found, reply.more) = (self.is_done(), self.found, self.more);
+        reply.partitions = self.agreed.keys().copied().collect();
+    }
+
+    /// Gives up the pages that all homes have alike, by partition.
+    pub(super) fn take_agreed(&mut self) -> BTreeMap<u16, Vec<Vec<Item>>> {
+        std::mem::take(&mut self.agreed)
+    }
+
+    /// Reads the next page, unless the node waits for an answer or its share is used up.
+    pub(crate) fn list_on(&mut self, node: &NodeView, slices: &mut Slices, at: &Situation<'_>, out: &mut Outbox) {
+        if self.version != node.version {
+            // The round has ended. What would be found now is for the next one.
+            self.todo.clear();
+        }
+        if self.reading || self.asking.is_some() {
+            return;
+        }
+        let Some(&partition) = self.todo.front() else { return };
+        if !slices.take(Class::Scrub, PAGE_BYTES as u64, at.now) {
+            return;
+        }
+        let retired = retired(&node.ring_config);
+        self.reading = true;
+        let after = self.after.clone();
+        let ask = StoreAsk::Spent { partition, after, retired, bytes_max: PAGE_BYTES };
+        out.store(Ticket::Round(RoundTicket::Page(self.round)), ask);
+    }
+
+    /// A page was read. Asks the other homes about its spent records.
+    pub(crate) fn listed(&mut self, node: &NodeView, (items, go_on): Page, out: &mut Outbox) {
+        let ring_config = &node.ring_config;
+        let version = self.version;
+        self.reading = false;
+        let Some(&partition) = self.todo.front() else { return };
+        self.after = go_on;
+        if self.after.is_none() {
+            self.todo.pop_front();
+        }
+        if items.is_empty() {
+            return;
+        }
+        let homes = ring_config.ring().preference_list(Partition(partition));
+        let waiting: BTreeSet<NodeId> = homes.into_iter().filter(|id| *id != node.me).collect();
+        let same = vec![true; items.len()];
+        self.asking = Some(Asking { partition, items: items.clone(), same, waiting: waiting.clone() });
+        if waiting.is_empty() {
+            self.settle();
+        }
+        for home in waiting {
+            let items = Items { version, partition, items: items.clone() };
+            out.ask(home, Asked::Held(self.round), Question::Held(items));
+        }
+    }
+
+    /// Another home says which items it has exactly alike. None means that it does not answer.
+    pub(crate) fn held(&mut self, from: NodeId, answer: Option<(u64, Vec<bool>)>) {
+        let version = self.version;
+        let Some(asking) = self.asking.as_mut() else { return };
+        if !asking.waiting.remove(&from) {
+            return;
+        }
+        let said = answer.filter(|(known, same)| *known == version && same.len() == asking.same.len());
+        let same = said.map_or_else(|| vec![false; asking.same.len()], |(_, same)| same);
+        asking.same.iter_mut().zip(same).for_each(|(all, one)| *all &= one);
+        if asking.waiting.is_empty() {
+            self.settle();
+        }
+    }
+}
+
+/// The spent records of a page, and the key after which the next page begins.
+pub(crate) type Page = (Vec<Item>, Option<Bytes>);
+
+/// Takes the store's result for a page, and gives back the share that the read did not use.
+pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
+    let (items, go_on, bytes) = match done {
+        StoreDone::Spent { items, go_on, bytes } => (items, go_on, bytes),
+        // This partition waits for the next round.
+        _ => (Vec::new(), None, 0),
+    };
+    slices.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
+    (items, go_on)
+}
+
+/// Another home asks whether this node has exactly these items.
+pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
+    let Items { version, partition, items } = asked;
+    if !may_vouch_for(node, version, partition) {
+        let answer = Answer::Held { version: node.version, same: vec![] };
+        return out.push(Effect::Answer { call, answer });
+    }
+    let keys = items.iter().map(|item| item.key.clone()).collect();
+    let digests = items.iter().map(|item| item.digest).collect();
+    let ticket = Ticket::Round(RoundTicket::Held { call, version, partition, digests });
+    out.store(ticket, StoreAsk::Digests { partition, keys });
+}
+
+pub(crate) fn held_here(
+    node: &NodeView,
+    call: u64,
+    (version, partition, digests): (u64, u16, Vec<u64>),
+    done: StoreDone,
+    out: &mut Outbox,
+) {
+    let same = match done {
+        // The version may have changed while the store was read, so it is checked again.
+        StoreDone::Digests(found) if may_vouch_for(node, version, partition) && found.len() == digests.len() => {
+            found.iter().zip(&digests).map(|(found, digest)| *found == Some(*digest)).collect()
+        }
+        _ => vec![],
+    };
+    out.push(Effect::Answer { call, answer: Answer::Held { version: node.version, same } });
+}
+
+fn may_vouch_for(node: &NodeView, version: u64, partition: u16) -> bool {
+    let ring = node.ring_config.ring();
+    version == node.version
+        && !node.adopting
+        && !node.in_doubt
+        && u32::from(partition) < ring.partitions().get()
+        && ring.is_home(Partition(partition), node.me)
+}

@@ -1,0 +1,223 @@
+//! A member's part in a round: it answers the caller stage by stage, and promises that it holds nothing for others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_ring::Partition;
+
+use crate::{
+    cluster::NodeView,
+    effect::{StoreAsk, StoreDone},
+    input::{Situation, with_tree},
+    outbox::{Outbox, Ticket},
+    tombstones::{RoundAsk, RoundReply, RoundTicket, Stage, listing::Listing, removal::Removal},
+    topology::surrendered::Leftovers,
+};
+
+/// This node as a member in rounds of collection.
+pub(crate) struct Participant {
+    /// A random number for this boot.
+    boot: u64,
+    part: Option<Part>,
+}
+
+/// This node's part in one round.
+#[derive(Debug)]
+struct Part {
+    round: u64,
+    version: u64,
+    listing: Listing,
+    promise: Promise,
+    passed: Passed,
+}
+
+/// This node's promise that it holds nothing for others.
+#[derive(Debug)]
+enum Promise {
+    Not,
+    Asked,
+    /// For keys of these partitions. `kept` says how often hints had been stored by then.
+    Given {
+        clear: BTreeSet<u16>,
+        kept: BTreeMap<u16, u64>,
+    },
+}
+
+/// Whether the promise still held after the epoch switch.
+#[derive(Debug)]
+enum Passed {
+    Not,
+    Asked,
+    /// It held for these partitions.
+    Said(BTreeSet<u16>),
+}
+
+impl Participant {
+    pub(crate) fn new(boot: u64) -> Self {
+        Self { boot, part: None }
+    }
+
+    pub(crate) fn is_listing(&self) -> bool {
+        self.part.as_ref().is_some_and(|part| !part.listing.is_done())
+    }
+
+    /// The last round in which this node took part.
+    pub(super) fn round(&self) -> Option<u64> {
+        self.part.as_ref().map(|part| part.round)
+    }
+
+    /// The listing of that round.
+    pub(crate) fn listing(&mut self) -> Option<&mut Listing> {
+        self.part.as_mut().map(|part| &mut part.listing)
+    }
+
+    /// The listing of a round, unless another round has followed.
+    pub(crate) fn listing_of(&mut self, round: u64) -> Option<&mut Listing> {
+        self.part.as_mut().filter(|part| part.round == round).map(|part| &mut part.listing)
+    }
+
+    /// Records of a partition are being deleted. So the node can no longer say that it never had any.
+    pub(crate) fn forgets(&mut self, partition: u16) {
+        if let Some(Part { promise: Promise::Given { clear, .. }, .. }) = &mut self.part {
+            clear.remove(&partition);
+        }
+    }
+
+    /// This node's part in a stage, as far as it has come.
+    pub(crate) fn round_part(
+        &mut self,
+        node: &NodeView,
+        removal: &mut Removal,
+        ask: RoundAsk,
+        out: &mut Outbox,
+    ) -> RoundReply {
+        let RoundAsk { round, version, stage, partitions } = ask;
+        let mut reply = RoundReply {
+            round,
+            version: node.version,
+            stage,
+            boot: self.boot,
+            done: false,
+            found: 0,
+            more: false,
+            partitions: BTreeSet::new(),
+        };
+        let current = version == node.version && !node.adopting;
+        match stage {
+            Stage::Open => reply.done = current && node.ring_config.change().is_none(),
+            Stage::List if current => self.list(node, round, &mut reply),
+            Stage::Promise if current => self.promise(round, &mut reply, out),
+            Stage::Passed if current => self.pass(node, round, &mut reply, out),
+            Stage::Collect => self.collect(removal, round, &partitions, &mut reply),
+            Stage::List | Stage::Promise | Stage::Passed => {}
+        }
+        reply
+    }
+
+    fn list(&mut self, node: &NodeView, round: u64, reply: &mut RoundReply) {
+        if self.part.as_ref().is_none_or(|part| part.round != round) {
+            let ring_config = &node.ring_config;
+            let ring = ring_config.ring();
+            let owned = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == node.me);
+            let listing = Listing::new(round, node.version, owned.map(|partition| partition.0));
+            let (promise, passed) = (Promise::Not, Passed::Not);
+            self.part = Some(Part { round, version: node.version, listing, promise, passed });
+        }
+        if let Some(part) = &self.part {
+            part.listing.describe(reply);
+        }
+    }
+
+    fn promise(&mut self, round: u64, reply: &mut RoundReply, out: &mut Outbox) {
+        let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
+        match &part.promise {
+            Promise::Not => {
+                part.promise = Promise::Asked;
+                out.store(Ticket::Round(RoundTicket::Promise(round)), StoreAsk::Hinted);
+            }
+            Promise::Asked => {}
+            Promise::Given { clear, .. } => (reply.done, reply.partitions) = (true, clear.clone()),
+        }
+    }
+
+    fn pass(&mut self, node: &NodeView, round: u64, reply: &mut RoundReply, out: &mut Outbox) {
+        if node.ring_config.last_barrier().round != round {
+            return;
+        }
+        let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
+        match &part.passed {
+            Passed::Not => {
+                part.passed = Passed::Asked;
+                // The floor is durable by now, and what was applied before it is counted.
+                out.store(Ticket::Round(RoundTicket::Passed(round)), StoreAsk::Hinted);
+            }
+            Passed::Asked => {}
+            Passed::Said(still) => (reply.done, reply.partitions) = (true, still.clone()),
+        }
+    }
+
+    fn collect(&mut self, removal: &mut Removal, round: u64, partitions: &BTreeSet<u16>, reply: &mut RoundReply) {
+        let Some(part) = self.part.as_mut().filter(|part| part.round == round) else {
+            // This node was restarted since. What it had found waits for the next round.
+            reply.done = true;
+            return;
+        };
+        if matches!(part.passed, Passed::Said(_)) {
+            part.passed = Passed::Not;
+            let agreed = part.listing.take_agreed();
+            let passed = agreed.into_iter().filter(|(partition, _)| partitions.contains(partition));
+            let pages = passed.flat_map(|(partition, pages)| pages.into_iter().map(move |page| (partition, page)));
+            removal.begin(pages.collect());
+        }
+        reply.done = removal.is_done();
+    }
+
+    pub(crate) fn promised(
+        &mut self,
+        node: &NodeView,
+        leftovers: &Leftovers,
+        round: u64,
+        done: StoreDone,
+        at: &Situation<'_>,
+    ) {
+        let mut clear = empty_handed(node, leftovers, at);
+        let version = node.version;
+        let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
+        part.promise = match done {
+            // The statement holds only for the version in which the round began.
+            StoreDone::Hinted { kept, held } if version == part.version => {
+                clear.retain(|partition| !held.contains(partition));
+                Promise::Given { clear, kept }
+            }
+            _ => Promise::Not,
+        };
+    }
+
+    pub(crate) fn passed(
+        &mut self,
+        node: &NodeView,
+        leftovers: &Leftovers,
+        round: u64,
+        done: StoreDone,
+        at: &Situation<'_>,
+    ) {
+        let mut still = empty_handed(node, leftovers, at);
+        let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
+        part.passed = match (done, &part.promise) {
+            (StoreDone::Hinted { kept, .. }, Promise::Given { clear, kept: before }) => {
+                still.retain(|partition| clear.contains(partition) && kept.get(partition) == before.get(partition));
+                Passed::Said(still)
+            }
+            _ => Passed::Not,
+        };
+    }
+}
+
+/// The partitions of which this node has nothing except what it has as a home.
+fn empty_handed(node: &NodeView, leftovers: &Leftovers, at: &Situation<'_>) -> BTreeSet<u16> {
+    let ring = node.ring_config.ring();
+    let free = |partition: &Partition| {
+        let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);
+        !leftovers.contains(partition.0) && (ring.is_home(*partition, node.me) || empty())
+    };
+    ring.partitions().iter().filter(free).map(|partition| partition.0).collect()
+}

@@ -1,0 +1,132 @@
+//! The last stage of a round: a token's owner has all homes remove what has passed the barrier.
+
+use std::collections::BTreeSet;
+
+use dynamo_ring::{NodeId, Partition};
+
+use crate::{
+    cluster::NodeView,
+    effect::{Effect, StoreAsk, StoreDone},
+    input::Situation,
+    message::{Answer, Question},
+    outbox::{Asked, Outbox, Ticket},
+    tombstones::{Figures, Item, Items, RoundTicket, retired},
+};
+
+/// The pause between two passes over what is to be removed, in microseconds.
+const PASS_PAUSE_US: u64 = 500_000;
+
+/// After this many passes the rest is left to the next round.
+const PASSES_MAX: u32 = 8;
+
+/// The removal of what was found, at all homes.
+#[derive(Debug)]
+struct Sweep {
+    pages: Vec<(u16, Vec<Item>)>,
+    next: usize,
+    /// Homes that have not answered about the last page.
+    waiting: BTreeSet<NodeId>,
+    /// Whether another pass is needed: this one found something to remove, or a home did not answer.
+    again: bool,
+    pass: u32,
+    not_before: u64,
+    done: bool,
+}
+
+impl Sweep {
+    fn new(pages: Vec<(u16, Vec<Item>)>) -> Sweep {
+        let done = pages.is_empty();
+        Sweep { pages, next: 0, waiting: BTreeSet::new(), again: false, pass: 0, not_before: 0, done }
+    }
+}
+
+/// The removal that this node leads, and the counts of what was removed here.
+#[derive(Default)]
+pub(crate) struct Removal {
+    sweep: Option<Sweep>,
+    collected: u64,
+    pruned: u64,
+}
+
+impl Removal {
+    pub(super) fn begin(&mut self, pages: Vec<(u16, Vec<Item>)>) {
+        self.sweep = Some(Sweep::new(pages));
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.sweep.as_ref().is_none_or(|sweep| sweep.done)
+    }
+
+    pub(super) fn figures(&self) -> Figures {
+        Figures { collected: self.collected, pruned: self.pruned, ..Figures::default() }
+    }
+
+    /// Continues the removal page by page, until a pass finds nothing to remove. More than one pass may be needed: a
+    /// home that compared with one that still had a tombstone has it again.
+    pub(crate) fn sweep_on(&mut self, node: &NodeView, at: &Situation<'_>, out: &mut Outbox) {
+        let Some(sweep) = &mut self.sweep else { return };
+        if sweep.done || !sweep.waiting.is_empty() || at.now < sweep.not_before {
+            return;
+        }
+        let Some((partition, items)) = sweep.pages.get(sweep.next).cloned() else {
+            sweep.pass += 1;
+            sweep.done = !std::mem::take(&mut sweep.again) || sweep.pass >= PASSES_MAX;
+            (sweep.next, sweep.not_before) = (0, at.now.saturating_add(PASS_PAUSE_US));
+            return;
+        };
+        sweep.next += 1;
+        let homes = node.ring_config.ring().preference_list(Partition(partition));
+        sweep.waiting = homes.iter().copied().collect();
+        let version = node.version;
+        for home in homes {
+            let items = items.clone();
+            if home == node.me {
+                let retired = retired(&node.ring_config);
+                let ask = StoreAsk::Collect { partition, items, retired };
+                out.store(Ticket::Round(RoundTicket::Removed(None)), ask);
+            } else {
+                let items = Items { version, partition, items };
+                out.ask(home, Asked::Collect, Question::Collect(items));
+            }
+        }
+    }
+
+    /// A home has removed what it had of a page. None means that it does not answer.
+    pub(crate) fn swept(&mut self, from: NodeId, changed: Option<u32>) {
+        if let Some(sweep) = &mut self.sweep {
+            sweep.waiting.remove(&from);
+            sweep.again |= changed != Some(0);
+        }
+    }
+
+    pub(crate) fn removed(&mut self, node: &NodeView, call: Option<u64>, done: StoreDone, out: &mut Outbox) {
+        let removed = match done {
+            StoreDone::Collected { gone, pruned } => {
+                self.collected += u64::from(gone);
+                self.pruned += u64::from(pruned);
+                Some(gone + pruned)
+            }
+            _ => None,
+        };
+        match call {
+            None => self.swept(node.me, removed),
+            Some(call) => {
+                let answer = removed.map_or(Answer::Unable, |changed| Answer::Collected { changed });
+                out.push(Effect::Answer { call, answer });
+            }
+        }
+    }
+}
+
+/// A token's owner asks this node to remove what has passed a round. This may be done at any time, as long as the
+/// stored state is still the named one.
+pub(crate) fn asked_to_collect(node: &NodeView, from: NodeId, call: u64, asked: Items, out: &mut Outbox) {
+    let Items { partition, items, .. } = asked;
+    let ring = node.ring_config.ring();
+    let known = u32::from(partition) < ring.partitions().get();
+    if !known || !ring.is_home(Partition(partition), from) || items.is_empty() {
+        return out.push(Effect::Answer { call, answer: Answer::Unable });
+    }
+    let ask = StoreAsk::Collect { partition, items, retired: retired(&node.ring_config) };
+    out.store(Ticket::Round(RoundTicket::Removed(Some(call))), ask);
+}

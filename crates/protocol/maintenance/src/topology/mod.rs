@@ -1,0 +1,14 @@
+//! Join and leave: a ring change moves partitions to their new homes, step by step (§4.9).
+//!
+//! In each [`step`] the gaining nodes copy, the old homes seal, and the epoch switches. `join_leave` drives that, and
+//! `handover` is each node's own part. Afterwards the old homes delete what they have `surrendered`, and a node that
+//! left asks for its `release`.
+
+pub(crate) mod handover;
+pub(crate) mod join_leave;
+pub(crate) mod release;
+pub mod report;
+pub mod step;
+pub mod step_tracker;
+pub(crate) mod surrendered;
+mod trouble;

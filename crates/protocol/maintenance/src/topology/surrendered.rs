@@ -1,0 +1,188 @@
+//! Surrendered partitions: the node has records of them and is no home of them any more. It hands the records over to
+//! all homes, then deletes them.
+//!
+//! No node waits for the deletion, and a deletion holds up the requests behind it. So the node deletes from one
+//! partition at a time, a few records at a time, out of a small share of its own. Otherwise the rest of a ring change
+//! would wait until its beginning is tidied up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_ring::{NodeId, Partition};
+use dynamo_transfer::{Class, Ended, Purpose, Slices};
+
+use crate::{
+    cluster::{NodeView, Peers},
+    effect::{StoreAsk, StoreDone},
+    input::{Situation, with_tree},
+    outbox::{Outbox, Ticket},
+    repair::jobs::{Job, Why},
+    topology::handover::Handover,
+};
+
+/// How long after a failure the node tries again, in microseconds.
+const RETRY_US: u64 = 500_000;
+
+/// How often the node looks for surrendered partitions, in microseconds. It also does so after each newer ring
+/// configuration.
+const LOOK_US: u64 = 2_000_000;
+
+/// How many bytes the deletion of a record counts for. The record is read, and its deletion is written to the journal,
+/// the tree and a table.
+const FORGET_BYTES: u64 = 1024;
+
+/// One surrendered partition.
+#[derive(Debug)]
+struct Leftover {
+    /// Homes that may not have everything yet.
+    lacking: BTreeSet<NodeId>,
+    not_before: u64,
+    forgetting: bool,
+    /// The epoch for which it was fenced, so that nothing is added to it any more.
+    fenced: u64,
+}
+
+impl Leftover {
+    /// Whether a deletion is under way. What is compared meanwhile may be gone the next moment.
+    fn is_forgetting(&self) -> bool {
+        self.forgetting
+    }
+}
+
+/// The surrendered partitions of this node.
+pub(crate) struct Leftovers {
+    partitions: BTreeMap<u16, Leftover>,
+    next_look: u64,
+    forget_max: usize,
+}
+
+impl Leftovers {
+    pub(crate) fn new(forget_max: usize) -> Self {
+        Self { partitions: BTreeMap::new(), next_look: 0, forget_max }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.partitions.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.partitions.is_empty()
+    }
+
+    pub(crate) fn contains(&self, partition: u16) -> bool {
+        self.partitions.contains_key(&partition)
+    }
+
+    pub(crate) fn is_deleting(&self, partition: u16) -> bool {
+        self.partitions.get(&partition).is_some_and(Leftover::is_forgetting)
+    }
+
+    /// The homes may have changed, so the handing over begins again. A deletion that is under way goes on.
+    pub(crate) fn on_new_ring(&mut self) {
+        self.next_look = 0;
+        self.partitions.retain(|_, leftover| leftover.is_forgetting());
+    }
+
+    /// Looks for surrendered partitions.
+    pub(crate) fn scan(&mut self, node: &NodeView, handover: &Handover, at: &Situation<'_>) {
+        if at.now < self.next_look {
+            return;
+        }
+        self.next_look = at.now.saturating_add(LOOK_US);
+        let ring_config = &node.ring_config;
+        if !ring_config.takes_from(node.me) {
+            // No node accepts these records any more, because they may be older than what was collected since.
+            return;
+        }
+        let ring = ring_config.ring();
+        for partition in ring.partitions().iter() {
+            let gains = handover.gains(partition.0);
+            if ring.is_home(partition, node.me) || gains || self.partitions.contains_key(&partition.0) {
+                continue;
+            }
+            if with_tree(at.trees, partition.0, |tree| tree.root() != 0) {
+                let lacking = ring.preference_list(partition).into_iter().collect();
+                self.partitions.insert(partition.0, Leftover { lacking, not_before: 0, forgetting: false, fenced: 0 });
+            }
+        }
+    }
+
+    pub(crate) fn due_pushes(&self, node: &NodeView, peers: &Peers, now: u64) -> Vec<Job> {
+        let ready = |leftover: &Leftover| leftover.not_before <= now && !leftover.forgetting;
+        // The records of a disk in doubt may be older than what was collected since.
+        let sure = !node.in_doubt;
+        let jobs =
+            self.partitions.iter().filter(|(_, leftover)| sure && ready(leftover)).flat_map(|(partition, leftover)| {
+                let homes = leftover.lacking.iter().filter(|id| peers.reachable().contains(id));
+                homes.map(|peer| Job { partition: *partition, peer: *peer, purpose: Purpose::Push, why: Why::Leftover })
+            });
+        jobs.collect()
+    }
+
+    pub(crate) fn handed_over(&mut self, job: Job, ended: Ended, now: u64) {
+        let Some(leftover) = self.partitions.get_mut(&job.partition) else { return };
+        if matches!(ended, Ended::Complete { .. }) {
+            leftover.lacking.remove(&job.peer);
+        } else {
+            leftover.not_before = now.saturating_add(RETRY_US);
+        }
+    }
+
+    pub(crate) fn forgot(
+        &mut self,
+        node: &NodeView,
+        handover: &Handover,
+        partition: u16,
+        done: StoreDone,
+        at: &Situation<'_>,
+    ) {
+        let Some(leftover) = self.partitions.get_mut(&partition) else { return };
+        leftover.forgetting = false;
+        match done {
+            StoreDone::Forgot { left: false } => drop(self.partitions.remove(&partition)),
+            StoreDone::Forgot { left: true } => {}
+            _ => (leftover.not_before, leftover.fenced) = (at.now.saturating_add(RETRY_US), 0),
+        }
+        // The partition is being filled again, or was given back to this node. The records that are left stay.
+        let home = node.ring_config.ring().is_home(Partition(partition), node.me);
+        if home || handover.gains(partition) {
+            self.partitions.remove(&partition);
+        }
+    }
+
+    /// Deletes records that all homes have, once every member goes by the present ring. Then no node sends this one a
+    /// request of an older ring. Returns the partition from which it deletes.
+    pub(crate) fn delete_next(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        slices: &mut Slices,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<u16> {
+        let version = node.version;
+        let ring_config = &node.ring_config;
+        let known = |id: &NodeId| *id == node.me || peers.versions().get(id).is_some_and(|known| *known >= version);
+        if node.adopting || !ring_config.ring().members().iter().all(|member| known(&member.id)) {
+            return None;
+        }
+        if self.partitions.values().any(Leftover::is_forgetting) {
+            return None;
+        }
+        let ready = |leftover: &Leftover| leftover.lacking.is_empty() && leftover.not_before <= at.now;
+        let next = self.partitions.iter().find(|(_, leftover)| ready(leftover)).map(|(partition, _)| *partition);
+        let (epoch, limit) = (ring_config.ring().epoch(), self.forget_max);
+        let partition = next?;
+        if !slices.take(Class::Forget, limit as u64 * FORGET_BYTES, at.now) {
+            return None;
+        }
+        let leftover = self.partitions.get_mut(&partition).expect("just seen");
+        leftover.forgetting = true;
+        let fenced = std::mem::replace(&mut leftover.fenced, epoch) == epoch;
+
+        if !fenced {
+            out.store(Ticket::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, floor: 0 });
+        }
+        out.store(Ticket::Forgot(partition), StoreAsk::Forget { partition, epoch, limit });
+        Some(partition)
+    }
+}

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_keeping::{Asked, KEYS, Task, meta_key};
+use dynamo_maintenance::store::{Asked, KEYS, Task, meta_key};
 use dynamo_maintenance::{Kept, StoreAsk, StoreDone, Trees, consensus::registry};
 use dynamo_merkle::Tree;
 use dynamo_ring::{Partition, ring_config::RingConfig};

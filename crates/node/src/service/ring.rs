@@ -8,11 +8,11 @@ use std::{
 
 use arc_swap::ArcSwap;
 use dynamo_gossip::PeerState;
-use dynamo_keeping::{
+use dynamo_maintenance::ChangeError;
+use dynamo_maintenance::admin::{
     edits::{self, Edit, EditError, Edits, Known, Next, Wanted},
     receipt::Receipt,
 };
-use dynamo_maintenance::ChangeError;
 use dynamo_ring::{NodeId, Ring, planner, ring_config::RingConfig};
 use dynamo_wire::v1::{
     ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, PlanRequest, PlanResponse, PlannedNode, PlannedZone,

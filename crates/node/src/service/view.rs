@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_keeping::{edits::Known, view};
+use dynamo_maintenance::admin::{edits::Known, view};
 use dynamo_ring::{NodeId, Ring};
 use dynamo_wire::v1::{GoneLife, PreferenceList, Replacement, ViewChange, ViewNode, ViewResponse};
 

@@ -11,6 +11,11 @@
 //! - [`repair`]: anti-entropy, the refill of an emptied disk, and the scrubber.
 //! - [`tombstones`]: collects tombstones.
 //! - `stale_disk`: rollback detection and quarantine.
+//!
+//! Around the parts:
+//!
+//! - [`admin`]: answers to administrators of the ring.
+//! - [`store`]: disk operations in the terms of `dynamo_storage`.
 //! - [`message`]: what the keepers of two nodes say to each other.
 //!
 //! This crate does not handle clients' requests, hints or gossip (the driver says which nodes answer). It does not
@@ -19,6 +24,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+pub mod admin;
 mod cluster;
 pub mod consensus;
 mod effect;
@@ -29,6 +35,7 @@ pub mod repair;
 mod router;
 mod settings;
 mod stale_disk;
+pub mod store;
 pub mod tombstones;
 pub mod topology;
 

@@ -2,6 +2,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
+mod admin;
 mod doubt;
 mod looking;
 mod messages;
@@ -9,6 +10,7 @@ mod old_copies;
 mod registry;
 mod ring_changes;
 mod steward;
+mod store;
 mod tombstones;
 mod world;
 mod yielding;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{Disk, PeerState, Phase};
-use dynamo_keeping::{
+use dynamo_maintenance::admin::{
     edits::{self, Edit, EditError, Edits, Known, Next},
     receipt::Receipt,
     view::View,

@@ -1,5 +1,5 @@
 //! Makes the ring changes that the plan's administrators ask for. It checks as little as possible, because maintenance
-//! has to cope with any such change. Operators' changes are checked by `keeping/src/edits.rs`, as in a real node: see
+//! has to cope with any such change. Operators' changes are checked by `admin::edits`, as in a real node: see
 //! `administered`.
 
 use std::collections::BTreeMap;

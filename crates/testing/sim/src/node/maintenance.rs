@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dynamo_keeping::{KEYS, Task, meta_key};
+use dynamo_maintenance::store::{KEYS, Task, meta_key};
 use dynamo_maintenance::{
     Answer, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, Trees,
     consensus::registry,

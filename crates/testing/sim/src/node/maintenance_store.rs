@@ -1,6 +1,6 @@
 //! Carries out what maintenance (`Maintenance`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
 
-use dynamo_keeping::{Asked, Task};
+use dynamo_maintenance::store::{Asked, Task};
 use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 use dynamo_storage::{Outcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};

@@ -3,7 +3,7 @@
 use dynamo_gossip::PeerState;
 use dynamo_ring::ring_config::{Gone, RingConfig};
 
-use crate::edits::Known;
+use super::edits::Known;
 
 /// What a node still has.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

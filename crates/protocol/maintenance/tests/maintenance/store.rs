@@ -1,7 +1,7 @@
 //! What is asked of the store, and what the keeper is told about it: several operations as one, and nonsense of peers.
 
 use bytes::Bytes;
-use dynamo_keeping::{Asked, Task};
+use dynamo_maintenance::store::{Asked, Task};
 use dynamo_maintenance::{StoreAsk, StoreDone, tombstones::Item};
 use dynamo_ring::Partition;
 use dynamo_storage::{Applied, Op, Outcome, RecordKey, ScanEntry, StoreError};

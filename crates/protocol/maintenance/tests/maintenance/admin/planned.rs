@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_gossip::PeerState;
-use dynamo_keeping::edits::{Edit, Next, Wanted, tokens_at_once};
+use dynamo_maintenance::admin::edits::{Edit, Next, Wanted, tokens_at_once};
 use dynamo_ring::{
     NodeId,
     ring_config::{Gone, RingConfig},
 };
 use proptest::prelude::*;
 
-use crate::cluster::{Cluster, founded, id, join, leave, life, remove, replace, update};
+use super::cluster::{Cluster, founded, id, join, leave, life, remove, replace, update};
 
 fn ids(ring_config: &RingConfig) -> BTreeSet<NodeId> {
     ring_config.ring().members().iter().map(|member| member.id).collect()

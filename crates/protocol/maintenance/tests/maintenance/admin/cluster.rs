@@ -1,7 +1,7 @@
 //! A cluster as one node knows it: the register, and what gossip has heard about each node.
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_keeping::edits::{Edit, EditError, Edits, Known, Next, Wanted};
+use dynamo_maintenance::admin::edits::{Edit, EditError, Edits, Known, Next, Wanted};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
 
 pub const Q: u32 = 32;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_gossip::PeerState;
-use dynamo_keeping::view::{Moves, View};
+use dynamo_maintenance::admin::view::{Moves, View};
 use dynamo_ring::NodeId;
 use proptest::prelude::*;
 
-use crate::cluster::{Cluster, id, join, known, leave, life, remove, replace, update};
+use super::cluster::{Cluster, id, join, known, leave, life, remove, replace, update};
 
 fn view(cluster: &Cluster) -> View<'_> {
     View { version: 3, ring_config: &cluster.ring_config, known: &cluster.known }
@@ -103,7 +103,7 @@ fn a_change_that_is_taken_back_moves_the_other_way() {
     cluster.tokens_at_once = 2;
     cluster.begin(&[join(5)]);
     cluster.ring_config = cluster.ring_config.turn().unwrap();
-    cluster.ring_config = dynamo_keeping::edits::cancelled(&cluster.ring_config, 0).unwrap().0;
+    cluster.ring_config = dynamo_maintenance::admin::edits::cancelled(&cluster.ring_config, 0).unwrap().0;
     let moves = Moves { joins: vec![], leaves: vec![id(5)], ..Moves::default() };
     assert_eq!(view(&cluster).moves(), Some(moves));
 }

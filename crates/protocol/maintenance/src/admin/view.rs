@@ -8,7 +8,7 @@ use dynamo_ring::{
     ring_config::{self, RingConfig},
 };
 
-use crate::edits::Known;
+use super::edits::Known;
 
 /// The sources of the view.
 #[derive(Clone, Copy)]

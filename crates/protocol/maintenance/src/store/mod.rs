@@ -1,48 +1,35 @@
-//! Connects `maintenance` and `storage`: it turns what a keeper asks of its store into the store's operations, and their
-//! results into what the keeper is told (§4.7, 4.9).
+//! Translates what maintenance asks of its store into the operations of `dynamo_storage`, and their results back.
 //!
-//! `maintenance` knows no store, and `storage` knows no keeper. A driver of both needs this crate: `node` with threads, and
-//! `sim` in virtual time. A [`Task`] is one thing that the keeper asked for. The driver submits its [`Asked`]
-//! operations in their order and gives the task the result of each, in any order. After the last one the task says what
-//! to tell the keeper.
+//! A [`Task`] is one thing that maintenance asked for. The driver submits its [`Asked`] operations in their order and
+//! gives the task the result of each, in any order. After the last one the task says what to tell maintenance.
 //!
-//! This crate also makes a node's answers to administrators of the ring, from what the keeper and gossip know:
-//! - [`edits`]: the change that an administrator asks for, or why it is not possible.
-//! - [`view`]: the ring and its nodes.
-//! - [`receipt`]: what a node that is to be removed still has.
-//!
-//! This crate does not submit operations, does not wait, and does not know buckets.
-
-#![forbid(unsafe_code)]
-#![deny(missing_docs)]
+//! This module does not submit operations, does not wait, and does not know buckets.
 
 mod answers;
-pub mod edits;
-pub mod receipt;
-pub mod view;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 use dynamo_ring::Partition;
 use dynamo_storage::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
 use dynamo_version::Mode;
 
+use crate::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
+
 /// The most records in one page, whatever their bytes.
 const PAGE_MAX: usize = 4096;
 
 /// The keys of the keeper's values. The driver passes these values to the keeper at its start, in the order of
-/// [`dynamo_maintenance::Kept`] and of what follows it.
+/// [`crate::Kept`] and of what follows it.
 pub const KEYS: [&str; 7] = [
     registry::STATE_KEY,
     registry::KNOWN_KEY,
     registry::LIVES_KEY,
-    dynamo_maintenance::WHOLE_KEY,
-    dynamo_maintenance::STARTS_KEY,
-    dynamo_maintenance::CLEAR_KEY,
-    dynamo_maintenance::LOTS_KEY,
+    crate::WHOLE_KEY,
+    crate::STARTS_KEY,
+    crate::CLEAR_KEY,
+    crate::LOTS_KEY,
 ];
 
 /// The key under which the store keeps a value of the keeper.

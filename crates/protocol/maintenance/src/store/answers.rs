@@ -1,13 +1,13 @@
 //! Translates the store's outcomes into what the keeper is told.
 
 use bytes::Bytes;
-use dynamo_maintenance::{StoreDone, tombstones::Item};
 use dynamo_merkle::Entry;
 use dynamo_storage::{Hinted, Outcome, ScanEntry, StoreError, apply::is_spent};
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};
 use dynamo_version::SiblingSet;
 
-use crate::What;
+use super::What;
+use crate::{StoreDone, tombstones::Item};
 
 /// The result of a task that is one operation.
 pub(crate) fn one(what: &What, outcome: Outcome) -> StoreDone {

@@ -1,9 +1,9 @@
 //! Edits that are not possible. Each error says why, and what to do.
 
 use dynamo_gossip::PeerState;
-use dynamo_keeping::edits::{self, Edit, EditError, Next};
+use dynamo_maintenance::admin::edits::{self, Edit, EditError, Next};
 
-use crate::cluster::{Cluster, Q, id, join, leave, life, remove, replace, update};
+use super::cluster::{Cluster, Q, id, join, leave, life, remove, replace, update};
 
 /// The kind of the error, and the sentence.
 fn expect(error: &EditError, like: fn(String) -> EditError, says: &str) {

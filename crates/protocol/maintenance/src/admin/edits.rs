@@ -7,11 +7,12 @@ use std::{
 };
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_maintenance::topology::step::sources_needed;
 use dynamo_ring::{
     Member, NodeId, Ring, planner,
     ring_config::{Move, Proposed, RingConfig},
 };
+
+use crate::topology::step::sources_needed;
 
 /// A change that an administrator wants for one node, which is given by its name.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! What a node that is to be removed still has. It may go only if nothing would be lost.
 
 use dynamo_gossip::PeerState;
-use dynamo_keeping::receipt::Receipt;
+use dynamo_maintenance::admin::receipt::Receipt;
 use proptest::prelude::*;
 
-use crate::cluster::{Cluster, Q, id, join, leave, life, remove};
+use super::cluster::{Cluster, Q, id, join, leave, life, remove};
 
 const VERSION: u64 = 9;
 

@@ -389,12 +389,13 @@ impl Default for HandoffConfig {
 
 impl Default for BackgroundConfig {
     fn default() -> Self {
+        let limits = dynamo_maintenance::Limits::default();
         Self {
-            rate_min_bytes_per_s: 1 << 20,
-            rate_max_bytes_per_s: 128 << 20,
-            p99_target_ms: 50,
-            p99_bearable_percent: 125,
-            compare_ms: 1000,
+            rate_min_bytes_per_s: limits.rate_min_bytes_per_s,
+            rate_max_bytes_per_s: limits.rate_max_bytes_per_s,
+            p99_target_ms: limits.p99_target_ms,
+            p99_bearable_percent: limits.p99_bearable_percent.into(),
+            compare_ms: limits.compare_ms,
         }
     }
 }

@@ -4,13 +4,13 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
 use dynamo_gossip::{Gossip, NodeInfo, Phase, Settings as GossipSettings};
-use dynamo_maintenance::Started;
+use dynamo_maintenance::{
+    Started,
+    driver::{Departure, Start, Verdict},
+};
 use dynamo_process::metrics::Metrics;
 use dynamo_quorum::Durability;
-use dynamo_ring::{
-    NodeId,
-    ring_config::{Gone, RingConfig},
-};
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_storage::{
     DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
     engine::MemoryEngine,
@@ -37,7 +37,7 @@ use crate::{
         identity::{self, Home, Identity},
         startup_peers::StartupPeers,
     },
-    maintenance::{self, Line, MaintenanceEvent, MaintenanceQueue, MaintenanceTask},
+    maintenance::{self, MaintenanceEvent, MaintenanceQueue, MaintenanceTask},
     net::{
         connection_error::Lost,
         graceful_close::GracefulClose,
@@ -85,22 +85,22 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
     }
     let secured = tls::open(&config, &mut stop).await?;
     // The temporary incarnation of this start. The top bit is set, which no incarnation of a disk has.
-    let stand_in = rand::random::<u64>() | 1 << 63;
+    let temporary_incarnation = rand::random::<u64>() | 1 << 63;
     let left = home.retire(config.retired(), Clock::wall_ms()).context("emptying a disk that left its cluster")?;
     home.remove_discarded().context("removing what is left of a store that was discarded")?;
-    let (store, found) = open_store(&config, home.store(), id, stand_in).await?;
+    let (store, found) = open_store(&config, home.store(), id, temporary_incarnation).await?;
     let store = Arc::new(store);
     let born = left.is_some() || is_born(&config, &mut home, &store, &found)?;
     let start = started(&config, &home.identity, &found);
     let metrics = recorder();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
-    let start = (start, (born, found.new), stand_in);
+    let start = Start { started: start, temporary_incarnation, born, empty: found.new };
     let mut node = Node::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
     node.signer = secured.and_then(|(_, signer)| signer);
     let outcome = node.serve(&config, listeners, metrics, stop).await;
     tokio::task::spawn_blocking(move || store.close()).await.context("closing the store")?;
     match outcome? {
-        Line::Superseded(superseded) => {
+        Verdict::Superseded(superseded) => {
             home.begin_life(Clock::wall_ms(), (superseded.newest_life, superseded.mark.generation))?;
             tracing::error!(
                 target: "dynamo_node::server",
@@ -110,7 +110,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
             );
             Ok(Ended::AsAnOldCopy)
         }
-        Line::Outlived => {
+        Verdict::Outlived => {
             home.begin_life(Clock::wall_ms(), (0, 0))?;
             home.discard_store().context("emptying a disk that is older than what was collected since")?;
             tracing::error!(
@@ -121,7 +121,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
             );
             Ok(Ended::AsAnOldCopy)
         }
-        Line::Asked | Line::Known => {
+        Verdict::Pending | Verdict::Verified => {
             tracing::info!(target: "dynamo_node::server", node = me.name, "stopped");
             Ok(Ended::Stopped)
         }
@@ -254,7 +254,7 @@ impl Node {
         me: &MemberConfig,
         (id, identity): (NodeId, &Identity),
         store: Arc<LocalStore>,
-        (started, (born, empty), stand_in): (Started, (bool, bool), u64),
+        start: Start,
         tls: Option<Arc<NodeTls>>,
     ) -> anyhow::Result<Self> {
         let clock = Clock::new();
@@ -283,23 +283,17 @@ impl Node {
             metrics: Arc::new(NodeMetrics::new()),
             runtime: tokio::runtime::Handle::current(),
         });
-        let (incarnation, background) = (identity.incarnation, config.background.clone());
-        let collect_every_us = config.tombstones.collect_every_s * 1_000_000;
-        let start = maintenance::Start { incarnation, first, background, collect_every_us, started, born, empty };
-        let maintenance = maintenance::open(&coordinator, &start)?;
+        let maintenance = maintenance::open(&coordinator, config, &first, &start)?;
         let (version, ring_config, _) = maintenance::known(&maintenance);
-        let gone = Gone { id, incarnation: identity.incarnation };
-        // A member with another incarnation has not left. Its disk is an old copy, and the other nodes will report
-        // that.
-        let has_left = ring_config.gone().contains(&gone) && ring_config.ring().member(id).is_none();
-        if has_left && !ring_config.leavers().contains(&id) {
+        let departure = Departure::of(&ring_config, id, identity.incarnation);
+        if departure == Some(Departure::Final) {
             return Err(anyhow!(
                 "this node left its cluster, or was removed, with the data that {} holds, and nobody takes that from it any more: nothing was changed; to let it join as a new node give it an empty node.data_dir, or set node.retired to {}, the life of that disk: then it is emptied at the start",
                 config.node.data_dir.display(),
                 identity.incarnation
             ));
         }
-        if has_left {
+        if departure == Some(Departure::HandingOver) {
             // Hints that this node keeps for others may be the only copies.
             tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and hands over what it holds still: wait for its receipt");
         }
@@ -323,14 +317,8 @@ impl Node {
         };
         let handoff = Handoff::new(coordinator.clone(), inbox, delivery);
         let queue = (maintenance_events.clone(), maintenance_inbox);
-        let keeping = MaintenanceTask::new(
-            maintenance,
-            coordinator.clone(),
-            membership.clone(),
-            network.clone(),
-            queue,
-            (incarnation, stand_in),
-        );
+        let keeping =
+            MaintenanceTask::new(maintenance, coordinator.clone(), membership.clone(), network.clone(), queue, start);
         let signer = None;
         Ok(Self { coordinator, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer })
     }
@@ -341,7 +329,7 @@ impl Node {
         listeners: Listeners,
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
-    ) -> anyhow::Result<Line> {
+    ) -> anyhow::Result<Verdict> {
         let Self {
             coordinator,
             membership,
@@ -369,7 +357,7 @@ impl Node {
             keeping.status(),
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
         );
-        let mut line = keeping.line();
+        let mut verdict = keeping.verdict();
         tasks.spawn(keeping.run(end.clone()));
         tasks.spawn(coordinator.clone().run_ticker(end.clone()));
         tasks.spawn(handoff.run(end.clone()));
@@ -421,7 +409,7 @@ impl Node {
         let patience = Duration::from_millis(config.timeouts.connect_ms);
         let peers = StartupPeers { coordinator: &coordinator, membership: &membership, answered: &answered, patience };
         tokio::select! {
-            () = peers.wait(&mut line) => {}
+            () = peers.wait(&mut verdict) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
         coordinator.open();
@@ -439,8 +427,8 @@ impl Node {
         );
 
         let outcome = tokio::select! {
-            _ = stop.wait_for(|stop| *stop) => Ok(Line::Known),
-            Ok(line) = line.wait_for(|line| matches!(line, Line::Superseded(_) | Line::Outlived)) => Ok(*line),
+            _ = stop.wait_for(|stop| *stop) => Ok(Verdict::Verified),
+            Ok(verdict) = verdict.wait_for(|verdict| matches!(verdict, Verdict::Superseded(_) | Verdict::Outlived)) => Ok(*verdict),
             Some(ended) = servers.join_next() => match ended {
                 Ok(Ok(())) => Err(anyhow!("a server ended by itself")),
                 Ok(Err(error)) => Err(anyhow::Error::new(error).context("a server failed")),

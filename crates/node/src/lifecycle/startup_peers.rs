@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use dynamo_gossip::PeerState;
+use dynamo_maintenance::driver::Verdict;
 use dynamo_ring::NodeId;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
     cluster::{Peer, Standing, membership::Membership},
     coordinator::Coordinator,
-    maintenance::Line,
 };
 
 /// How often the node checks which peers are connected.
@@ -31,8 +31,8 @@ impl StartupPeers<'_> {
     /// Waits for the peers that are up, and for what they remember about this node's disk. If no peer answers, the
     /// node waits for as long as it suspects itself: its machine may not be on the network yet. Until then any other
     /// node serves clients better.
-    pub async fn wait(&self, line: &mut watch::Receiver<Line>) {
-        let told = line.wait_for(|line| *line != Line::Asked);
+    pub async fn wait(&self, verdict: &mut watch::Receiver<Verdict>) {
+        let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| !self.is_awaited(peer))) };
         let _ = timeout(self.patience, met).await;
         if !self.is_alone() {
@@ -43,7 +43,7 @@ impl StartupPeers<'_> {
             tokio::time::sleep(LOOK).await;
         }
         // Where one peer has answered, others are usually up as well.
-        let told = line.wait_for(|line| *line != Line::Asked);
+        let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| self.is_settled(peer))) };
         let _ = timeout(self.patience, met).await;
     }

@@ -2,15 +2,11 @@
 
 use std::sync::Arc;
 
-use dynamo_maintenance::{ChangeError, CollectStatus, Maintenance, StepProgress};
+use dynamo_maintenance::{ChangeError, CollectStatus, Maintenance, StepProgress, driver::WATCH_US};
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use tokio::sync::oneshot;
 
 use super::MaintenanceTask;
-
-/// After someone has watched a ring change, this node keeps asking the nodes that take part for this long, in
-/// microseconds.
-const WATCH_US: u64 = 5_000_000;
 
 /// A request.
 pub enum Asked {

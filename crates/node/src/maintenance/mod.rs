@@ -14,14 +14,14 @@ use std::{
     time::Duration,
 };
 
+use anyhow::Context;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_maintenance::{
-    Answer, ChangeError, Effect, Effects, Found, Maintenance, Question, Settings, Situation, Started, StoreDone,
-    Superseded,
+    Answer, ChangeError, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, StoreDone,
+    driver::{self, MARK, OnDisk, OpenCalls, Sampler, Start, Verdict},
 };
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
-use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
 use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
 
@@ -31,23 +31,12 @@ pub use store::Pending;
 
 use crate::{
     cluster::{View, membership::Membership},
-    config::BackgroundConfig,
+    config::Config,
     coordinator::Coordinator,
     maintenance::store::LocalTrees,
     net::{link::Class, peers::Network},
     telemetry::latency::Fared,
 };
-
-/// How often the keeper is told the time.
-const TICK: Duration = Duration::from_millis(100);
-/// The same while the keeper is busy.
-const TICK_BUSY: Duration = Duration::from_millis(20);
-/// A question without an answer for this long counts as lost, in microseconds.
-const LOST_US: u64 = 5_000_000;
-/// How often the latency of the foreground is checked, in microseconds.
-const SAMPLE_US: u64 = 100_000;
-/// This bit marks the numbers of the keeper's requests. The background links also carry those of handoff.
-const MARK: u64 = 1 << 63;
 
 /// An event for the task.
 pub enum MaintenanceEvent {
@@ -112,104 +101,44 @@ pub struct MaintenanceTask {
     events: MaintenanceQueue,
     inbox: mpsc::UnboundedReceiver<MaintenanceEvent>,
     status: Arc<ArcSwap<MaintenanceStatus>>,
-    line: watch::Sender<Line>,
-    /// The incarnations under which this node creates versions: that of its disk, and the temporary one.
-    names: (u64, u64),
+    verdict: watch::Sender<Verdict>,
+    start: Start,
     /// Questions of peers that are not answered yet.
     places: HashMap<u64, (u64, OwnedPermit<ReplicaReply>)>,
     next_place: u64,
-    /// This node's own questions, by number: the peer, and the time.
-    asked: HashMap<u64, (NodeId, u64)>,
-    /// Questions that could not be sent because there is no link. They count as lost at the end of the step.
-    unsent: Vec<u64>,
+    calls: OpenCalls,
     changes: HashMap<u64, oneshot::Sender<Result<u64, ChangeError>>>,
     looks: HashMap<u64, Looking>,
     next_change: u64,
-    next_sample_us: u64,
+    sampler: Sampler,
     /// When the keeper last got the time.
     told_us: u64,
-}
-
-/// The parameters of a keeper.
-pub struct Start {
-    /// The incarnation of this node's disk.
-    pub incarnation: u64,
-    /// The ring configuration that the node's configuration describes.
-    pub first: RingConfig,
-    /// The limits for background work.
-    pub background: BackgroundConfig,
-    /// The shortest time between two tombstone collections, in microseconds. 0: never.
-    pub collect_every_us: u64,
-    /// Identifies this start of the disk.
-    pub started: Started,
-    /// Whether the incarnation begins with this start.
-    pub born: bool,
-    /// Whether the disk is empty.
-    pub empty: bool,
-}
-
-/// What rollback detection has found about this node's disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Line {
-    /// Nothing yet: it is still asking the other members.
-    Asked,
-    /// The disk is no old copy, as far as the members that answer remember.
-    Known,
-    /// The disk is an old copy of itself.
-    Superseded(Superseded),
-    /// The disk is older than the last barrier, and has to be emptied.
-    Outlived,
 }
 
 /// Creates a keeper from the state on the disk.
 ///
 /// # Errors
 /// The state can't be used.
-pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Maintenance> {
-    let (kept, [starts, clear, lots]) = store::kept(coordinator, &start.first)?;
-    let shape = coordinator.store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
-    let comparison = ComparisonSettings::new(dynamo_storage::key::tree_hash, shape);
-    let answering =
-        AnsweringSettings { exchange: comparison.exchange, jobs_max: 256, jobs_per_peer_max: 64, bytes_max: 2 << 20 };
-    let background = &start.background;
-    let settings = Settings {
-        comparison,
-        answering,
-        jobs_max: 8,
-        jobs_per_peer_max: 4,
-        schedule: ScheduleSettings {
-            interval_us: background.compare_ms * 1000,
-            parallel: 4,
-            reply_timeout_us: LOST_US,
-            backoff_min_us: 500_000,
-            backoff_max_us: 60_000_000,
-        },
-        slices: SliceSettings {
-            p99_target_us: background.p99_target_ms * 1000,
-            bearable_percent: background.p99_bearable_percent as u32,
-            window_us: 500_000,
-            rate_min_bytes_per_s: background.rate_min_bytes_per_s,
-            rate_max_bytes_per_s: background.rate_max_bytes_per_s.max(background.rate_min_bytes_per_s),
-            increase_bytes_per_s: 1 << 20,
-            decrease_to_percent: 50,
-            busy_permille_max: 1000,
-            burst_bytes: 2 << 20,
-            weights: [4, 4, 2, 1, 1],
-        },
-        forget_max: 64,
-        ask_us: 200_000,
-        ask_sealed_us: 20_000,
-        collect_every_us: start.collect_every_us,
+pub fn open(
+    coordinator: &Coordinator,
+    config: &Config,
+    first: &RingConfig,
+    start: &Start,
+) -> anyhow::Result<Maintenance> {
+    let (store, background) = (&coordinator.store, &config.background);
+    let disk = OnDisk::read(first, |read| store.read_now(read), |partition| store.fence(partition))
+        .context("the ring's value on this disk can't be read")?;
+    let limits = Limits {
+        rate_min_bytes_per_s: background.rate_min_bytes_per_s,
+        rate_max_bytes_per_s: background.rate_max_bytes_per_s,
+        p99_target_ms: background.p99_target_ms,
+        p99_bearable_percent: background.p99_bearable_percent as u32,
+        compare_ms: background.compare_ms,
     };
-    let me = coordinator.cluster.me;
-    let now = coordinator.clock.now_us();
-    let mut maintenance = Maintenance::new(me, start.incarnation, &start.first, &kept, settings, (now, rand::random()))
-        .map_err(|error| anyhow::anyhow!(error))?;
-    let (starts, clear, lots) = (starts.as_ref(), clear.as_ref(), lots.as_ref());
-    let found = Found { born: start.born, empty: start.empty, starts, clear, lots };
-    let started = maintenance.started(start.started, found, now);
-    started.map_err(|error| anyhow::anyhow!(error))?;
-    Ok(maintenance)
+    let shape = store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
+    let settings = Settings::new(shape, limits, config.tombstones.collect_every_s * 1_000_000);
+    let time = (coordinator.clock.now_us(), rand::random());
+    disk.open(coordinator.cluster.me, first, start, settings, time).map_err(anyhow::Error::msg)
 }
 
 impl MaintenanceTask {
@@ -220,7 +149,7 @@ impl MaintenanceTask {
         membership: Arc<Membership>,
         network: Arc<Network>,
         (events, inbox): (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>),
-        names: (u64, u64),
+        start: Start,
     ) -> Self {
         let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
         coordinator.cluster.set_whole(Arc::new(maintenance.whole().to_vec()));
@@ -236,16 +165,15 @@ impl MaintenanceTask {
             events,
             inbox,
             status,
-            line: watch::Sender::new(Line::Asked),
-            names,
+            verdict: watch::Sender::new(Verdict::Pending),
+            start,
             places: HashMap::new(),
             next_place: 0,
-            asked: HashMap::new(),
-            unsent: Vec::new(),
+            calls: OpenCalls::default(),
             changes: HashMap::new(),
             looks: HashMap::new(),
             next_change: 0,
-            next_sample_us: 0,
+            sampler: Sampler::default(),
             told_us: 0,
         }
     }
@@ -256,14 +184,14 @@ impl MaintenanceTask {
     }
 
     /// What rollback detection has found about this node's disk.
-    pub fn line(&self) -> watch::Receiver<Line> {
-        self.line.subscribe()
+    pub fn verdict(&self) -> watch::Receiver<Verdict> {
+        self.verdict.subscribe()
     }
 
     /// Runs until `stop` turns true.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         loop {
-            let pause = if self.maintenance.is_busy() { TICK_BUSY } else { TICK };
+            let pause = Duration::from_micros(driver::tick_us(&self.maintenance));
             // The pause counts from the last time that the keeper got the time, not from the last event. Under a
             // steady stream of events, time has to pass as well.
             let passed = self.coordinator.clock.now_us().saturating_sub(self.told_us);
@@ -284,9 +212,7 @@ impl MaintenanceTask {
 
     fn on_time(&mut self) {
         let now = self.coordinator.clock.now_us();
-        let late: Vec<u64> =
-            self.asked.iter().filter(|(_, (_, since))| since + LOST_US < now).map(|(id, _)| *id).collect();
-        for id in late {
+        for id in self.calls.late(now) {
             self.answered(id, None);
         }
         let reachable = self.reachable();
@@ -298,8 +224,7 @@ impl MaintenanceTask {
             maintenance.on_time(at, effects);
         });
         self.coordinator.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
-        if now >= self.next_sample_us {
-            self.next_sample_us = now + SAMPLE_US;
+        if self.sampler.take(now) {
             match self.coordinator.metrics.foreground(self.maintenance.foreground_watch(), now) {
                 Fared::NotKnown => {}
                 Fared::Silent => self.maintenance.on_foreground(None, now),
@@ -332,8 +257,7 @@ impl MaintenanceTask {
                 self.answered(id & !MARK, answer);
             }
             MaintenanceEvent::Lost(peer) => {
-                let lost: Vec<u64> = self.asked.iter().filter(|(_, (to, _))| *to == peer).map(|(id, _)| *id).collect();
-                for id in lost {
+                for id in self.calls.to(peer) {
                     self.answered(id, None);
                 }
             }
@@ -370,7 +294,7 @@ impl MaintenanceTask {
     }
 
     fn answered(&mut self, call: u64, answer: Option<Answer>) {
-        if self.asked.remove(&call).is_some() {
+        if self.calls.close(call) {
             self.drive(|maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
     }
@@ -383,32 +307,23 @@ impl MaintenanceTask {
         step(&mut self.maintenance, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
         // Questions that could not be sent count as unanswered. The keeper may react to each with another question.
-        while let Some(call) = self.unsent.pop() {
-            if self.asked.remove(&call).is_some() {
-                let mut effects = Effects::new();
-                let at = Situation { now, random: rand::random(), trees: &trees };
-                self.maintenance.on_answer(call, None, &at, &mut effects);
-                self.carry_out(effects);
-            }
+        while let Some(call) = self.calls.close_unsent() {
+            let mut effects = Effects::new();
+            let at = Situation { now, random: rand::random(), trees: &trees };
+            self.maintenance.on_answer(call, None, &at, &mut effects);
+            self.carry_out(effects);
         }
-        self.look_at_line();
+        self.apply_verdict();
     }
 
-    /// Chooses the incarnation for new versions. The disk's own is used only while it is known that no other disk uses
-    /// it.
-    fn look_at_line(&self) {
+    /// Passes what is known about the disk to the request path, the store and the lifecycle.
+    fn apply_verdict(&self) {
         self.coordinator.cluster.set_in_doubt(self.maintenance.in_doubt());
-        let (life, stand_in) = self.names;
-        self.coordinator.store.set_incarnation(if self.maintenance.mints() { life } else { stand_in });
-        let now = match self.maintenance.superseded() {
-            Some(superseded) => Line::Superseded(*superseded),
-            None if self.maintenance.is_to_be_emptied() => Line::Outlived,
-            None if self.maintenance.is_known() => Line::Known,
-            None => Line::Asked,
-        };
-        let changed = *self.line.borrow() != now;
+        self.coordinator.store.set_incarnation(self.start.minting_incarnation(&self.maintenance));
+        let now = Verdict::of(&self.maintenance);
+        let changed = *self.verdict.borrow() != now;
         if changed {
-            self.line.send_replace(now);
+            self.verdict.send_replace(now);
         }
     }
 
@@ -440,14 +355,14 @@ impl MaintenanceTask {
     }
 
     fn ask(&mut self, to: NodeId, call: u64, question: Question) {
-        self.asked.insert(call, (to, self.coordinator.clock.now_us()));
+        self.calls.open(call, to, self.coordinator.clock.now_us());
         let view = self.coordinator.cluster.view();
         let keep = KeepQuestion { question: question.encode().into() };
         let request = Some(replica_request::Request::Keep(keep));
         let request = ReplicaRequest { id: call | MARK, epoch: view.ring.epoch(), request };
         let links = view.peer(to).and_then(|peer| peer.links.as_ref());
         if links.is_none_or(|links| links.of(Class::Background).send(request).is_err()) {
-            self.unsent.push(call);
+            self.calls.not_sent(call);
         }
     }
 

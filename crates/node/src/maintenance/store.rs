@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use dynamo_maintenance::store::{Asked, KEYS, Task, meta_key};
-use dynamo_maintenance::{Kept, StoreAsk, StoreDone, Trees, consensus::registry};
+use dynamo_maintenance::{
+    StoreAsk, Trees,
+    store::{Asked, Task},
+};
 use dynamo_merkle::Tree;
-use dynamo_ring::{Partition, ring_config::RingConfig};
-use dynamo_storage::{Outcome, Read, StoreError};
+use dynamo_ring::Partition;
+use dynamo_storage::{Outcome, StoreError};
 use dynamo_version::Mode;
 use parking_lot::Mutex;
 
@@ -27,23 +28,6 @@ impl Trees for LocalTrees<'_> {
     }
 }
 
-/// Reads the keeper's state from the disk. The second part is for rollback detection: what the node remembers of other
-/// nodes' starts, which of its incarnations is free of suspicion, and the nonces of its own starts.
-///
-/// # Errors
-/// It can't be read.
-pub fn kept(coordinator: &Coordinator, first: &RingConfig) -> anyhow::Result<(Kept, [Option<Bytes>; 3])> {
-    let get = |key: &str| match coordinator.store.read_now(&Read::Meta { key: meta_key(key) }) {
-        Ok(Outcome::Meta(value)) => Ok(value),
-        Ok(_) => unreachable!("meta is answered with meta"),
-        Err(error) => Err(anyhow::Error::new(error).context("the ring's value on this disk can't be read")),
-    };
-    let [state, known, lives, whole, starts, clear, lots] = KEYS.map(get);
-    let fences = first.ring().partitions().iter().map(|partition| coordinator.store.fence(partition)).collect();
-    let register = registry::Kept { state: state?, known: known?, lives: lives? };
-    Ok((Kept { register, whole: whole?, fences }, [starts?, clear?, lots?]))
-}
-
 /// One request of the keeper. The engine may need several operations for it.
 #[derive(Debug)]
 pub struct Pending {
@@ -54,24 +38,15 @@ pub struct Pending {
 
 impl std::fmt::Debug for MaintenanceQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("KeeperEvents")
+        f.write_str("MaintenanceQueue")
     }
 }
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
     pub fn begin(coordinator: &Arc<Coordinator>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
-        if let StoreAsk::Spent { retired, .. } = &ask
-            && retired.is_empty()
-            && coordinator.store.counters().tombstones() == 0
-        {
-            // If no key was ever deleted and no node is gone, few names can be removed. Reading all records for them
-            // is not worth it.
-            let nothing = StoreDone::Spent { items: vec![], go_on: None, bytes: 0 };
-            return events.send(MaintenanceEvent::Stored(ticket, nothing));
-        }
         let mode_of = |bucket: &str| coordinator.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
-        let (task, asked) = match Task::begin(ask, mode_of) {
+        let (task, asked) = match Task::begin(ask, coordinator.store.counters().tombstones(), mode_of) {
             Ok(begun) => begun,
             Err(done) => return events.send(MaintenanceEvent::Stored(ticket, done)),
         };

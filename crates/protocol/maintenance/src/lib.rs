@@ -15,6 +15,7 @@
 //! Around the parts:
 //!
 //! - [`admin`]: answers to administrators of the ring.
+//! - [`driver`]: the decisions that the node and the simulator share when they drive maintenance.
 //! - [`store`]: disk operations in the terms of `dynamo_storage`.
 //! - [`message`]: what the keepers of two nodes say to each other.
 //!
@@ -27,6 +28,7 @@
 pub mod admin;
 mod cluster;
 pub mod consensus;
+pub mod driver;
 mod effect;
 mod input;
 pub mod message;
@@ -44,7 +46,7 @@ pub use input::{Situation, Trees, with_tree};
 pub use message::{Answer, Question};
 pub use repair::completeness::WHOLE_KEY;
 pub use router::{Kept, Maintenance};
-pub use settings::Settings;
+pub use settings::{Limits, Settings};
 pub use stale_disk::{
     nonces::LOTS_KEY,
     quarantine::CLEAR_KEY,

@@ -20,9 +20,8 @@ use crate::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 /// The most records in one page, whatever their bytes.
 const PAGE_MAX: usize = 4096;
 
-/// The keys of the keeper's values. The driver passes these values to the keeper at its start, in the order of
-/// [`crate::Kept`] and of what follows it.
-pub const KEYS: [&str; 7] = [
+/// The keys of the values that maintenance reads at its start.
+pub(crate) const KEYS: [&str; 7] = [
     registry::STATE_KEY,
     registry::KNOWN_KEY,
     registry::LIVES_KEY,
@@ -71,11 +70,16 @@ enum What {
 }
 
 impl Task {
-    /// Returns the operations to submit. `mode_of` says how a bucket treats concurrent writes.
+    /// Returns the operations to submit. `mode_of` says how a bucket treats concurrent writes. `tombstones` is the
+    /// number of tombstones in the store.
     ///
     /// # Errors
     /// There is nothing to submit. Tell the keeper this result.
-    pub fn begin(ask: StoreAsk, mode_of: impl Fn(&str) -> Mode) -> Result<(Task, Vec<Asked>), StoreDone> {
+    pub fn begin(
+        ask: StoreAsk,
+        tombstones: u64,
+        mode_of: impl Fn(&str) -> Mode,
+    ) -> Result<(Task, Vec<Asked>), StoreDone> {
         let scan = |what, partition, after: &Option<Bytes>, bytes_max| {
             let after = after.as_ref().and_then(|after| RecordKey::decode(after).ok());
             let read = Read::Scan { partition: Partition(partition), after, limit: PAGE_MAX, bytes_max };
@@ -94,6 +98,11 @@ impl Task {
                 scan(What::Page { after: after.clone() }, partition, &after, bytes_max)
             }
             StoreAsk::Scrub { partition, after, bytes_max } => scan(What::Scrub, partition, &after, bytes_max),
+            // If no key is deleted and no node is gone, few names can be removed. Reading all records for them is not
+            // worth it.
+            StoreAsk::Spent { retired, .. } if retired.is_empty() && tombstones == 0 => {
+                Err(StoreDone::Spent { items: vec![], go_on: None, bytes: 0 })
+            }
             StoreAsk::Spent { partition, after, retired, bytes_max } => {
                 scan(What::Spent { retired }, partition, &after, bytes_max)
             }

@@ -1,5 +1,5 @@
 //! Answers an operator's calls, as `node/src/service/{ring,view}.rs` do in a real node. The answers come from
-//! `keeping`.
+//! `dynamo_maintenance::admin`.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use dynamo_maintenance::admin::{
     receipt::Receipt,
     view::View,
 };
+use dynamo_maintenance::driver::WATCH_US;
 use dynamo_operator_planner::{ChangeView, NodeView, ReceiptView, RingView};
 use dynamo_ring::NodeId;
 
@@ -20,8 +21,6 @@ use crate::{
 
 /// A small number of tokens at once, so that a change has several steps.
 const TOKENS_AT_ONCE: usize = 3;
-/// How long the nodes in a step are asked for their progress after an operator has read the ring, microseconds.
-const WATCH_US: u64 = 5_000_000;
 
 impl Node {
     /// Asks for a change of the ring for an operator. The kernel gets the result.

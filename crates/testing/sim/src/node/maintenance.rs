@@ -3,10 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dynamo_maintenance::store::{KEYS, Task, meta_key};
+pub use dynamo_maintenance::driver::MARK;
 use dynamo_maintenance::{
-    Answer, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, Trees,
-    consensus::registry,
+    Answer, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, Trees,
+    driver::{self, OnDisk, OpenCalls, Sampler, Start, Verdict},
+    store::Task,
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::{
@@ -14,8 +15,6 @@ use dynamo_ring::{
     register::{self, Ask, Request},
     ring_config::RingConfig,
 };
-use dynamo_storage::{Outcome, Read};
-use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 
 use super::{Node, Outlived, store::Store};
 use crate::{
@@ -26,59 +25,22 @@ use crate::{
     world::{Kernel, NodeEvent, Shape, id_of, index_of, say},
 };
 
-/// How often maintenance is told the time, microseconds.
-const TICK_US: u64 = 100_000;
-/// The same while it has work to do.
-const TICK_BUSY_US: u64 = 20_000;
-/// A question without an answer counts as lost after this time, microseconds.
-const LOST_US: u64 = 5_000_000;
-/// How often it is told how client requests are doing, microseconds.
-const SAMPLE_US: u64 = 1_000_000;
-/// This bit marks the numbers of its requests, because handoff uses the same background links.
-pub const MARK: u64 = 1 << 63;
-
 /// The maintenance machine, and everything that is under way for it.
 pub struct MaintenanceTask {
     pub(super) maintenance: Maintenance,
     /// Peers' questions that are not answered yet: the stream, its generation, and the request's number.
     places: BTreeMap<u64, (u16, u32, u64)>,
     next_place: u64,
-    /// This node's own questions, by number.
-    asked: BTreeMap<u64, Asked>,
-    /// Questions that could not be sent, because there is no link. They are answered when the present step has ended.
-    unsent: Vec<u64>,
+    calls: OpenCalls,
+    /// Only for a known-bad variant: what counts as the answer to a question if none comes.
+    silence: BTreeMap<u64, Answer>,
     pub(super) tasks: BTreeMap<u64, Task>,
     /// The newest epoch for which a fence was requested.
     pub(super) fenced: u64,
-    next_sample_us: u64,
-    /// The disk's incarnation, and the temporary one under which the node mints versions until it knows its disk.
-    names: (u64, u64),
-    /// The incarnation began with an empty disk.
-    empty: bool,
+    sampler: Sampler,
+    start: Start,
     /// Set if the disk turned out to be old.
     pub(super) outlived: Option<Outlived>,
-}
-
-/// A start of a disk.
-pub struct Start {
-    pub incarnation: u64,
-    pub generation: u64,
-    /// The temporary incarnation, which is a random number.
-    pub stand_in: u64,
-    /// How many commits were found on the disk.
-    pub found: u64,
-    /// The incarnation begins with this start.
-    pub born: bool,
-    /// The disk was empty.
-    pub empty: bool,
-}
-
-/// A question that is not answered yet.
-struct Asked {
-    to: u8,
-    since: u64,
-    /// What counts as the answer if none comes.
-    silence: Option<Answer>,
 }
 
 /// The store's hash trees.
@@ -106,77 +68,29 @@ impl MaintenanceTask {
         time: (u64, u64),
         known_bad: Option<KnownBad>,
     ) -> Result<Self, dynamo_storage::StoreError> {
-        let get = |key: &str| match store.read(&Read::Meta { key: meta_key(key) })? {
-            Outcome::Meta(value) => Ok(value),
-            _ => unreachable!("meta is answered with meta"),
+        let first = RingConfig::first(shape.ring.clone());
+        let disk = OnDisk::read(&first, |read| store.read(read), |partition| store.fence(partition))?;
+        let collect_every_us = u64::from(shape.plan.cluster.collect_every_ms) * 1000;
+        let settings = Settings::new(store.with_tree(Partition(0), Tree::shape), Limits::default(), collect_every_us);
+        let opened = if known_bad == Some(KnownBad::IdentityReused) {
+            // In this variant a node does not notice that its disk was emptied, so it tells no other node.
+            Maintenance::new(id_of(me), start.started.life, &first, disk.kept(), settings, time)
+        } else {
+            disk.open(id_of(me), &first, &start, settings, time)
         };
-        let Start { incarnation, generation, stand_in, found, born, empty } = start;
-        let [state, known, lives, whole, starts, clear, lots] = KEYS.map(get);
-        let (starts, clear, lots, first) = (starts?, clear?, lots?, RingConfig::first(shape.ring.clone()));
-        let fences = shape.ring.partitions().iter().map(|partition| store.fence(partition)).collect();
-        let kept =
-            Kept { register: registry::Kept { state: state?, known: known?, lives: lives? }, whole: whole?, fences };
-        let strange = |error: String| -> ! { panic!("a simulated disk holds what no node wrote: {error}") };
-        let mut maintenance = Maintenance::new(id_of(me), incarnation, &first, &kept, settings(store, shape), time)
-            .unwrap_or_else(|error| strange(error));
-        // In this variant a node does not notice that its disk was emptied, so it tells no other node.
-        if known_bad != Some(KnownBad::IdentityReused) {
-            let started = Started { life: incarnation, generation, lot: stand_in, found, durable: found };
-            let (starts, clear, lots) = (starts.as_ref(), clear.as_ref(), lots.as_ref());
-            let found = Found { born, empty, starts, clear, lots };
-            maintenance.started(started, found, time.0).unwrap_or_else(|error| strange(error));
-        }
+        let maintenance = opened.unwrap_or_else(|error| panic!("a simulated disk holds what no node wrote: {error}"));
         Ok(Self {
             maintenance,
             places: BTreeMap::new(),
             next_place: 0,
-            asked: BTreeMap::new(),
-            unsent: Vec::new(),
+            calls: OpenCalls::default(),
+            silence: BTreeMap::new(),
             tasks: BTreeMap::new(),
             fenced: 0,
-            next_sample_us: 0,
-            names: (incarnation, stand_in),
-            empty,
+            sampler: Sampler::default(),
+            start,
             outlived: None,
         })
-    }
-}
-
-/// The settings of a real node, with its defaults.
-fn settings(store: &Store, shape: &Shape) -> Settings {
-    let cluster = &shape.plan.cluster;
-    let shape = store.with_tree(Partition(0), Tree::shape);
-    let comparison = ComparisonSettings::new(dynamo_storage::tree_hash, shape);
-    let answering =
-        AnsweringSettings { exchange: comparison.exchange, jobs_max: 256, jobs_per_peer_max: 64, bytes_max: 2 << 20 };
-    Settings {
-        comparison,
-        answering,
-        jobs_max: 8,
-        jobs_per_peer_max: 4,
-        schedule: ScheduleSettings {
-            interval_us: 1_000_000,
-            parallel: 4,
-            reply_timeout_us: LOST_US,
-            backoff_min_us: 500_000,
-            backoff_max_us: 60_000_000,
-        },
-        slices: SliceSettings {
-            p99_target_us: 50_000,
-            bearable_percent: 125,
-            window_us: 1_000_000,
-            rate_min_bytes_per_s: 1 << 20,
-            rate_max_bytes_per_s: 128 << 20,
-            increase_bytes_per_s: 4 << 20,
-            decrease_to_percent: 50,
-            busy_permille_max: 1000,
-            burst_bytes: 2 << 20,
-            weights: [4, 4, 2, 1, 1],
-        },
-        forget_max: 64,
-        ask_us: 200_000,
-        ask_sealed_us: 20_000,
-        collect_every_us: u64::from(cluster.collect_every_ms) * 1000,
     }
 }
 
@@ -195,9 +109,7 @@ impl Node {
     /// Lets maintenance know the time.
     pub(super) fn maintenance_time(&mut self, kernel: &mut Kernel) {
         let now = kernel.clock_us();
-        let late = self.keeping.asked.iter().filter(|(_, asked)| asked.since + LOST_US < now);
-        let late: Vec<u64> = late.map(|(call, _)| *call).collect();
-        for call in late {
+        for call in self.keeping.calls.late(now) {
             cover!("keeper.answer_late");
             self.maintenance_answered(call, None, kernel);
         }
@@ -207,14 +119,13 @@ impl Node {
             maintenance.on_reachable(reachable, needed, at, effects);
             maintenance.on_time(at, effects);
         });
-        if now >= self.keeping.next_sample_us {
-            self.keeping.next_sample_us = now + SAMPLE_US;
+        if self.keeping.sampler.take(now) {
             self.keeping.maintenance.on_foreground(None, now);
         }
         let (leftovers, refilling) =
             (self.keeping.maintenance.leftovers() as u32, self.keeping.maintenance.refilling() as u32);
         self.gossip.set_self(|info| (info.leftovers, info.refilling) = (leftovers, refilling));
-        let after = if self.keeping.maintenance.is_busy() { TICK_BUSY_US } else { TICK_US };
+        let after = driver::tick_us(&self.keeping.maintenance);
         kernel.node_after(after, self.me, self.life, NodeEvent::MaintenanceTick);
     }
 
@@ -253,16 +164,14 @@ impl Node {
 
     /// This peer will not answer anything that was asked so far.
     pub(super) fn maintenance_lost(&mut self, peer: u8, kernel: &mut Kernel) {
-        let lost = self.keeping.asked.iter().filter(|(_, asked)| asked.to == peer);
-        let lost: Vec<u64> = lost.map(|(call, _)| *call).collect();
-        for call in lost {
+        for call in self.keeping.calls.to(id_of(peer)) {
             self.maintenance_answered(call, None, kernel);
         }
     }
 
     fn maintenance_answered(&mut self, call: u64, answer: Option<Answer>, kernel: &mut Kernel) {
-        if let Some(Asked { silence, .. }) = self.keeping.asked.remove(&call) {
-            let answer = answer.or(silence);
+        if self.keeping.calls.close(call) {
+            let answer = answer.or(self.keeping.silence.remove(&call));
             self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
     }
@@ -288,27 +197,25 @@ impl Node {
         self.step_maintenance(kernel, &mut effects, step);
         self.carry_out_maintenance(effects, kernel);
         // Answers the questions for which there was no link. Each answer may lead to another question.
-        while let Some(call) = self.keeping.unsent.pop() {
-            if let Some(Asked { silence, .. }) = self.keeping.asked.remove(&call) {
-                let mut effects = Effects::new();
-                self.step_maintenance(kernel, &mut effects, |maintenance, at, effects| {
-                    maintenance.on_answer(call, silence, at, effects);
-                });
-                self.carry_out_maintenance(effects, kernel);
-            }
+        while let Some(call) = self.keeping.calls.close_unsent() {
+            let silence = self.keeping.silence.remove(&call);
+            let mut effects = Effects::new();
+            self.step_maintenance(kernel, &mut effects, |maintenance, at, effects| {
+                maintenance.on_answer(call, silence, at, effects);
+            });
+            self.carry_out_maintenance(effects, kernel);
         }
-        self.look_at_line(kernel);
+        self.apply_verdict(kernel);
     }
 
-    /// Selects the incarnation for new versions. The node uses its own only while it knows that no other disk has it.
-    pub(super) fn look_at_line(&mut self, kernel: &mut Kernel) {
+    /// Passes what is known about the disk to the store and the host.
+    pub(super) fn apply_verdict(&mut self, kernel: &mut Kernel) {
         let maintenance = &self.keeping.maintenance;
-        let (life, stand_in) = self.keeping.names;
-        self.store.set_incarnation(if maintenance.mints() { life } else { stand_in });
-        let outlived = match maintenance.superseded() {
-            Some(superseded) => Outlived::Copy(*superseded),
-            None if maintenance.is_to_be_emptied() => Outlived::Collected,
-            None => return,
+        self.store.set_incarnation(self.keeping.start.minting_incarnation(maintenance));
+        let outlived = match Verdict::of(maintenance) {
+            Verdict::Superseded(superseded) => Outlived::Copy(superseded),
+            Verdict::Outlived => Outlived::Collected,
+            Verdict::Pending | Verdict::Verified => return,
         };
         if self.keeping.outlived.replace(outlived).is_none() {
             kernel.node_after(0, self.me, self.life, NodeEvent::Outlived);
@@ -317,7 +224,7 @@ impl Node {
 
     /// Notes that the disk is free of suspicion.
     pub(super) fn note_clear(&self, kernel: &mut Kernel) {
-        if !self.keeping.empty {
+        if !self.keeping.start.empty {
             cover!("doubt.over");
             say!(kernel, "node-{}'s disk is beyond doubt", self.me);
         }
@@ -379,13 +286,14 @@ impl Node {
     fn ask_maintenance(&mut self, to: NodeId, call: u64, question: Question, kernel: &mut Kernel) {
         let peer = index_of(to);
         self.note_question(peer, &question, kernel);
-        let forked = kernel.known_bad == Some(KnownBad::TwoRegisters);
-        let silence = if forked { consent(&question) } else { None };
-        self.keeping.asked.insert(call, Asked { to: peer, since: kernel.clock_us(), silence });
+        if kernel.known_bad == Some(KnownBad::TwoRegisters) {
+            self.keeping.silence.extend(consent(&question).map(|answer| (call, answer)));
+        }
+        self.keeping.calls.open(call, to, kernel.clock_us());
         let request =
             ReplicaRequest { id: call | MARK, epoch: self.view.epoch(), ask: ReplicaAsk::Keep(Box::new(question)) };
         if self.send(peer, Class::Background, request, kernel).is_err() {
-            self.keeping.unsent.push(call);
+            self.keeping.calls.not_sent(call);
         }
     }
 

@@ -18,7 +18,8 @@ impl Node {
     /// Lets the store do it. Maintenance gets the result.
     pub(super) fn maintenance_stores(&mut self, ticket: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
         self.tell_of(&mut ask, kernel);
-        let (task, asked) = match Task::begin(ask, |bucket| self.mode_of(bucket)) {
+        let (_, tombstones, _) = self.store.load();
+        let (task, asked) = match Task::begin(ask, tombstones, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
             Err(done) => return self.maintenance_stored(ticket, done, kernel),
         };

@@ -28,8 +28,10 @@ mod store;
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_gossip::Gossip;
-use dynamo_maintenance::Superseded;
-use dynamo_ring::ring_config::Gone;
+use dynamo_maintenance::{
+    Started, Superseded,
+    driver::{Departure, Start},
+};
 use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
@@ -38,7 +40,7 @@ use self::{
     coordinator::{Latencies, Requests},
     handoff::Handoff,
     link::Link,
-    maintenance::{MaintenanceTask, Start},
+    maintenance::MaintenanceTask,
     store::{Store, StoreNews},
 };
 pub use self::{
@@ -174,18 +176,23 @@ impl Node {
         let plan = &shape.plan;
         let stream = u64::from(me) << 16 | u64::from(life & 0xffff);
         let mut chance = Chance::new(plan.seed, For::Gossip, stream);
-        let stand_in = chance.next() | 1 << 63;
-        let (mut store, opened) = Store::open(disk, plan, me, stand_in, found, kernel)?;
+        let temporary_incarnation = chance.next() | 1 << 63;
+        let (mut store, opened) = Store::open(disk, plan, me, temporary_incarnation, found, kernel)?;
         let born = is_born(identity, &opened, &mut store, kernel);
         let (peers, links) = (cluster::peers(me, &shape), link::links(&shape));
         let now = (kernel.clock_us(), chance.next());
         let Identity { incarnation, generation, .. } = *identity;
-        let start = Start { incarnation, generation, stand_in, found: opened.commit, born, empty: opened.new };
+        let started = Started {
+            life: incarnation,
+            generation,
+            lot: temporary_incarnation,
+            found: opened.commit,
+            durable: opened.commit,
+        };
+        let start = Start { started, temporary_incarnation, born, empty: opened.new };
         let keeping = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
         let (version, ring_config) = (keeping.maintenance.version(), keeping.maintenance.ring_config().clone());
-        let gone = Gone { id: id_of(me), incarnation: identity.incarnation };
-        let member = ring_config.ring().member(gone.id).is_some();
-        if ring_config.gone().contains(&gone) && !ring_config.leavers().contains(&gone.id) && !member {
+        if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {
             return Err(NotStarted::Gone);
         }
         let view = kernel.view_of(version, &ring_config);
@@ -226,7 +233,7 @@ impl Node {
             }
         }
         self.announce_serving(kernel);
-        self.look_at_line(kernel);
+        self.apply_verdict(kernel);
         let offset = self.chance.below(LOOK_US);
         kernel.node_after(offset, self.me, self.life, NodeEvent::Look);
         kernel.node_after(offset / 2, self.me, self.life, NodeEvent::MaintenanceTick);

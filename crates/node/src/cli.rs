@@ -13,10 +13,14 @@ use tokio::{
 };
 
 use crate::{
-    config::{self, Config, ENV_PREFIX, Setting, Taken},
+    config::{
+        Config, ENV_PREFIX, Setting, Taken, {self},
+    },
     lifecycle::{
         drain, prestop,
-        run::{self, Ended},
+        run::{
+            Ended, {self},
+        },
         signals::Signals,
     },
     system::cgroup_limits::Machine,

@@ -1,29 +1,32 @@
 //! The storage node. It drives the protocol crates with tokio, tonic and the storage engine.
 //!
-//! - [`run`]: starts and stops a node
-//! - `coordinator`: handles requests of clients
-//! - `replica`: handles requests of peers
-//! - `link`: the connection to a peer
-//! - `membership`: gossip
-//! - `handoff`: delivers hints
-//! - `keeping`: votes on the ring, moves and repairs partitions
-//! - `service`: the network services
-//! - [`config`] and [`identity`]: what a node starts from
+//! | module | what it is for |
+//! | --- | --- |
+//! | [`cli`], [`config`] | what a node starts from |
+//! | `lifecycle` | starts and stops a node ([`run`]) |
+//! | `local_node` | the state that all tasks share |
+//! | `service` | what clients, administrators and peers can call |
+//! | `requests`, `handoff` | drive the request path and hinted handoff |
+//! | `cluster` | drives gossip, and keeps the view of ring, members and buckets |
+//! | `maintenance` | drives ring changes, repair and the collection of tombstones |
+//! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
+//! | `telemetry` | log and metrics |
 //!
-//! No protocol is decided here. That is done in `quorum`, `gossip`, `transfer`, `maintenance`, `version` and `ring`, which
-//! know no clock and no socket.
+//! No protocol is decided here. That is done in `crates/protocol`, which knows no clock and no socket.
+//!
+//! People filter logs by target, so a line keeps its `target:` when its module moves.
 
 #![forbid(unsafe_code)]
 
 pub mod cli;
 mod cluster;
 pub mod config;
-mod coordinator;
 mod handoff;
 mod lifecycle;
+mod local_node;
 mod maintenance;
 mod net;
-mod replica;
+mod requests;
 mod service;
 mod store;
 mod system;

@@ -4,9 +4,8 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dynamo_gossip::{
-    Bucket, BucketMode, Creation, Disk, Effect, Effects, Failure, Gossip, Load, Message, PeerState, Phase, Target,
-};
+use dynamo_gossip::{Bucket, BucketMode, Creation, Disk, Effect, Effects, Gossip, Load, Message, Phase, Target};
+use dynamo_request::{Lost, Standing, buckets::BucketSettings, hinted_handoff};
 use dynamo_ring::NodeId;
 use dynamo_storage::{Counters, DiskState, Op};
 use dynamo_version::Mode;
@@ -20,11 +19,11 @@ use tonic::{
 };
 
 use crate::{
-    cluster::{Standing, buckets::BucketSettings, gossip_wire, protocol_version::Versions},
-    coordinator::Coordinator,
-    handoff::HandoffNews,
+    cluster::{gossip_wire, protocol_version::Versions},
+    local_node::LocalNode,
     maintenance::MaintenanceEvent,
-    net::connection_error::{Lost, lost},
+    net::connection_error::lost,
+    requests,
     store::Done,
     tls::{NodeTls, Report},
 };
@@ -38,7 +37,7 @@ const BUCKETS_KEY: &[u8] = b"buckets";
 /// Drives the gossip state machine.
 pub struct Membership {
     machine: Mutex<Gossip>,
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     my_address: String,
     connect_timeout: Duration,
     tls: Option<Arc<NodeTls>>,
@@ -51,14 +50,14 @@ impl Membership {
     /// Creates it around a state machine that knows the configured members.
     pub fn new(
         machine: Gossip,
-        coordinator: Arc<Coordinator>,
+        node: Arc<LocalNode>,
         my_address: String,
         connect_timeout: Duration,
         tls: Option<Arc<NodeTls>>,
     ) -> Arc<Self> {
         let membership = Self {
             machine: Mutex::new(machine),
-            coordinator,
+            node,
             my_address,
             connect_timeout,
             tls,
@@ -69,7 +68,7 @@ impl Membership {
             membership.set_credentials(&tls.report());
         }
         membership.publish_buckets();
-        membership.coordinator.buckets.set_complete(membership.with(Gossip::knows_buckets));
+        membership.node.buckets.set_complete(membership.with(Gossip::knows_buckets));
         Arc::new(membership)
     }
 
@@ -87,7 +86,7 @@ impl Membership {
             if tokio::time::Instant::now() >= next_round {
                 next_round = tokio::time::Instant::now() + interval;
                 self.update_self(|_| {});
-                self.coordinator.adapt_hedging();
+                requests::adapt_hedging(&self.node);
                 self.step(|machine, now, effects| machine.on_tick(now, rand::random(), effects));
             }
         }
@@ -105,11 +104,7 @@ impl Membership {
 
     /// A peer could not be reached.
     pub fn failed(self: &Arc<Self>, id: NodeId, lost: Lost) {
-        let failure = match lost {
-            Lost::Refused | Lost::Ended => Failure::Refused,
-            Lost::Timeout => Failure::Timeout,
-            Lost::Broke => return,
-        };
+        let Some(failure) = lost.failure() else { return };
         self.step(|machine, now, effects| machine.failed(id, failure, now, effects));
     }
 
@@ -130,7 +125,7 @@ impl Membership {
             r: settings.r,
             w: settings.w,
             strict: settings.strict,
-            created: (created_ms, self.coordinator.cluster.me),
+            created: (created_ms, self.node.cluster.me),
         };
         let mut effects = Effects::new();
         let creation = self.machine.lock().create_bucket(bucket, &mut effects);
@@ -171,7 +166,7 @@ impl Membership {
 
     /// This node.
     pub fn me(&self) -> NodeId {
-        self.coordinator.cluster.me
+        self.node.cluster.me
     }
 
     /// The address that this node publishes for its peers.
@@ -188,12 +183,12 @@ impl Membership {
         let mut effects = Effects::new();
         let knows_buckets = {
             let mut machine = self.machine.lock();
-            step(&mut machine, self.coordinator.clock.now_us(), &mut effects);
+            step(&mut machine, self.node.clock.now_us(), &mut effects);
             machine.knows_buckets()
         };
         self.carry_out(effects);
         // The flag is set after the table was published that it describes.
-        self.coordinator.buckets.set_complete(knows_buckets);
+        self.node.buckets.set_complete(knows_buckets);
     }
 
     fn carry_out(self: &Arc<Self>, effects: Effects) {
@@ -224,8 +219,8 @@ impl Membership {
 
     /// Reports what the links observed since the last check: an answer, or silence while requests are waiting.
     fn look_at_links(self: &Arc<Self>) {
-        let (now, patience) = (self.coordinator.clock.now_us(), self.coordinator.times.replica_us);
-        for peer in self.coordinator.cluster.view().peers() {
+        let (now, patience) = (self.node.clock.now_us(), self.node.requests.settings.replica_us);
+        for peer in self.node.cluster.view().peers() {
             let Some(links) = &peer.links else { continue };
             if links.foreground.silent_us(now) > patience {
                 self.failed(peer.id, Lost::Timeout);
@@ -237,19 +232,19 @@ impl Membership {
 
     /// Updates what this node publishes about itself.
     fn update_self(&self, change: impl FnOnce(&mut dynamo_gossip::NodeInfo)) {
-        let counters = self.coordinator.store.counters();
+        let counters = self.node.store.counters();
         let disk = match counters.disk() {
             DiskState::Ok => Disk::Ok,
             DiskState::Full => Disk::Full,
             DiskState::Failing => Disk::Failing,
         };
         let standing = if disk == Disk::Ok { Standing::Up } else { Standing::ReadOnly };
-        self.coordinator.cluster.view().me().set_standing(standing);
+        self.node.cluster.view().me().set_standing(standing);
         let mut load = load(counters);
         // Rounded down to 64 MiB. Otherwise each write to the disk would be news, even those of other programs.
         load.disk_free = load.disk_free >> 26 << 26;
         let mut machine = self.machine.lock();
-        machine.set_load(load, self.coordinator.clock.now_us());
+        machine.set_load(load, self.node.clock.now_us());
         machine.set_self(|info| {
             info.disk = disk;
             change(info);
@@ -258,45 +253,30 @@ impl Membership {
 
     /// Updates the states that requests use from those of gossip.
     fn publish_states(&self) {
-        let view = self.coordinator.cluster.view();
+        let view = self.node.cluster.view();
         let machine = self.machine.lock();
         for (info, detector) in machine.members() {
-            self.coordinator.maintenance.send(MaintenanceEvent::Version(info.id, info.ring_version));
+            self.node.maintenance.send(MaintenanceEvent::Version(info.id, info.ring_version));
             let Some(peer) = view.peer(info.id) else { continue };
             let Some(links) = &peer.links else { continue };
             if !info.peer_addr.is_empty() {
                 links.foreground.set_address(&info.peer_addr);
                 links.background.set_address(&info.peer_addr);
             }
-            let standing = match (detector.state(), info.phase, info.disk) {
-                (PeerState::Up | PeerState::Suspect, Phase::Draining, _) => Standing::Down,
-                (PeerState::Up, _, Disk::Ok) => Standing::Up,
-                (PeerState::Up, ..) => Standing::ReadOnly,
-                (PeerState::Suspect, _, Disk::Ok) => Standing::Suspect,
-                _ => Standing::Down,
-            };
+            let standing = Standing::of(detector.state(), info);
             peer.set_standing(standing);
             if standing != Standing::Down {
                 links.foreground.hurry();
                 links.background.hurry();
             }
             let reachable = standing == Standing::Up;
-            self.coordinator.handoff.send(HandoffNews::Reachable(info.id, reachable));
+            self.node.handoff.send(hinted_handoff::Event::Reachable(info.id, reachable));
         }
     }
 
     fn publish_buckets(&self) {
         let machine = self.machine.lock();
-        self.coordinator.buckets.replace(machine.buckets().iter().map(|bucket| BucketSettings {
-            name: bucket.name.as_str().into(),
-            mode: match bucket.mode {
-                BucketMode::Siblings => Mode::Siblings,
-                BucketMode::LastWriteWins => Mode::LastWriteWins,
-            },
-            r: bucket.r,
-            w: bucket.w,
-            strict: bucket.strict,
-        }));
+        self.node.buckets.replace(machine.buckets().iter().map(BucketSettings::from));
     }
 
     async fn persist_buckets(&self) {
@@ -305,7 +285,7 @@ impl Membership {
         };
         let (done, stored) = oneshot::channel();
         let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(table.encode_to_vec().into()) };
-        if let Err((done, busy)) = self.coordinator.store.submit(op, Done::Task(done)) {
+        if let Err((done, busy)) = self.node.store.submit(op, Done::Task(done)) {
             done.not_taken(busy);
         }
         if let Ok(Err(error)) = stored.await {
@@ -330,7 +310,7 @@ impl Membership {
     fn tell(self: &Arc<Self>, to: Target, message: Message) -> Option<tokio::task::JoinHandle<()>> {
         let permit = self.tells.clone().try_acquire_owned().ok()?;
         let membership = self.clone();
-        Some(self.coordinator.runtime.spawn(async move {
+        Some(self.node.runtime.spawn(async move {
             let outcome = membership.deliver(&to, message).await;
             drop(permit);
             match (outcome, to) {
@@ -364,7 +344,7 @@ impl Membership {
         message: Message,
     ) -> Result<GossipReceipt, Status> {
         let envelope = GossipEnvelope {
-            cluster: self.coordinator.cluster.name.clone(),
+            cluster: self.node.cluster.name.clone(),
             from: gossip_wire::id_to_wire(self.me()),
             from_address: from.to_owned(),
             message: Some(gossip_wire::to_wire(message)),

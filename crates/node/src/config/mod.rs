@@ -18,10 +18,9 @@ mod tls;
 use std::{fmt, path::PathBuf};
 
 use dynamo_ring::NodeId;
-use serde::{Deserialize, Serialize};
-
 pub use files::read;
 pub use load::{ENV_PREFIX, Setting, load};
+use serde::{Deserialize, Serialize};
 pub use sizes::Taken;
 pub use tls::{ClientAuth, TlsConfig, TlsMode};
 

@@ -11,13 +11,10 @@ use std::{
 };
 
 use dynamo_gossip::Phase;
+use dynamo_request::Standing;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{
-    cluster::{Standing, membership::Membership},
-    coordinator::Coordinator,
-    service::http::Readiness,
-};
+use crate::{cluster::membership::Membership, local_node::LocalNode, service::http::Readiness};
 
 /// How often the node checks whether it is done.
 const LOOK: Duration = Duration::from_millis(20);
@@ -31,7 +28,7 @@ pub const PATIENCE_MAX_S: u64 = 3600;
 /// The parts of the node that draining needs.
 pub struct Drain {
     /// For hints and requests.
-    pub coordinator: Arc<Coordinator>,
+    pub node: Arc<LocalNode>,
     /// To tell the peers.
     pub membership: Arc<Membership>,
     /// To tell load balancers.
@@ -51,11 +48,11 @@ impl Drain {
         let mut quiet_since = Instant::now();
         while quiet_since.elapsed() < QUIET && Instant::now() < until {
             sleep(LOOK).await;
-            if self.coordinator.in_flight() > 0 {
+            if self.node.requests.in_flight() > 0 {
                 quiet_since = Instant::now();
             }
         }
-        let (hints, requests) = (self.coordinator.store.counters().hints(), self.coordinator.in_flight());
+        let (hints, requests) = (self.node.store.counters().hints(), self.node.requests.in_flight());
         tracing::info!(target: "dynamo_node::handover", hints, requests, "handed over: waiting to be told to stop");
         format!(
             "handed over: {hints} hints are held still, for nodes that are down, and {requests} requests are in \
@@ -66,10 +63,10 @@ impl Drain {
     /// The number of hints that can be delivered: those for nodes that are up, and for nodes that have left the ring,
     /// whose keys have other homes now.
     fn deliverable(&self) -> u64 {
-        let view = self.coordinator.cluster.view();
-        let held = self.coordinator.store.counters().hints_by_target();
+        let view = self.node.cluster.view();
+        let held = self.node.store.counters().hints_by_target();
         let up =
-            |id| view.ring.member(id).is_none() || view.peer(id).is_some_and(|peer| peer.standing() == Standing::Up);
+            |id| view.ring().member(id).is_none() || view.peer(id).is_some_and(|peer| peer.standing() == Standing::Up);
         held.iter().filter(|(target, _)| up(**target)).map(|(_, held)| held.count).sum()
     }
 }

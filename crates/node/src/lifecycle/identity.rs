@@ -6,8 +6,12 @@
 //! as long as it runs. If a second process is started on the directory by mistake, it raises no number.
 
 use std::{
-    fs::{self, File},
-    io::{self, Write},
+    fs::{
+        File, {self},
+    },
+    io::{
+        Write, {self},
+    },
     path::{Path, PathBuf},
 };
 

@@ -6,7 +6,7 @@ use anyhow::{Context, anyhow};
 use dynamo_gossip::{Gossip, NodeInfo, Phase, Settings as GossipSettings};
 use dynamo_maintenance::Started;
 use dynamo_process::metrics::Metrics;
-use dynamo_quorum::Durability;
+use dynamo_request::{Class, Durability, Lost, Standing, coordinator, hinted_handoff};
 use dynamo_ring::{
     NodeId,
     ring_config::{Gone, RingConfig},
@@ -15,7 +15,6 @@ use dynamo_storage::{
     DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
     engine::MemoryEngine,
 };
-use dynamo_transfer::DeliverySettings;
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::ReplicaReply;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
@@ -23,38 +22,49 @@ use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use crate::{
     cluster::{
-        Cluster, Standing, View,
+        Cluster, View,
         buckets::Buckets,
-        membership::{self, Membership},
+        membership::{
+            Membership, {self},
+        },
         protocol_version::Versions,
         ring_mark::RingMark,
     },
     config::{Config, DurabilityKind, EngineKind, MemberConfig},
-    coordinator::{Coordinator, Parts, RequestLimits, RequestTimes},
-    handoff::{self, Handoff, HandoffEvents, HandoffNews},
+    handoff::{
+        HandoffInbox, HandoffQueue, {self},
+    },
     lifecycle::{
         drain::Drain,
-        identity::{self, Home, Identity},
+        identity::{
+            Home, Identity, {self},
+        },
         startup_peers::StartupPeers,
     },
-    maintenance::{self, Line, MaintenanceEvent, MaintenanceQueue, MaintenanceTask},
+    local_node::LocalNode,
+    maintenance::{
+        Line, MaintenanceEvent, MaintenanceQueue, MaintenanceTask, {self},
+    },
     net::{
-        connection_error::Lost,
         graceful_close::GracefulClose,
-        link::{Class, LinkEvents, StreamIdentity},
+        link::{LinkEvents, StreamIdentity},
         listen::listen,
         peers::Network,
     },
-    replica::Replicas,
+    requests::{self, NodeHost, Requests},
     service::{
-        http::{self, Readiness},
+        http::{
+            Readiness, {self},
+        },
         ports::{Clients, serve_clients, serve_peers},
         ring::RingService,
     },
     store::LocalStore,
     system::{clock::Clock, files_open::FilesOpen},
     telemetry::metrics::NodeMetrics,
-    tls::{self, NodeTls, Signer},
+    tls::{
+        NodeTls, Signer, {self},
+    },
 };
 
 /// Why a node has ended.
@@ -95,7 +105,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
     let metrics = recorder();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
     let start = (start, (born, found.new), stand_in);
-    let mut node = Node::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
+    let mut node = Assembly::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
     node.signer = secured.and_then(|(_, signer)| signer);
     let outcome = node.serve(&config, listeners, metrics, stop).await;
     tokio::task::spawn_blocking(move || store.close()).await.context("closing the store")?;
@@ -236,19 +246,19 @@ fn recorder() -> Metrics {
     HANDLE.get_or_init(install).clone()
 }
 
-struct Node {
-    coordinator: Arc<Coordinator>,
+struct Assembly {
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
-    handoff: Handoff,
+    handoff: HandoffInbox,
     keeping: MaintenanceTask,
     network: Arc<Network>,
-    handoff_events: HandoffEvents,
+    handoff_events: HandoffQueue,
     maintenance_events: MaintenanceQueue,
     tls: Option<Arc<NodeTls>>,
     signer: Option<Signer>,
 }
 
-impl Node {
+impl Assembly {
     fn assemble(
         config: &Config,
         me: &MemberConfig,
@@ -266,27 +276,26 @@ impl Node {
         let network = Network::new(id, stream, clock, tokio::runtime::Handle::current());
         let ids: Vec<NodeId> = first.ring().members().iter().map(|member| member.id).collect();
         let peers = network.set(ids, |id| configured_address(config, id));
-        let cluster = Cluster::new(name, id, View::new(first.ring().clone(), peers, id), mark);
-        let (handoff_events, inbox) = handoff::channel();
+        let cluster = Cluster::new(name, id, View::new(first.clone(), peers, id), mark);
+        let (handoff_events, handoff) = handoff::channel();
         let (maintenance_events, maintenance_inbox) = maintenance::channel();
-        let coordinator = Coordinator::new(Parts {
+        let node = Arc::new(LocalNode {
             cluster: Arc::new(cluster),
-            buckets: Arc::new(Buckets::new()),
+            buckets: Buckets::default(),
             contexts: ContextCodec::new(&secret(config), &config.cluster.name),
             store: store.clone(),
             handoff: handoff_events.clone(),
             maintenance: maintenance_events.clone(),
-            limits: limits(config),
-            times: times(config),
-            durability: durability(config),
+            limits: config.limits.clone(),
+            requests: Requests::new(request_settings(config)),
             clock,
-            metrics: Arc::new(NodeMetrics::new()),
+            metrics: NodeMetrics::new(),
             runtime: tokio::runtime::Handle::current(),
         });
         let (incarnation, background) = (identity.incarnation, config.background.clone());
         let collect_every_us = config.tombstones.collect_every_s * 1_000_000;
         let start = maintenance::Start { incarnation, first, background, collect_every_us, started, born, empty };
-        let maintenance = maintenance::open(&coordinator, &start)?;
+        let maintenance = maintenance::open(&node, &start)?;
         let (version, ring_config, _) = maintenance::known(&maintenance);
         let gone = Gone { id, incarnation: identity.incarnation };
         // A member with another incarnation has not left. Its disk is an old copy, and the other nodes will report
@@ -310,29 +319,19 @@ impl Node {
         let known = known.map(|member| configured_info(config, member)).collect();
         let mut machine = Gossip::new(info, identity.generation, config.cluster.seeds.clone(), known, settings);
         machine.restore_buckets(membership::stored_buckets(&store));
-        let membership = Membership::new(machine, coordinator.clone(), address, connect_timeout, tls.clone());
-        coordinator.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
-        let delivery = DeliverySettings {
-            window: config.handoff.window,
-            page: config.handoff.window * 2,
-            bytes_per_s: config.handoff.bytes_per_s,
-            burst_bytes: config.handoff.bytes_per_s / 4,
-            backoff_min_us: 100_000,
-            backoff_max_us: 10_000_000,
-            confirm_timeout_us: config.timeouts.request_ms * 1000,
-        };
-        let handoff = Handoff::new(coordinator.clone(), inbox, delivery);
+        let membership = Membership::new(machine, node.clone(), address, connect_timeout, tls.clone());
+        node.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
         let queue = (maintenance_events.clone(), maintenance_inbox);
         let keeping = MaintenanceTask::new(
             maintenance,
-            coordinator.clone(),
+            node.clone(),
             membership.clone(),
             network.clone(),
             queue,
             (incarnation, stand_in),
         );
         let signer = None;
-        Ok(Self { coordinator, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer })
+        Ok(Self { node, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer })
     }
 
     async fn serve(
@@ -342,28 +341,19 @@ impl Node {
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<Line> {
-        let Self {
-            coordinator,
-            membership,
-            handoff,
-            keeping,
-            network,
-            handoff_events,
-            maintenance_events,
-            tls,
-            signer,
-        } = self;
+        let Self { node, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer } =
+            self;
         // The tasks run until the requests in flight are done, which is after `stop` turns true.
         let (ended, end) = watch::channel(false);
         let mut tasks = JoinSet::new();
         let events: Arc<dyn LinkEvents> = Arc::new(Events {
-            coordinator: coordinator.clone(),
+            node: node.clone(),
             membership: membership.clone(),
             handoff: handoff_events,
             maintenance: maintenance_events.clone(),
         });
         let ring_admin = RingService::new(
-            coordinator.clone(),
+            node.clone(),
             membership.clone(),
             maintenance_events.clone(),
             keeping.status(),
@@ -371,11 +361,11 @@ impl Node {
         );
         let mut line = keeping.line();
         tasks.spawn(keeping.run(end.clone()));
-        tasks.spawn(coordinator.clone().run_ticker(end.clone()));
-        tasks.spawn(handoff.run(end.clone()));
+        tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
+        tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
         let interval = Duration::from_millis(config.gossip.interval_ms);
         tasks.spawn(membership.clone().run(interval, end.clone()));
-        tasks.spawn(upkeep(metrics.clone(), coordinator.clone(), end.clone()));
+        tasks.spawn(upkeep(metrics.clone(), node.clone(), end.clone()));
         if let Some(tls) = &tls {
             let every = Duration::from_millis(config.tls.reload_ms);
             tasks.spawn(tls::watch(tls.clone(), membership.clone(), every, end.clone()));
@@ -390,7 +380,7 @@ impl Node {
         let (sessions, links) = (GracefulClose::default(), GracefulClose::default());
         let clients = Clients {
             limits: config.limits.clone(),
-            coordinator: coordinator.clone(),
+            node: node.clone(),
             membership: membership.clone(),
             ring: ring_admin,
             sessions: sessions.clone(),
@@ -399,16 +389,14 @@ impl Node {
         servers.spawn(serve_clients(listeners.client, clients, health));
         servers.spawn(serve_peers(
             listeners.peer,
-            coordinator.cluster.clone(),
-            Replicas::new(coordinator.clone(), maintenance_events),
+            node.clone(),
             membership.clone(),
             links.clone(),
             tls.as_ref().map(NodeTls::for_peers),
         ));
         // Served from the first moment, because kubelet checks at once whether the process answers.
         let metrics = tls.is_none().then_some(metrics);
-        let drain_hook =
-            Drain { coordinator: coordinator.clone(), membership: membership.clone(), readiness: readiness.clone() };
+        let drain_hook = Drain { node: node.clone(), membership: membership.clone(), readiness: readiness.clone() };
         let http = http::serve(listeners.http, metrics, drain_hook, end.clone());
         tasks.spawn(async move {
             http.await
@@ -419,12 +407,12 @@ impl Node {
         network.start(events);
         // Peers that are up soon report what they remember about this disk. The node does not wait for the others.
         let patience = Duration::from_millis(config.timeouts.connect_ms);
-        let peers = StartupPeers { coordinator: &coordinator, membership: &membership, answered: &answered, patience };
+        let peers = StartupPeers { node: &node, membership: &membership, answered: &answered, patience };
         tokio::select! {
             () = peers.wait(&mut line) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
-        coordinator.open();
+        node.requests.open();
         if readiness.is_starting().await {
             membership.announce(Phase::Serving).await;
             readiness.ready().await;
@@ -451,8 +439,8 @@ impl Node {
         readiness.draining().await;
         let announced = membership.announce(Phase::Draining);
         let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
-        coordinator.stop();
-        let drained = drain(&coordinator, Duration::from_millis(config.timeouts.drain_ms));
+        node.requests.stop();
+        let drained = drain(&node, Duration::from_millis(config.timeouts.drain_ms));
         tokio::join!(drained, sessions.end(CLOSE_WAIT));
         // Only now: clients' requests may have needed peers, and the requests of peers are answered by now.
         links.end(CLOSE_WAIT).await;
@@ -469,37 +457,30 @@ impl Node {
 /// A client or peer that reads its answers closes its connection at once. Others are not waited for.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
-async fn drain(coordinator: &Coordinator, patience: Duration) {
+async fn drain(node: &LocalNode, patience: Duration) {
     let until = tokio::time::Instant::now() + patience;
-    while coordinator.in_flight() > 0 && tokio::time::Instant::now() < until {
+    while node.requests.in_flight() > 0 && tokio::time::Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    if coordinator.in_flight() > 0 {
+    if node.requests.in_flight() > 0 {
         tracing::warn!(
             target: "dynamo_node::server",
-            requests = coordinator.in_flight(),
+            requests = node.requests.in_flight(),
             "requests were not finished in time; their clients see the connection close"
         );
     }
 }
 
-fn limits(config: &Config) -> RequestLimits {
-    let limits = &config.limits;
-    RequestLimits {
+fn request_settings(config: &Config) -> dynamo_request::Settings {
+    let (limits, timeouts) = (&config.limits, &config.timeouts);
+    dynamo_request::Settings {
         key_bytes: limits.key_bytes,
         value_bytes: limits.value_bytes,
-        batch_items: limits.batch_items,
-        session_inflight: limits.session_inflight,
-        inflight: limits.inflight,
-    }
-}
-
-fn times(config: &Config) -> RequestTimes {
-    let timeouts = &config.timeouts;
-    RequestTimes {
+        in_flight: limits.inflight,
         deadline_us: timeouts.request_ms * 1000,
         replica_us: timeouts.replica_ms * 1000,
         hedge_us: (timeouts.hedge_ms > 0).then_some(timeouts.hedge_ms * 1000),
+        durability: durability(config),
     }
 }
 
@@ -558,9 +539,9 @@ fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
 }
 
 struct Events {
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
-    handoff: HandoffEvents,
+    handoff: HandoffQueue,
     maintenance: MaintenanceQueue,
 }
 
@@ -571,40 +552,40 @@ impl LinkEvents for Events {
         }
         // If only the background stream was broken, the peer's state has not changed, and no other event would report
         // that it is reachable.
-        let view = self.coordinator.cluster.view();
+        let view = self.node.cluster.view();
         if view.peer(peer).is_some_and(|peer| peer.standing() == Standing::Up) {
-            self.handoff.send(HandoffNews::Reachable(peer, true));
+            self.handoff.send(hinted_handoff::Event::Reachable(peer, true));
         }
     }
 
     fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
         match class {
-            Class::Foreground => self.coordinator.on_reply(peer, reply),
+            Class::Foreground => coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node)),
             Class::Background if MaintenanceQueue::is_own(&reply) => {
                 self.maintenance.send(MaintenanceEvent::Reply(reply))
             }
-            Class::Background => self.handoff.send(HandoffNews::Reply(reply)),
+            Class::Background => self.handoff.send(hinted_handoff::Event::Reply(reply)),
         }
     }
 
     fn down(&self, peer: NodeId, class: Class, lost: Lost) {
         if class == Class::Foreground {
             self.membership.failed(peer, lost);
-            self.coordinator.peer_lost(peer, lost);
+            requests::peer_lost(&self.node, peer, lost);
         } else {
-            self.handoff.send(HandoffNews::Reachable(peer, false));
+            self.handoff.send(hinted_handoff::Event::Reachable(peer, false));
             self.maintenance.send(MaintenanceEvent::Lost(peer));
         }
     }
 }
 
-async fn upkeep(metrics: Metrics, coordinator: Arc<Coordinator>, mut stop: watch::Receiver<bool>) {
+async fn upkeep(metrics: Metrics, node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(Duration::from_secs(1)) => {}
         }
         metrics.run_upkeep();
-        coordinator.metrics.sample(coordinator.in_flight(), &coordinator.store);
+        node.metrics.sample(node.requests.in_flight(), &node.store);
     }
 }

@@ -5,12 +5,13 @@
 use std::time::Duration;
 
 use dynamo_gossip::PeerState;
+use dynamo_request::Standing;
 use dynamo_ring::NodeId;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
-    cluster::{Peer, Standing, membership::Membership},
-    coordinator::Coordinator,
+    cluster::{Peer, membership::Membership},
+    local_node::LocalNode,
     maintenance::Line,
 };
 
@@ -19,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(5);
 
 /// A starting node, and what it knows about its peers.
 pub struct StartupPeers<'a> {
-    pub coordinator: &'a Coordinator,
+    pub node: &'a LocalNode,
     pub membership: &'a Membership,
     /// The peers that have already answered.
     pub answered: &'a [NodeId],
@@ -49,14 +50,14 @@ impl StartupPeers<'_> {
     }
 
     async fn until(&self, holds: impl Fn(&Peer) -> bool) {
-        while !self.coordinator.cluster.view().peers().iter().all(|peer| holds(peer)) {
+        while !self.node.cluster.view().peers().iter().all(|peer| holds(peer)) {
             tokio::time::sleep(LOOK).await;
         }
     }
 
     fn is_alone(&self) -> bool {
-        let has_peers = self.coordinator.cluster.view().peers().len() > 1;
-        has_peers && self.membership.with(|machine| machine.suspects_itself(self.coordinator.clock.now_us()))
+        let has_peers = self.node.cluster.view().peers().len() > 1;
+        has_peers && self.membership.with(|machine| machine.suspects_itself(self.node.clock.now_us()))
     }
 
     /// Whether the peer has answered and is not connected yet.

@@ -96,7 +96,7 @@ impl MaintenanceTask {
                 self.drive(|maintenance, at, effects| maintenance.look(request, at, effects));
             }
             Asked::Watch => {
-                let until = self.coordinator.clock.now_us() + WATCH_US;
+                let until = self.node.clock.now_us() + WATCH_US;
                 self.maintenance.watch(until);
             }
         }

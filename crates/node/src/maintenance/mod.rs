@@ -14,27 +14,27 @@ use std::{
     time::Duration,
 };
 
+use admin::Looking;
+pub use admin::{Asked, Looked, MaintenanceStatus};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_maintenance::{
     Answer, ChangeError, Effect, Effects, Found, Maintenance, Question, Settings, Situation, Started, StoreDone,
     Superseded,
 };
+use dynamo_request::{Class, hinted_handoff};
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
-use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
-
-use admin::Looking;
-pub use admin::{Asked, Looked, MaintenanceStatus};
 pub use store::Pending;
+use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
 
 use crate::{
     cluster::{View, membership::Membership},
     config::BackgroundConfig,
-    coordinator::Coordinator,
+    local_node::LocalNode,
     maintenance::store::LocalTrees,
-    net::{link::Class, peers::Network},
+    net::peers::Network,
     telemetry::latency::Fared,
 };
 
@@ -106,7 +106,7 @@ pub fn channel() -> (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>
 /// The task.
 pub struct MaintenanceTask {
     maintenance: Maintenance,
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
     network: Arc<Network>,
     events: MaintenanceQueue,
@@ -165,9 +165,9 @@ pub enum Line {
 ///
 /// # Errors
 /// The state can't be used.
-pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Maintenance> {
-    let (kept, [starts, clear, lots]) = store::kept(coordinator, &start.first)?;
-    let shape = coordinator.store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
+pub fn open(node: &LocalNode, start: &Start) -> anyhow::Result<Maintenance> {
+    let (kept, [starts, clear, lots]) = store::kept(node, &start.first)?;
+    let shape = node.store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
     let comparison = ComparisonSettings::new(dynamo_storage::key::tree_hash, shape);
     let answering =
         AnsweringSettings { exchange: comparison.exchange, jobs_max: 256, jobs_per_peer_max: 64, bytes_max: 2 << 20 };
@@ -201,8 +201,8 @@ pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Maintena
         ask_sealed_us: 20_000,
         collect_every_us: start.collect_every_us,
     };
-    let me = coordinator.cluster.me;
-    let now = coordinator.clock.now_us();
+    let me = node.cluster.me;
+    let now = node.clock.now_us();
     let mut maintenance = Maintenance::new(me, start.incarnation, &start.first, &kept, settings, (now, rand::random()))
         .map_err(|error| anyhow::anyhow!(error))?;
     let (starts, clear, lots) = (starts.as_ref(), clear.as_ref(), lots.as_ref());
@@ -216,21 +216,21 @@ impl MaintenanceTask {
     /// The task around a keeper.
     pub fn new(
         maintenance: Maintenance,
-        coordinator: Arc<Coordinator>,
+        node: Arc<LocalNode>,
         membership: Arc<Membership>,
         network: Arc<Network>,
         (events, inbox): (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>),
         names: (u64, u64),
     ) -> Self {
         let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
-        coordinator.cluster.set_whole(Arc::new(maintenance.whole().to_vec()));
-        coordinator.cluster.set_in_doubt(maintenance.in_doubt());
+        node.cluster.set_whole(Arc::new(maintenance.whole().to_vec()));
+        node.cluster.set_in_doubt(maintenance.in_doubt());
         // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
         // one that is done.
         membership.set_upkeep(maintenance.leftovers() as u32, maintenance.refilling() as u32);
         Self {
             maintenance,
-            coordinator,
+            node,
             membership,
             network,
             events,
@@ -266,11 +266,11 @@ impl MaintenanceTask {
             let pause = if self.maintenance.is_busy() { TICK_BUSY } else { TICK };
             // The pause counts from the last time that the keeper got the time, not from the last event. Under a
             // steady stream of events, time has to pass as well.
-            let passed = self.coordinator.clock.now_us().saturating_sub(self.told_us);
+            let passed = self.node.clock.now_us().saturating_sub(self.told_us);
             let left = pause.saturating_sub(Duration::from_micros(passed));
             if left.is_zero() {
                 self.on_time();
-                self.told_us = self.coordinator.clock.now_us();
+                self.told_us = self.node.clock.now_us();
                 continue;
             }
             tokio::select! {
@@ -283,39 +283,39 @@ impl MaintenanceTask {
     }
 
     fn on_time(&mut self) {
-        let now = self.coordinator.clock.now_us();
+        let now = self.node.clock.now_us();
         let late: Vec<u64> =
             self.asked.iter().filter(|(_, (_, since))| since + LOST_US < now).map(|(id, _)| *id).collect();
         for id in late {
             self.answered(id, None);
         }
         let reachable = self.reachable();
-        let needed = self.coordinator.buckets.homes_needed(self.coordinator.cluster.view().ring.n());
-        let durable = self.coordinator.store.counters().synced();
+        let needed = self.node.buckets.homes_needed(self.node.cluster.view().ring().n());
+        let durable = self.node.store.counters().synced();
         self.drive(|maintenance, at, effects| {
             maintenance.on_durable(durable);
             maintenance.on_reachable(reachable, needed, at, effects);
             maintenance.on_time(at, effects);
         });
-        self.coordinator.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
+        self.node.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
         if now >= self.next_sample_us {
             self.next_sample_us = now + SAMPLE_US;
-            match self.coordinator.metrics.foreground(self.maintenance.foreground_watch(), now) {
+            match self.node.metrics.foreground(self.maintenance.foreground_watch(), now) {
                 Fared::NotKnown => {}
                 Fared::Silent => self.maintenance.on_foreground(None, now),
                 Fared::P99(us) => self.maintenance.on_foreground(Some(us), now),
             }
             let (slices, stalest) = (self.maintenance.slices(now), self.maintenance.stalest_us(now));
-            self.coordinator.metrics.background(&slices, stalest, self.maintenance.scrubbing());
+            self.node.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
         self.membership.set_upkeep(status.leftovers as u32, status.refilling as u32);
-        self.coordinator.metrics.keeping(&status);
+        self.node.metrics.keeping(&status);
     }
 
     /// The peers whose background stream is open.
     fn reachable(&self) -> BTreeSet<NodeId> {
-        let view = self.coordinator.cluster.view();
+        let view = self.node.cluster.view();
         let open =
             |peer: &&Arc<crate::cluster::Peer>| peer.links.as_ref().is_some_and(|links| links.background.is_open());
         view.peers().iter().filter(open).map(|peer| peer.id).collect()
@@ -376,9 +376,9 @@ impl MaintenanceTask {
     }
 
     fn drive(&mut self, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
-        let coordinator = self.coordinator.clone();
-        let trees = LocalTrees(&coordinator.store);
-        let now = coordinator.clock.now_us();
+        let node = self.node.clone();
+        let trees = LocalTrees(&node.store);
+        let now = node.clock.now_us();
         let mut effects = Effects::new();
         step(&mut self.maintenance, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
@@ -397,9 +397,9 @@ impl MaintenanceTask {
     /// Chooses the incarnation for new versions. The disk's own is used only while it is known that no other disk uses
     /// it.
     fn look_at_line(&self) {
-        self.coordinator.cluster.set_in_doubt(self.maintenance.in_doubt());
+        self.node.cluster.set_in_doubt(self.maintenance.in_doubt());
         let (life, stand_in) = self.names;
-        self.coordinator.store.set_incarnation(if self.maintenance.mints() { life } else { stand_in });
+        self.node.store.set_incarnation(if self.maintenance.mints() { life } else { stand_in });
         let now = match self.maintenance.superseded() {
             Some(superseded) => Line::Superseded(*superseded),
             None if self.maintenance.is_to_be_emptied() => Line::Outlived,
@@ -421,9 +421,9 @@ impl MaintenanceTask {
                         answer(id, place, &said);
                     }
                 }
-                Effect::Store { ticket, what } => Pending::begin(&self.coordinator, &self.events, ticket, what),
+                Effect::Store { ticket, what } => Pending::begin(&self.node, &self.events, ticket, what),
                 Effect::Adopt { version, ring_config } => self.adopt(version, &ring_config),
-                Effect::Whole(whole) => self.coordinator.cluster.set_whole(whole),
+                Effect::Whole(whole) => self.node.cluster.set_whole(whole),
                 Effect::Looked { request, result } => {
                     if let Some(waiting) = self.looks.remove(&request) {
                         let status = self.publish();
@@ -440,11 +440,11 @@ impl MaintenanceTask {
     }
 
     fn ask(&mut self, to: NodeId, call: u64, question: Question) {
-        self.asked.insert(call, (to, self.coordinator.clock.now_us()));
-        let view = self.coordinator.cluster.view();
+        self.asked.insert(call, (to, self.node.clock.now_us()));
+        let view = self.node.cluster.view();
         let keep = KeepQuestion { question: question.encode().into() };
         let request = Some(replica_request::Request::Keep(keep));
-        let request = ReplicaRequest { id: call | MARK, epoch: view.ring.epoch(), request };
+        let request = ReplicaRequest { id: call | MARK, epoch: view.ring().epoch(), request };
         let links = view.peer(to).and_then(|peer| peer.links.as_ref());
         if links.is_none_or(|links| links.of(Class::Background).send(request).is_err()) {
             self.unsent.push(call);
@@ -456,9 +456,9 @@ impl MaintenanceTask {
         let ring = ring_config.ring().clone();
         let settled = ring_config.change().is_none();
         tracing::info!(target: "dynamo_node::keeping", version, epoch = ring.epoch(), members = ring.members().len(), settled, "the ring has changed");
-        self.coordinator.cluster.adopt(view(&self.network, &self.membership, ring_config));
+        self.node.cluster.adopt(view(&self.network, &self.membership, ring_config));
         self.membership.ring_changed(ring.epoch(), version);
-        self.coordinator.handoff.ring_changed();
+        self.node.handoff.send(hinted_handoff::Event::RingChanged);
         self.publish();
     }
 
@@ -476,8 +476,7 @@ pub fn view(network: &Network, membership: &Membership, ring_config: &RingConfig
     let joining = ring_config.change().map(|change| change.members.clone()).unwrap_or_default();
     let ids: Vec<NodeId> = ring.members().iter().chain(&joining).map(|member| member.id).collect();
     let peers = network.set(ids, |id| membership.address(id));
-    let view = View::new(ring, peers, network.me()).with_leavers(ring_config.leavers().iter().copied().collect());
-    view.with_floor(ring_config.last_barrier().epoch)
+    View::new(ring_config.clone(), peers, network.me())
 }
 
 fn answer(id: u64, place: OwnedPermit<ReplicaReply>, answer: &Answer) {

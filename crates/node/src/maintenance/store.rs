@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::{MaintenanceEvent, MaintenanceQueue};
 use crate::{
-    coordinator::Coordinator,
+    local_node::LocalNode,
     store::{Done, LocalStore},
 };
 
@@ -32,14 +32,14 @@ impl Trees for LocalTrees<'_> {
 ///
 /// # Errors
 /// It can't be read.
-pub fn kept(coordinator: &Coordinator, first: &RingConfig) -> anyhow::Result<(Kept, [Option<Bytes>; 3])> {
-    let get = |key: &str| match coordinator.store.read_now(&Read::Meta { key: meta_key(key) }) {
+pub fn kept(node: &LocalNode, first: &RingConfig) -> anyhow::Result<(Kept, [Option<Bytes>; 3])> {
+    let get = |key: &str| match node.store.read_now(&Read::Meta { key: meta_key(key) }) {
         Ok(Outcome::Meta(value)) => Ok(value),
         Ok(_) => unreachable!("meta is answered with meta"),
         Err(error) => Err(anyhow::Error::new(error).context("the ring's value on this disk can't be read")),
     };
     let [state, known, lives, whole, starts, clear, lots] = KEYS.map(get);
-    let fences = first.ring().partitions().iter().map(|partition| coordinator.store.fence(partition)).collect();
+    let fences = first.ring().partitions().iter().map(|partition| node.store.fence(partition)).collect();
     let register = registry::Kept { state: state?, known: known?, lives: lives? };
     Ok((Kept { register, whole: whole?, fences }, [starts?, clear?, lots?]))
 }
@@ -60,17 +60,17 @@ impl std::fmt::Debug for MaintenanceQueue {
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
-    pub fn begin(coordinator: &Arc<Coordinator>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
+    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
         if let StoreAsk::Spent { retired, .. } = &ask
             && retired.is_empty()
-            && coordinator.store.counters().tombstones() == 0
+            && node.store.counters().tombstones() == 0
         {
             // If no key was ever deleted and no node is gone, few names can be removed. Reading all records for them
             // is not worth it.
             let nothing = StoreDone::Spent { items: vec![], go_on: None, bytes: 0 };
             return events.send(MaintenanceEvent::Stored(ticket, nothing));
         }
-        let mode_of = |bucket: &str| coordinator.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
+        let mode_of = |bucket: &str| node.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
         let (task, asked) = match Task::begin(ask, mode_of) {
             Ok(begun) => begun,
             Err(done) => return events.send(MaintenanceEvent::Stored(ticket, done)),
@@ -79,8 +79,8 @@ impl Pending {
         for asked in asked {
             let done = Done::Maintenance(pending.clone());
             let taken = match asked {
-                Asked::Op(op) => coordinator.store.submit(op, done),
-                Asked::Read(read) => coordinator.store.read(read, done),
+                Asked::Op(op) => node.store.submit(op, done),
+                Asked::Read(read) => node.store.read(read, done),
             };
             if let Err((done, busy)) = taken {
                 done.not_taken(busy);

@@ -6,24 +6,13 @@
 
 use std::{
     error::Error,
-    io::{self, ErrorKind},
+    io::{
+        ErrorKind, {self},
+    },
 };
 
+use dynamo_request::Lost;
 use tonic::{Code, ConnectError, Status};
-
-/// Why a connection failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lost {
-    /// Nothing listens there, the peer closed the connection, or it refuses this node. No request can be sent there.
-    Refused,
-    /// There was no answer in time, no route or no address. The peer may be well.
-    Timeout,
-    /// The connection was open, and the peer ended it in order. It has begun none of the requests without a reply.
-    Ended,
-    /// The connection was open, and broke. The next attempt to connect shows whether the peer runs. A node that was
-    /// paused finds all its connections broken, and all its peers well.
-    Broke,
-}
 
 /// Classifies the error of a call or a connection.
 pub fn lost(status: &Status) -> Lost {

@@ -16,6 +16,7 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use dynamo_frames::{Call, Exchange, Incoming, Limits, Opened, Queue};
+use dynamo_request::{Class, Lost, Unsent};
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA, RING_METADATA,
@@ -31,7 +32,7 @@ use tonic::{Code, ConnectError, Status};
 
 use crate::{
     cluster::{protocol_version::Versions, ring_mark::RingMark},
-    net::connection_error::{Lost, lost},
+    net::connection_error::lost,
     system::clock::Clock,
     tls::{NodeTls, Socket},
 };
@@ -46,15 +47,6 @@ const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, silence: Dura
 const RECONNECT_MIN: Duration = Duration::from_millis(50);
 const RECONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// What a link is used for. Hints have their own links, so that they do not delay requests that a client waits for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
-    /// Requests that a client waits for, and read repair.
-    Foreground,
-    /// Hinted handoff and the node's maintenance.
-    Background,
-}
-
 /// Receives the events of a link. Called on the link's task, so it must not block.
 pub trait LinkEvents: Send + Sync + 'static {
     /// The stream to the peer is open.
@@ -64,10 +56,6 @@ pub trait LinkEvents: Send + Sync + 'static {
     /// The stream is closed, or could not be opened. No reply will come to what was sent before.
     fn down(&self, peer: NodeId, class: Class, lost: Lost);
 }
-
-/// The request was not sent, because the link is down or its queue is full.
-#[derive(Debug)]
-pub struct Unsent;
 
 /// A link to a peer. Its task runs until the node stops or the link is retired.
 pub struct Link {
@@ -101,14 +89,6 @@ impl Link {
             retired: watch::Sender::new(false),
             hurry: Notify::new(),
         }
-    }
-
-    /// A link without a connection, whose stream counts as open or not.
-    #[cfg(test)]
-    pub fn idle(peer: NodeId, open: bool) -> Self {
-        let link = Self::new(peer, Class::Foreground, String::new(), Clock::default());
-        link.sender.store(open.then(|| Arc::new(mpsc::channel(1).0)));
-        link
     }
 
     /// Queues a request. Never waits.

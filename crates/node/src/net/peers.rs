@@ -6,13 +6,14 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use dynamo_request::Class;
 use dynamo_ring::NodeId;
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::watch};
 
 use crate::{
     cluster::{Links, Peer},
-    net::link::{Class, Link, LinkEvents, StreamIdentity},
+    net::link::{Link, LinkEvents, StreamIdentity},
     system::clock::Clock,
 };
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dynamo_gossip::{Creation, Detector, Disk, NodeInfo, PeerState, Phase};
+use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{
     CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse, DescribeRingResponse,
@@ -12,35 +13,32 @@ use dynamo_wire::v1::{
 use tonic::{Request, Response, Status};
 
 use crate::{
-    cluster::{
-        buckets::BucketSettings,
-        membership::{self, Membership},
+    cluster::membership::{
+        Membership, {self},
     },
-    coordinator::{
-        Coordinator,
-        reply::{Refused, status},
-    },
+    local_node::LocalNode,
+    requests::reply::status,
     system::clock::Clock,
 };
 
 /// Serves `dynamo.v1.Admin`.
 pub struct AdminService {
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
 }
 
 impl AdminService {
     /// The service of the node with this coordinator and membership.
-    pub fn new(coordinator: Arc<Coordinator>, membership: Arc<Membership>) -> Self {
-        Self { coordinator, membership }
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
+        Self { node, membership }
     }
 
     fn node_status(&self, info: &NodeInfo, detector: &Detector) -> NodeStatus {
-        let me = info.id == self.coordinator.cluster.me;
-        let now = self.coordinator.clock.now_us();
+        let me = info.id == self.node.cluster.me;
+        let now = self.node.clock.now_us();
         let last_heard_ms = if me { 0 } else { now.saturating_sub(detector.heard_us()) / 1000 };
         // Gossip's copy of this node's own figures is a round old.
-        let load = if me { membership::load(self.coordinator.store.counters()) } else { info.load };
+        let load = if me { membership::load(self.node.store.counters()) } else { info.load };
         NodeStatus {
             id: info.id.to_string(),
             name: info.name.clone(),
@@ -91,9 +89,9 @@ pub fn state_name(state: PeerState, phase: Phase) -> &'static str {
 }
 
 /// The ring, with what is known about its members.
-pub fn describe_ring(coordinator: &Coordinator, membership: &Membership) -> DescribeRingResponse {
-    let view = coordinator.cluster.view();
-    let ring = &view.ring;
+pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingResponse {
+    let view = node.cluster.view();
+    let ring = &view.ring();
     let mut tokens = vec![0; ring.members().len()];
     ring.owners().iter().for_each(|owner| tokens[usize::from(*owner)] += 1);
     let members = membership.with(|machine| {
@@ -115,7 +113,7 @@ pub fn describe_ring(coordinator: &Coordinator, membership: &Membership) -> Desc
             .collect()
     });
     DescribeRingResponse {
-        cluster: coordinator.cluster.name.clone(),
+        cluster: node.cluster.name.clone(),
         epoch: ring.epoch(),
         partitions: ring.partitions().get(),
         replicas: ring.n().into(),
@@ -127,12 +125,12 @@ pub fn describe_ring(coordinator: &Coordinator, membership: &Membership) -> Desc
 #[tonic::async_trait]
 impl Admin for AdminService {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        let me = self.coordinator.cluster.me;
-        let view = self.coordinator.cluster.view();
+        let me = self.node.cluster.me;
+        let view = self.node.cluster.view();
         // A node that is no member is listed only while it runs. One that has left and stopped is not missing.
         let shown = |info: &NodeInfo, detector: &Detector| {
             info.id == me
-                || view.ring.member(info.id).is_some()
+                || view.ring().member(info.id).is_some()
                 || matches!(detector.state(), PeerState::Up | PeerState::Suspect)
         };
         let mut nodes: Vec<NodeStatus> = self.membership.with(|machine| {
@@ -141,8 +139,8 @@ impl Admin for AdminService {
         });
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();
-        let cluster = self.coordinator.cluster.name.clone();
-        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch: view.ring.epoch(), nodes }))
+        let cluster = self.node.cluster.name.clone();
+        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch: view.ring().epoch(), nodes }))
     }
 
     async fn create_bucket(
@@ -150,7 +148,7 @@ impl Admin for AdminService {
         request: Request<CreateBucketRequest>,
     ) -> Result<Response<CreateBucketResponse>, Status> {
         let asked = request.into_inner().bucket.unwrap_or_default();
-        let n = self.coordinator.cluster.view().ring.n();
+        let n = self.node.cluster.view().ring().n();
         let settings = BucketSettings::from_wire(&asked, n).map_err(status)?;
         let bucket = Some(settings.to_wire());
         let conflict = |existing: &BucketSettings| {
@@ -168,7 +166,7 @@ impl Admin for AdminService {
             );
             status(Refused::new(ErrorCode::BucketConflict, message))
         };
-        if let Ok(existing) = self.coordinator.buckets.get(&settings.name) {
+        if let Ok(existing) = self.node.buckets.get(&settings.name) {
             if *existing == settings {
                 return Ok(Response::new(CreateBucketResponse { bucket, created: false }));
             }
@@ -177,7 +175,7 @@ impl Admin for AdminService {
         match self.membership.create_bucket(&settings, Clock::wall_ms()).await {
             Creation::Created => Ok(Response::new(CreateBucketResponse { bucket, created: true })),
             Creation::Same => Ok(Response::new(CreateBucketResponse { bucket, created: false })),
-            Creation::Conflict(_) => match self.coordinator.buckets.get(&settings.name) {
+            Creation::Conflict(_) => match self.node.buckets.get(&settings.name) {
                 Ok(existing) => Err(conflict(&existing)),
                 Err(refused) => Err(status(refused)),
             },
@@ -189,7 +187,7 @@ impl Admin for AdminService {
     }
 
     async fn list_buckets(&self, _: Request<ListBucketsRequest>) -> Result<Response<ListBucketsResponse>, Status> {
-        let buckets = self.coordinator.buckets.list().iter().map(|bucket| bucket.to_wire()).collect();
+        let buckets = self.node.buckets.list().iter().map(|bucket| bucket.to_wire()).collect();
         Ok(Response::new(ListBucketsResponse { buckets }))
     }
 
@@ -197,7 +195,7 @@ impl Admin for AdminService {
         &self,
         request: Request<DescribeBucketRequest>,
     ) -> Result<Response<DescribeBucketResponse>, Status> {
-        let bucket = self.coordinator.buckets.get(&request.into_inner().name).map_err(status)?;
+        let bucket = self.node.buckets.get(&request.into_inner().name).map_err(status)?;
         Ok(Response::new(DescribeBucketResponse { bucket: Some(bucket.to_wire()) }))
     }
 }

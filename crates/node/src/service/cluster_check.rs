@@ -12,10 +12,11 @@ use axum::{
     middleware::{Next, from_fn_with_state},
     response::Response,
 };
+use dynamo_request::Refused;
 use dynamo_wire::{CLUSTER_METADATA, v1::ErrorCode};
 use tonic::{Status, service::Routes};
 
-use crate::coordinator::reply::{Refused, status};
+use crate::requests::reply::status;
 
 /// Adds the check to these calls.
 pub fn checked(routes: Routes, cluster: &str) -> Routes {

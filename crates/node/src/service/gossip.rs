@@ -9,7 +9,9 @@ use tonic::{Request, Response, Status};
 use crate::{
     cluster::{
         gossip_wire,
-        membership::{self, Membership},
+        membership::{
+            Membership, {self},
+        },
         protocol_version::Versions,
     },
     tls::Speaker,

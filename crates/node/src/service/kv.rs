@@ -1,9 +1,10 @@
 //! The service for clients: unary calls, batches, and the description of the ring (§4.1, 6.4).
 //!
-//! It decides nothing. Each request goes to the [`Coordinator`], and the answer comes back through [`ReplyTo`].
+//! It decides nothing. Each request goes to [`requests::begin`], and the answer comes back through [`ReplyTo`].
 
 use std::sync::Arc;
 
+use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
 use dynamo_wire::v1::{
     BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
     DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
@@ -15,32 +16,31 @@ use tonic::{Request, Response, Status};
 use super::admin::describe_ring;
 use crate::{
     cluster::membership::Membership,
-    coordinator::{
-        Coordinator,
-        reply::{Answer, ClientRequest, ClientResponse, Refused, ReplyTo, failure, status},
-    },
+    local_node::LocalNode,
+    requests,
+    requests::reply::{ReplyTo, failure, status},
 };
 
 /// Serves `dynamo.v1.Kv`.
 pub struct KvService {
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
 }
 
 impl KvService {
-    /// The service in front of `coordinator`.
-    pub fn new(coordinator: Arc<Coordinator>, membership: Arc<Membership>) -> Self {
-        Self { coordinator, membership }
+    /// The service in front of `node`.
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
+        Self { node, membership }
     }
 
     async fn call(&self, request: ClientRequest) -> Answer {
         let (caller, answer) = oneshot::channel();
-        self.coordinator.begin(request, ReplyTo::Call(caller));
+        requests::begin(&self.node, request, ReplyTo::Call(caller));
         answer.await.unwrap_or_else(|_| Err(Refused::lost()))
     }
 
     fn batch_fits(&self, items: usize) -> Result<(), Status> {
-        let limit = self.coordinator.limits.batch_items;
+        let limit = self.node.limits.batch_items;
         if items <= limit {
             return Ok(());
         }
@@ -109,6 +109,6 @@ impl Kv for KvService {
     }
 
     async fn describe_ring(&self, _: Request<DescribeRingRequest>) -> Result<Response<DescribeRingResponse>, Status> {
-        Ok(Response::new(describe_ring(&self.coordinator, &self.membership)))
+        Ok(Response::new(describe_ring(&self.node, &self.membership)))
     }
 }

@@ -11,11 +11,10 @@ use tonic::{service::Routes, transport::Server};
 use tonic_health::pb::health_server::{Health, HealthServer};
 
 use crate::{
-    cluster::{Cluster, membership::Membership},
+    cluster::membership::Membership,
     config::LimitsConfig,
-    coordinator::Coordinator,
+    local_node::LocalNode,
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
-    replica::Replicas,
     service::{
         admin::AdminService, cluster_check, gossip::GossipService, kv::KvService, replica::ReplicaService,
         ring::RingService, session::SessionService,
@@ -32,7 +31,7 @@ pub struct Clients {
     /// Limits for requests.
     pub limits: LimitsConfig,
     /// Handles their requests.
-    pub coordinator: Arc<Coordinator>,
+    pub node: Arc<LocalNode>,
     /// Knows the other nodes.
     pub membership: Arc<Membership>,
     /// Serves ring changes.
@@ -49,23 +48,23 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, coordinator, membership, ring, sessions, tls } = clients;
+    let Clients { limits, node, membership, ring, sessions, tls } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors were generated with the code");
-    let kv = KvServer::new(KvService::new(coordinator.clone(), membership.clone()))
+    let kv = KvServer::new(KvService::new(node.clone(), membership.clone()))
         .max_decoding_message_size(limits.message_bytes)
         .max_encoding_message_size(PEER_MESSAGE_BYTES);
     let routes = Routes::new(health)
         .add_service(reflection)
         .add_service(kv)
-        .add_service(AdminServer::new(AdminService::new(coordinator.clone(), membership)))
+        .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
         .add_service(RingAdminServer::new(ring));
-    let cluster = coordinator.cluster.name.clone();
+    let cluster = node.cluster.name.clone();
     let (secured, message_bytes) = (tls.as_ref().map(|(tls, _)| tls.clone()), limits.message_bytes);
-    let frames = SessionService::new(coordinator, sessions, secured, message_bytes);
+    let frames = SessionService::new(node, sessions, secured, message_bytes);
     let (routes, acceptor) = match tls {
         None => (routes, None),
         Some((tls, metrics)) => (gated(routes, &tls, metrics), Some(tls.for_clients())),
@@ -78,15 +77,14 @@ pub async fn serve_clients(
 /// Serves peers. Returns only if that fails.
 pub async fn serve_peers(
     listener: TcpListener,
-    cluster: Arc<Cluster>,
-    replicas: Replicas,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
     links: GracefulClose,
     tls: Option<Acceptor>,
 ) -> Result<(), tonic::transport::Error> {
-    let frames = ReplicaService::new(&cluster, Arc::new(replicas), links);
+    let frames = ReplicaService::new(node.clone(), links);
     server()
-        .add_service(GossipServer::new(GossipService::new(cluster.name.clone(), membership)))
+        .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
         .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames))
         .await
 }

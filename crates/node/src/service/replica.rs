@@ -8,6 +8,7 @@ use std::{
 };
 
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
+use dynamo_request::replica;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA, RING_METADATA,
@@ -20,13 +21,14 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::{
-    cluster::{Cluster, protocol_version::Versions, ring_mark::RingMark},
+    cluster::{protocol_version::Versions, ring_mark::RingMark},
+    local_node::LocalNode,
     net::{
         connections::{Connection, Framed},
         graceful_close::{GracefulClose, Open},
         link::PEER_MESSAGE_BYTES,
     },
-    replica::Replicas,
+    requests::NodeHost,
     tls::Speaker,
 };
 
@@ -40,14 +42,15 @@ pub struct ReplicaService {
     cluster: String,
     me: NodeId,
     ring: Arc<RingMark>,
-    replicas: Arc<Replicas>,
+    node: Arc<LocalNode>,
     closing: GracefulClose,
 }
 
 impl ReplicaService {
     /// The service of a node of this cluster.
-    pub fn new(cluster: &Cluster, replicas: Arc<Replicas>, closing: GracefulClose) -> Self {
-        Self { cluster: cluster.name.clone(), me: cluster.me, ring: cluster.mark.clone(), replicas, closing }
+    pub fn new(node: Arc<LocalNode>, closing: GracefulClose) -> Self {
+        let cluster = &node.cluster;
+        Self { cluster: cluster.name.clone(), me: cluster.me, ring: cluster.mark.clone(), node, closing }
     }
 
     /// Checks the headers of a caller. Returns its id and the common protocol version.
@@ -96,7 +99,7 @@ impl Framed for ReplicaService {
 
     async fn serve(&self, (from, open): Self::Caller, opened: Opened<Connection>) -> Result<(), Status> {
         let (replies, queue) = mpsc::channel(REPLIES);
-        let requests = Requests { replicas: self.replicas.clone(), from, replies: Some(replies) };
+        let requests = Requests { node: self.node.clone(), from, replies: Some(replies) };
         // The queue ends once each reserved place was used.
         let end = ReplicaReply { id: 0, reply: Some(Reply::End(ReplicaEnd {})) };
         open.run(Exchange::new(opened, LIMITS, requests, Queue::new(queue).chain(stream::iter([end])))).await
@@ -105,7 +108,7 @@ impl Framed for ReplicaService {
 
 /// Receives a peer's requests.
 struct Requests {
-    replicas: Arc<Replicas>,
+    node: Arc<LocalNode>,
     from: NodeId,
     /// Where replies go. `None` once the peer has closed its half, or this node stops. Requests that still arrive then
     /// are not begun.
@@ -126,7 +129,7 @@ impl Incoming for Requests {
     fn take(&mut self, request: ReplicaRequest) {
         let Some(replies) = self.replies.clone() else { return };
         let place = replies.try_reserve_owned().expect("`poll_ready` has seen one");
-        self.replicas.serve(self.from, request, place);
+        replica::serve(self.from, request, place, &mut NodeHost::new(&self.node));
     }
 
     fn ended(&mut self) -> Result<(), Status> {

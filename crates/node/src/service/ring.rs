@@ -9,7 +9,9 @@ use std::{
 use arc_swap::ArcSwap;
 use dynamo_gossip::PeerState;
 use dynamo_keeping::{
-    edits::{self, Edit, EditError, Edits, Known, Next, Wanted},
+    edits::{
+        Edit, EditError, Edits, Known, Next, Wanted, {self},
+    },
     receipt::Receipt,
 };
 use dynamo_maintenance::ChangeError;
@@ -24,10 +26,12 @@ use tonic::{Request, Response, Status};
 
 use crate::{
     cluster::{
-        membership::{self, Membership},
+        membership::{
+            Membership, {self},
+        },
         protocol_version,
     },
-    coordinator::Coordinator,
+    local_node::LocalNode,
     maintenance::{Asked, Looked, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus},
     service::view::View,
 };
@@ -37,7 +41,7 @@ const SEEN: Duration = Duration::from_secs(2);
 
 /// Serves `dynamo.v1.RingAdmin`.
 pub struct RingService {
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
     maintenance: MaintenanceQueue,
     status: Arc<ArcSwap<MaintenanceStatus>>,
@@ -48,17 +52,17 @@ pub struct RingService {
 impl RingService {
     /// The service of the node with this keeper.
     pub fn new(
-        coordinator: Arc<Coordinator>,
+        node: Arc<LocalNode>,
         membership: Arc<Membership>,
         maintenance: MaintenanceQueue,
         status: Arc<ArcSwap<MaintenanceStatus>>,
         bytes_per_s: (u64, u64),
     ) -> Self {
-        Self { coordinator, membership, maintenance, status, bytes_per_s }
+        Self { node, membership, maintenance, status, bytes_per_s }
     }
 
     fn known(&self) -> Vec<Known> {
-        let me = self.coordinator.cluster.me;
+        let me = self.node.cluster.me;
         let mut known: Vec<Known> = self.membership.with(|machine| {
             let known = machine.members().filter(|(info, _)| !info.name.is_empty());
             known
@@ -70,14 +74,14 @@ impl RingService {
         });
         // Gossip's copy of this node's own figures is a round old.
         if let Some(known) = known.iter_mut().find(|known| known.info.id == me) {
-            known.info.load = membership::load(self.coordinator.store.counters());
+            known.info.load = membership::load(self.node.store.counters());
         }
         known
     }
 
     /// The time since each node was last heard from, in milliseconds.
     fn heard_ms(&self) -> BTreeMap<NodeId, u64> {
-        let (me, now) = (self.coordinator.cluster.me, self.coordinator.clock.now_us());
+        let (me, now) = (self.node.cluster.me, self.node.clock.now_us());
         let ago = |id: NodeId, heard_us: u64| if id == me { 0 } else { now.saturating_sub(heard_us) / 1000 };
         self.membership.with(|machine| {
             machine.members().map(|(info, detector)| (info.id, ago(info.id, detector.heard_us()))).collect()
@@ -86,7 +90,7 @@ impl RingService {
 
     fn held<'a>(&self, ring_config: &'a RingConfig, known: &'a [Known], meant: (bool, bool)) -> Edits<'a> {
         let (allow_fewer, accept_loss) = meant;
-        let needed = self.coordinator.buckets.homes_needed(ring_config.ring().n());
+        let needed = self.node.buckets.homes_needed(ring_config.ring().n());
         let tokens_at_once = edits::tokens_at_once(ring_config.ring());
         let mismatch = protocol_version::mismatch;
         Edits { ring_config, known, allow_fewer, accept_loss, needed, tokens_at_once, mismatch }
@@ -353,8 +357,8 @@ impl RingAdmin for RingService {
             (Err(String::new()), self.status.load_full())
         };
         let known = self.known();
-        let cluster = &self.coordinator.cluster;
-        let (n, buckets) = (status.ring_config.ring().n(), &self.coordinator.buckets);
+        let cluster = &self.node.cluster;
+        let (n, buckets) = (status.ring_config.ring().n(), &self.node.buckets);
         let name = known.iter().find(|known| known.info.id == cluster.me).map(|known| known.info.name.clone());
         let view = View { status: &status, known: &known, heard_ms: &self.heard_ms() };
         Ok(Response::new(ViewResponse {

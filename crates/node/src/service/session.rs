@@ -9,6 +9,7 @@ use std::{
 };
 
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
+use dynamo_request::{ClientRequest, Refused};
 use dynamo_wire::{
     CLUSTER_METADATA, SESSION_PATH,
     v1::{ErrorCode, SessionEnd, SessionRequest, SessionResponse, session_request, session_response::Response},
@@ -20,14 +21,13 @@ use tonic::Status;
 
 use super::cluster_check::check;
 use crate::{
-    coordinator::{
-        Coordinator,
-        reply::{ClientRequest, Place, Refused, ReplyTo},
-    },
+    local_node::LocalNode,
     net::{
         connections::{Connection, Framed},
         graceful_close::{GracefulClose, Open},
     },
+    requests,
+    requests::reply::{Place, ReplyTo},
     tls::{Grant, NodeTls, Speaker, allowed},
 };
 
@@ -38,22 +38,17 @@ const SILENCE: Duration = Duration::from_secs(20);
 
 /// Serves sessions.
 pub struct SessionService {
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     closing: GracefulClose,
     tls: Option<Arc<NodeTls>>,
     limits: Limits,
 }
 
 impl SessionService {
-    /// The service in front of `coordinator`. `message_bytes` is the largest request. With TLS, callers need
+    /// The service in front of `node`. `message_bytes` is the largest request. With TLS, callers need
     /// permission.
-    pub fn new(
-        coordinator: Arc<Coordinator>,
-        closing: GracefulClose,
-        tls: Option<Arc<NodeTls>>,
-        message_bytes: usize,
-    ) -> Self {
-        Self { coordinator, closing, tls, limits: Limits { message_bytes, silence: SILENCE } }
+    pub fn new(node: Arc<LocalNode>, closing: GracefulClose, tls: Option<Arc<NodeTls>>, message_bytes: usize) -> Self {
+        Self { node, closing, tls, limits: Limits { message_bytes, silence: SILENCE } }
     }
 }
 
@@ -68,7 +63,7 @@ impl Framed for SessionService {
     type Caller = Caller;
 
     fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Caller, HeaderMap), Status> {
-        let cluster = &self.coordinator.cluster.name;
+        let cluster = &self.node.cluster.name;
         check(cluster, headers)?;
         let grant = self.tls.as_ref().map(|tls| allowed(tls, SESSION_PATH, speaker, headers)).transpose()?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
@@ -79,8 +74,8 @@ impl Framed for SessionService {
     /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.
     /// Requests that have begun are finished.
     async fn serve(&self, Caller { open, grant }: Caller, opened: Opened<Connection>) -> Result<(), Status> {
-        let (answers, queue) = mpsc::channel(self.coordinator.limits.session_inflight);
-        let requests = Requests { coordinator: self.coordinator.clone(), answers: Some(answers), grant };
+        let (answers, queue) = mpsc::channel(self.node.limits.session_inflight);
+        let requests = Requests { node: self.node.clone(), answers: Some(answers), grant };
         // The queue ends once each reserved place was used.
         let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
         let answers = Queue::new(queue).chain(stream::iter([end]));
@@ -90,7 +85,7 @@ impl Framed for SessionService {
 
 /// Receives a client's requests.
 struct Requests {
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     /// Where answers go. When this is `None`, the session ends: requests that still arrive are read but not begun,
     /// until the client has read the last message and closes the connection.
     answers: Option<mpsc::Sender<SessionResponse>>,
@@ -115,7 +110,7 @@ impl Incoming for Requests {
         }
         let Some(answers) = self.answers.clone() else { return };
         let place = answers.try_reserve_owned().expect("`poll_ready` has seen one");
-        begin(&self.coordinator, request, place, self.grant.as_ref().is_none_or(Grant::may_write));
+        begin(&self.node, request, place, self.grant.as_ref().is_none_or(Grant::may_write));
     }
 
     fn ended(&mut self) -> Result<(), Status> {
@@ -124,24 +119,19 @@ impl Incoming for Requests {
     }
 }
 
-fn begin(
-    coordinator: &Arc<Coordinator>,
-    request: SessionRequest,
-    place: mpsc::OwnedPermit<SessionResponse>,
-    may_write: bool,
-) {
+fn begin(node: &Arc<LocalNode>, request: SessionRequest, place: mpsc::OwnedPermit<SessionResponse>, may_write: bool) {
     let SessionRequest { id, request } = request;
     let delete = matches!(request, Some(session_request::Request::Delete(_)));
     let reply = ReplyTo::Session(Place::new(id, delete, place));
     match request {
-        Some(session_request::Request::Get(get)) => coordinator.begin(ClientRequest::Get(get), reply),
-        Some(_) if !may_write => coordinator.refuse(Refused::new(ErrorCode::NotAllowed, READS_ONLY), reply),
-        Some(session_request::Request::Put(put)) => coordinator.begin(ClientRequest::Put(put), reply),
-        Some(session_request::Request::Delete(delete)) => coordinator.begin(ClientRequest::Delete(delete), reply),
+        Some(session_request::Request::Get(get)) => requests::begin(node, ClientRequest::Get(get), reply),
+        Some(_) if !may_write => requests::refuse(node, Refused::new(ErrorCode::NotAllowed, READS_ONLY), reply),
+        Some(session_request::Request::Put(put)) => requests::begin(node, ClientRequest::Put(put), reply),
+        Some(session_request::Request::Delete(delete)) => requests::begin(node, ClientRequest::Delete(delete), reply),
         None => {
             let why =
                 "a session request without get, put or delete: nothing was done; is the client newer than the node?";
-            coordinator.refuse(Refused::new(ErrorCode::InvalidArgument, why), reply);
+            requests::refuse(node, Refused::new(ErrorCode::InvalidArgument, why), reply);
         }
     }
 }

@@ -3,7 +3,9 @@
 use std::fmt::Display;
 
 pub use dynamo_process::log::filter;
-use dynamo_process::log::{self, Format};
+use dynamo_process::log::{
+    Format, {self},
+};
 
 use crate::config::{LogConfig, LogFormat};
 

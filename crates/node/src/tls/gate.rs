@@ -10,13 +10,14 @@ use axum::{
     routing::get,
 };
 use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
+use dynamo_request::Refused;
 use dynamo_tls::{Token, bearer};
 use dynamo_wire::v1::ErrorCode;
 use metrics::{counter, describe_counter};
 use tonic::{Code, Status, service::Routes};
 
 use super::{Grant, NodeTls, Right, Speaker};
-use crate::coordinator::reply::{Refused, named};
+use crate::requests::reply::named;
 
 const METRICS: &str = "/metrics";
 

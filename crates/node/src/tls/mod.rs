@@ -21,20 +21,19 @@ use anyhow::{Context, anyhow};
 use arc_swap::ArcSwap;
 use dynamo_ring::NodeId;
 use dynamo_tls::{ClientConfig, Connector, Dial, Files, Material, Name, Role, ServerConfig, Tokens, client, server};
+pub use gate::{allowed, gated};
 use parking_lot::Mutex;
+pub use rights::{Grant, Right};
+pub use signer::Signer;
+pub use speaker::{Acceptor, NotIn, Speaker};
+pub use stream::Socket;
 use tokio::sync::watch::Receiver;
+pub use watch::watch;
 
 use crate::{
     config::{ClientAuth, Config, TlsConfig, TlsMode},
     system::clock::Clock,
 };
-
-pub use gate::{allowed, gated};
-pub use rights::{Grant, Right};
-pub use signer::Signer;
-pub use speaker::{Acceptor, NotIn, Speaker};
-pub use stream::Socket;
-pub use watch::watch;
 
 /// The loaded credentials, and the files that they come from.
 pub struct NodeTls {

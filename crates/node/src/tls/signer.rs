@@ -7,8 +7,12 @@
 //! in the bundle. In this way all nodes move to a new authority without further instructions.
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write},
+    fs::{
+        File, OpenOptions, {self},
+    },
+    io::{
+        Write, {self},
+    },
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::Arc,

@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use dynamo_request::{ClientRequest as Operation, ClientResponse};
+use dynamo_wire::v1::{DeleteRequest, ErrorCode, GetRequest, GetResponse, PutRequest};
 
 use crate::{
     coverage::cover,
     history::{Promise, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of},
-    message::{Answer, Ask, ClientRequest, Refused, Response, WriteAsk},
+    message::{About, Answer, ClientRequest},
     network::Fate,
     plan::{OpKind, PlannedOp},
     promise::promise_of,
@@ -92,16 +94,18 @@ impl Client {
         self.attempt += 1;
         let (key, node) = (current.op.key, node_of(&current, kernel));
         current.began_us = kernel.now;
-        let ask = if current.writing {
-            let (write, ask) = self.write_ask(&current, node, kernel);
+        let request = if current.writing {
+            let (write, request) = self.new_write(&current, node, kernel);
             current.write = Some(write);
-            Ask::Write(ask)
+            request
         } else {
             say!(kernel, "client-{} gets key-{key} at node-{node}", self.index);
-            Ask::Get
+            let (bucket, key) = names(key, kernel);
+            Operation::Get(GetRequest { bucket, key, r: 0 })
         };
+        let about = About { key, write: current.write };
         self.current = Some(current);
-        let request = ClientRequest { client: self.index, attempt: self.attempt, key, ask };
+        let request = ClientRequest { client: self.index, attempt: self.attempt, about, request };
         self.dispatch(node, request, kernel);
     }
 
@@ -118,7 +122,7 @@ impl Client {
     }
 
     /// Creates a new write, for the checkers and for the node.
-    fn write_ask(&self, current: &Current, node: u8, kernel: &mut Kernel) -> (WriteId, WriteAsk) {
+    fn new_write(&self, current: &Current, node: u8, kernel: &mut Kernel) -> (WriteId, Operation) {
         let key = current.op.key;
         let context = self.contexts.get(&key).filter(|_| current.op.what != OpKind::BlindPut).cloned();
         let Context { sealed, seen } = context.unwrap_or(Context { sealed: Bytes::new(), seen: Seen::from([]) });
@@ -143,20 +147,24 @@ impl Client {
         });
         let what = if delete { "deletes" } else { "puts" };
         say!(kernel, "client-{} {what} write {write} of key-{key} at node-{node}, having seen {seen:?}", self.index);
-        let value = (!delete).then(|| value_of(write, kernel.shape.plan.value_bytes));
-        (write, WriteAsk { write, value, context: sealed })
+        let ((bucket, key), context) = (names(key, kernel), sealed);
+        if delete {
+            return (write, Operation::Delete(DeleteRequest { bucket, key, context, w: 0 }));
+        }
+        let value = value_of(write, kernel.shape.plan.value_bytes);
+        (write, Operation::Put(PutRequest { bucket, key, value, context, w: 0 }))
     }
 
     /// Takes an answer. The client ignores one that comes too late.
-    pub fn on_answer(&mut self, attempt: u32, answer: Answer, kernel: &mut Kernel) {
+    pub fn on_answer(&mut self, attempt: u32, Answer { answer, deletes }: Answer, kernel: &mut Kernel) {
         if attempt != self.attempt || self.current.is_none() {
             return;
         }
         self.attempt += 1;
         match answer {
-            Ok(Response::Got { values, deletes, context }) => self.got(&values, &deletes, context, kernel),
-            Ok(Response::Written { context }) => self.written(context, kernel),
-            Err(refused) => self.refused(refused, kernel),
+            Ok(ClientResponse::Get(GetResponse { values, context })) => self.got(&values, &deletes, context, kernel),
+            Ok(ClientResponse::Written { context, .. }) => self.written(context, kernel),
+            Err(refused) => self.refused(refused.code, kernel),
         }
     }
 
@@ -197,7 +205,7 @@ impl Client {
         self.finish(kernel);
     }
 
-    fn refused(&mut self, refused: Refused, kernel: &mut Kernel) {
+    fn refused(&mut self, refused: ErrorCode, kernel: &mut Kernel) {
         let Some(current) = &self.current else { return };
         say!(kernel, "client-{} is refused: {refused:?}", self.index);
         if current.writing {
@@ -205,7 +213,7 @@ impl Client {
             let record = &mut kernel.history.writes[write as usize];
             record.ended_us = Some(kernel.now);
             record.refused = Some(format!("{refused:?}"));
-            if refused == Refused::TooManySiblings {
+            if refused == ErrorCode::TooManySiblings {
                 // The limit applies to the key on every node, until a client writes with a context that it has read.
                 record.promise = Promise::None;
             }
@@ -215,7 +223,7 @@ impl Client {
         } else {
             kernel.history.failed_reads += 1;
         }
-        if matches!(refused, Refused::BadContext | Refused::TooManySiblings) {
+        if matches!(refused, ErrorCode::BadContext | ErrorCode::TooManySiblings) {
             return self.finish(kernel);
         }
         self.try_again(kernel);
@@ -268,11 +276,11 @@ fn node_of(current: &Current, kernel: &Kernel) -> u8 {
 }
 
 /// Whether a refusal says that nothing was written on any node.
-fn says_not_written(refused: Refused) -> bool {
-    match refused {
-        Refused::NotEnough { begun, .. } => !begun,
-        Refused::UnknownBucket | Refused::BadContext | Refused::DiskFull => true,
-        Refused::TooManySiblings | Refused::NotReady => true,
-        Refused::CoordinatorLost | Refused::Internal => false,
-    }
+fn says_not_written(code: ErrorCode) -> bool {
+    !matches!(code, ErrorCode::MayBeWritten | ErrorCode::CoordinatorLost | ErrorCode::Internal)
+}
+
+/// The names of a key's bucket and of the key.
+fn names(key: u16, kernel: &Kernel) -> (String, Bytes) {
+    (kernel.shape.bucket_of(key).name.clone(), kernel.shape.key(key).name.clone().into())
 }

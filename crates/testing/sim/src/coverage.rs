@@ -5,6 +5,7 @@ use std::cell::RefCell;
 /// Every branch that is counted.
 pub const BRANCHES: &[(&str, &str)] = &[
     ("put.forwarded", "a node that is no home sends a write on to one"),
+    ("put.forward_refused", "a home has written nothing of a forwarded write, and another node gets it"),
     ("put.coordinated_without_home", "no home can be reached: a fallback coordinates"),
     ("put.coordinator_lost", "the home that coordinated is lost before it answers"),
     ("put.refused_at_once", "W cannot be met, and the client hears before anything is written"),
@@ -24,6 +25,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("get.deleted", "a client finds tombstones alone"),
     ("get.refused_at_once", "R cannot be met, and the client hears at once"),
     ("get.failed", "a read fails after it began"),
+    ("get.from_memory", "a record is in memory, and is read within the same step"),
     ("get.from_hints", "a fallback answers out of its hints"),
     ("handoff.delivered", "a hint was confirmed and dropped"),
     ("handoff.moved_on", "a hint that changed after it was sent is kept"),
@@ -38,6 +40,9 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("gossip.nobody_there", "a message goes to an address where nobody is any more"),
     ("gossip.draining", "a node announces that it stops"),
     ("link.reset", "a connection breaks with requests under way"),
+    ("link.ended", "a peer ends a stream in order"),
+    ("link.request_again", "a request is tried again while a stream is being opened"),
+    ("link.down_node_asked", "too few nodes are up, so a node that is believed down may be asked"),
     ("link.timed_out", "a connection is given up after silence"),
     ("link.another_there", "a stream finds another node at the address"),
     ("link.stalled", "a message waits for a cut to end"),
@@ -92,6 +97,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("ring.told_who_is_behind", "a node tells another of a newer ring"),
     ("ring.request_again", "a request that met a seal is begun again"),
     ("ring.sent_again", "a write that met a seal half done is sent again as it was made"),
+    ("ring.sent_from_record", "a write is sent again from the coordinator's own record"),
     ("admin.begun", "a change of the ring begins"),
     ("admin.refused", "a change does not fit the ring as it is"),
     ("admin.outdated", "two changes at once: one comes too late"),

@@ -35,9 +35,8 @@ pub mod tending;
 mod trace;
 mod world;
 
-use dynamo_history as history;
-
 pub use campaign::{Campaign, Failure, Tally};
+use dynamo_history as history;
 pub use history::Violation;
 pub use plan::Plan;
 pub use run::{Report, Telling, Variant, run};

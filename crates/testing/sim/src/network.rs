@@ -9,9 +9,12 @@
 
 use std::collections::VecDeque;
 
+use dynamo_request::Class;
+use dynamo_wire::v1::ReplicaReply;
+
 use crate::{
     chance::{Chance, For},
-    message::{Class, ReplicaReply, ReplicaRequest},
+    message::PeerRequest,
     plan::Plan,
 };
 
@@ -46,10 +49,14 @@ pub struct Stream {
     pub generation: u32,
     /// The run of the server's process to which the stream was opened.
     pub server_life: u32,
+    /// The server has ended the stream in order, and drops the requests that still arrive.
+    pub ending: bool,
+    /// Requests that the server has begun, and whose replies the client has not read.
+    pub unanswered: u32,
     /// No message arrives at the server, or at the client, before these times. This keeps the order.
     pub there_at: u64,
     pub back_at: u64,
-    pub waiting_there: VecDeque<Box<ReplicaRequest>>,
+    pub waiting_there: VecDeque<Box<PeerRequest>>,
     pub waiting_back: VecDeque<Box<ReplicaReply>>,
 }
 
@@ -181,7 +188,7 @@ impl Network {
         stream.generation += 1;
         stream.waiting_there.clear();
         stream.waiting_back.clear();
-        stream.open = false;
+        (stream.open, stream.ending, stream.unanswered) = (false, false, 0);
         true
     }
 

@@ -3,7 +3,9 @@
 use dynamo_version::Payload;
 
 use crate::{
-    coverage::{self, Coverage},
+    coverage::{
+        Coverage, {self},
+    },
     history::{Ending, Evidence, Violation, check},
     known_bad::KnownBad,
     plan::Plan,

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use dynamo_gossip::{Disk, PeerState, Phase};
 use dynamo_keeping::{
-    edits::{self, Edit, EditError, Edits, Known, Next},
+    edits::{
+        Edit, EditError, Edits, Known, Next, {self},
+    },
     receipt::Receipt,
     view::View,
 };
@@ -40,7 +42,7 @@ impl Node {
                     known: &known,
                     allow_fewer: *fewer_zones,
                     accept_loss: false,
-                    needed: self.sources(),
+                    needed: self.needed(),
                     tokens_at_once: TOKENS_AT_ONCE,
                     mismatch: |_, _| None,
                 };
@@ -149,26 +151,9 @@ impl Node {
                 .map(pod)
                 .collect(),
             nodes,
-            quorum: self.largest_quorum() as u32,
-            sources: self.sources() as u32,
+            quorum: self.buckets.quorum(self.view.ring().n(), self.gossip.knows_buckets()) as u32,
+            sources: self.needed() as u32,
         }
-    }
-
-    /// max(R, N - R + 1) for the bucket that needs most. N while this node may not know all buckets.
-    fn sources(&self) -> usize {
-        if self.knows_buckets() { self.needed() } else { usize::from(self.view.ring().n()) }
-    }
-
-    fn largest_quorum(&self) -> usize {
-        let n = self.view.ring().n();
-        if !self.knows_buckets() {
-            return n.into();
-        }
-        self.shape.buckets.iter().map(|bucket| bucket.r.max(bucket.w)).fold(n / 2 + 1, u8::max).into()
-    }
-
-    fn knows_buckets(&self) -> bool {
-        self.buckets.iter().all(|known| *known)
     }
 }
 

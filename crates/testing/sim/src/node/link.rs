@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_quorum::Refusal;
+use dynamo_request::{Class, Lost, Standing, Unsent, coordinator, hinted_handoff};
 use dynamo_ring::NodeId;
+use dynamo_wire::v1::ReplicaReply;
 
-use super::{Node, maintenance};
+use super::{Node, SimHost, maintenance};
 use crate::{
-    message::{Class, Lost, ReplicaReply, ReplicaRequest},
+    message::PeerRequest,
     world::{Kernel, NodeEvent, Shape, id_of},
 };
 
@@ -44,13 +45,13 @@ impl Node {
         &mut self,
         peer: u8,
         class: Class,
-        request: ReplicaRequest,
+        request: PeerRequest,
         kernel: &mut Kernel,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Unsent> {
         let now = kernel.clock_us();
         let link = self.link(peer, class);
         if !link.up {
-            return Err(Refusal::Unreachable);
+            return Err(Unsent);
         }
         if link.waiting_since_us == 0 {
             link.waiting_since_us = now;
@@ -67,8 +68,8 @@ impl Node {
             return self.gossip_heard(peer, kernel);
         }
         // Perhaps only the background stream was broken. Then no change of the peer's state will follow.
-        if self.is_up(peer) {
-            self.handoff_reachable(peer, true, kernel);
+        if self.peers[usize::from(peer)].standing == Standing::Up {
+            self.tell_handoff(hinted_handoff::Event::Reachable(id_of(peer), true), kernel);
         }
     }
 
@@ -83,9 +84,9 @@ impl Node {
         kernel.node_after(pause_us, self.me, self.life, NodeEvent::Connect { peer, class: number });
         if class == Class::Foreground {
             self.gossip_failed(peer, lost, kernel);
-            self.peer_lost(peer, kernel);
+            self.peer_lost(peer, lost, kernel);
         } else {
-            self.handoff_reachable(peer, false, kernel);
+            self.tell_handoff(hinted_handoff::Event::Reachable(id_of(peer), false), kernel);
             self.maintenance_lost(peer, kernel);
         }
     }
@@ -97,9 +98,9 @@ impl Node {
         link.heard_us = now;
         link.waiting_since_us = 0;
         match class {
-            Class::Foreground => self.on_replica_reply(peer, reply, kernel),
+            Class::Foreground => coordinator::on_reply(id_of(peer), reply, &mut SimHost::new(self, kernel)),
             Class::Background if reply.id & maintenance::MARK != 0 => self.maintenance_replied(reply, kernel),
-            Class::Background => self.handoff_replied(reply, kernel),
+            Class::Background => self.tell_handoff(hinted_handoff::Event::Reply(reply), kernel),
         }
     }
 
@@ -109,9 +110,9 @@ impl Node {
         (0..self.shape.nodes()).filter(open).map(id_of).collect()
     }
 
-    /// Whether the background stream to a peer is open.
-    pub(super) fn is_background_open(&self, peer: u8) -> bool {
-        self.links[usize::from(peer) * 2 + Class::Background as usize].up
+    /// Whether a stream to a peer is open.
+    pub(super) fn is_open(&self, peer: u8, class: Class) -> bool {
+        self.links[usize::from(peer) * 2 + class as usize].up
     }
 
     /// How many streams to these nodes are not open.

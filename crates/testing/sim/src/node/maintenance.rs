@@ -3,24 +3,29 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use bytes::Bytes;
 use dynamo_keeping::{KEYS, Task, meta_key};
 use dynamo_maintenance::{
     Answer, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, Trees, registry,
 };
 use dynamo_merkle::Tree;
+use dynamo_request::Class;
 use dynamo_ring::{
     NodeId, Partition,
-    register::{self, Ask, Request},
+    register::{
+        Ask, Request, {self},
+    },
     ring_config::RingConfig,
 };
 use dynamo_storage::{Outcome, Read};
 use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
+use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
 
 use super::{Node, Outlived, store::Store};
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
-    message::{Class, ReplicaAsk, ReplicaReply, ReplicaRequest, Reply},
+    message::{About, PeerRequest, Place},
     operator::{MARK as MARK_OF_OPERATORS, News},
     world::{Kernel, NodeEvent, Shape, id_of, index_of, say},
 };
@@ -40,7 +45,7 @@ pub const MARK: u64 = 1 << 63;
 pub struct MaintenanceTask {
     pub(super) maintenance: Maintenance,
     /// Peers' questions that are not answered yet: the stream, its generation, and the request's number.
-    places: BTreeMap<u64, (u16, u32, u64)>,
+    places: BTreeMap<u64, (Place, u64)>,
     next_place: u64,
     /// This node's own questions, by number.
     asked: BTreeMap<u64, Asked>,
@@ -219,20 +224,12 @@ impl Node {
 
     /// max(R, N - R + 1) for the bucket that needs most.
     pub(super) fn needed(&self) -> usize {
-        let n = self.view.ring().n();
-        let of = |r: u8| usize::from(r.max(n.saturating_sub(r) + 1));
-        let known = self.shape.buckets.iter().zip(&self.buckets).filter(|(_, known)| **known);
-        known.map(|(bucket, _)| of(bucket.r)).max().unwrap_or(0).max(of(n / 2 + 1))
+        self.buckets.homes_needed(self.view.ring().n(), self.gossip.knows_buckets())
     }
 
     /// Takes a question from a peer.
-    pub(super) fn maintenance_asked(
-        &mut self,
-        from: u8,
-        place: (u16, u32, u64),
-        question: Question,
-        kernel: &mut Kernel,
-    ) {
+    pub(super) fn maintenance_asked(&mut self, from: u8, place: (Place, u64), question: &Bytes, kernel: &mut Kernel) {
+        let question = Question::decode(question).expect("a node has encoded it");
         self.keeping.next_place += 1;
         let call = self.keeping.next_place;
         self.keeping.places.insert(call, place);
@@ -244,7 +241,7 @@ impl Node {
     /// Takes a peer's answer.
     pub(super) fn maintenance_replied(&mut self, reply: ReplicaReply, kernel: &mut Kernel) {
         let answer = match reply.reply {
-            Reply::Keep(answer) => Some(*answer),
+            Some(Reply::Keep(keep)) => Some(Answer::decode(&keep.answer).expect("a node has encoded it")),
             _ => None,
         };
         self.maintenance_answered(reply.id & !MARK, answer, kernel);
@@ -322,11 +319,6 @@ impl Node {
         }
     }
 
-    /// A quarantined disk does not serve nodes that have a newer ring.
-    pub(super) fn is_too_old_for(&self, epoch: u64) -> bool {
-        epoch > self.epoch() && self.keeping.maintenance.in_doubt()
-    }
-
     fn step_maintenance(
         &mut self,
         kernel: &Kernel,
@@ -346,9 +338,12 @@ impl Node {
                     if matches!(&answer, Answer::Report(report) if !report.lacking.is_empty()) {
                         cover!("ring.waits_for_whole");
                     }
-                    if let Some((stream, generation, id)) = self.keeping.places.remove(&call) {
-                        let reply = ReplicaReply { id, reply: Reply::Keep(Box::new(answer)) };
-                        kernel.send_reply(stream, generation, reply, 0);
+                    if let Some((place, id)) = self.keeping.places.remove(&call) {
+                        let reply = ReplicaReply {
+                            id,
+                            reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })),
+                        };
+                        kernel.send_reply(place, reply);
                     }
                 }
                 Effect::Store { ticket, what } => self.maintenance_stores(ticket, what, kernel),
@@ -381,9 +376,12 @@ impl Node {
         let forked = kernel.known_bad == Some(KnownBad::TwoRegisters);
         let silence = if forked { consent(&question) } else { None };
         self.keeping.asked.insert(call, Asked { to: peer, since: kernel.clock_us(), silence });
-        let request =
-            ReplicaRequest { id: call | MARK, epoch: self.view.epoch(), ask: ReplicaAsk::Keep(Box::new(question)) };
-        if self.send(peer, Class::Background, request, kernel).is_err() {
+        let request = ReplicaRequest {
+            id: call | MARK,
+            epoch: self.view.epoch(),
+            request: Some(replica_request::Request::Keep(KeepQuestion { question: question.encode().into() })),
+        };
+        if self.send(peer, Class::Background, PeerRequest { about: About::default(), request }, kernel).is_err() {
             self.keeping.unsent.push(call);
         }
     }
@@ -416,7 +414,6 @@ impl Node {
             cover!("ring.left");
         }
         self.ring_changed(epoch, version, kernel);
-        self.look_for_gone(kernel);
     }
 
     /// Whether this node is complete for a partition, and so can answer strict reads.

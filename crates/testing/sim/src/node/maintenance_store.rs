@@ -77,8 +77,7 @@ impl Node {
 
     /// A bucket's mode, as far as this node knows it.
     fn mode_of(&self, bucket: &str) -> Mode {
-        let at = self.shape.buckets.iter().position(|known| known.name == bucket);
-        at.filter(|at| self.buckets[*at]).map_or(Mode::Siblings, |at| self.shape.buckets[at].mode)
+        self.buckets.get(bucket, true).map_or(Mode::Siblings, |bucket| bucket.mode)
     }
 
     /// The store has finished one of the operations.
@@ -114,14 +113,5 @@ impl Node {
 
     pub(super) fn maintenance_stored(&mut self, ticket: u64, done: StoreDone, kernel: &mut Kernel) {
         self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
-    }
-
-    /// Reports a damaged record, so that it is fetched from another home.
-    pub(super) fn report_damage(&mut self, error: &StoreError, kernel: &mut Kernel) {
-        if let StoreError::Corrupt { record: Some(record), .. } = error {
-            cover!("keeper.damage_met");
-            let key = record.as_bytes().clone();
-            self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
-        }
     }
 }

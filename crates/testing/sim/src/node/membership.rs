@@ -2,25 +2,23 @@
 
 use bytes::Bytes;
 use dynamo_gossip::{
-    Bucket as GossipBucket, BucketMode, Disk, Effect, Effects, Failure, Gossip, Load, Message, NodeInfo, PeerState,
-    Phase, Settings, Target,
+    Bucket as GossipBucket, BucketMode, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
+    Settings, Target,
 };
+use dynamo_request::{Class, Lost, Standing, buckets::BucketTable, hinted_handoff};
 use dynamo_storage::{
     DiskState, Op, Outcome, Read,
     engine::{Batch, Space},
 };
 use dynamo_version::Mode;
 
-use super::{Done, Identity, Node, cluster::Standing, store::Store};
+use super::{Done, Identity, Node, store::Store};
 use crate::{
     coverage::cover,
     fault::Fault,
-    message::{Class, Lost},
     world::{EPOCH_MS, Kernel, Shape, View, id_of, index_of, say},
 };
 
-/// If a replica is silent for longer than this, it counts as failing to answer. Microseconds.
-const PATIENCE_US: u64 = 500_000;
 const LOOK_US: u64 = 100_000;
 const DOWN_AFTER_US: u64 = 5_000_000;
 const BUCKETS_KEY: &[u8] = b"buckets";
@@ -70,7 +68,7 @@ pub fn machine(
     shape: &Shape,
     store: &Store,
     view: &View,
-) -> (Gossip, Vec<bool>) {
+) -> (Gossip, BucketTable) {
     let info = NodeInfo {
         peer_addr: address(place),
         incarnation: identity.incarnation,
@@ -94,7 +92,12 @@ pub fn machine(
     let buckets: Vec<bool> = shape.buckets.iter().map(|bucket| stored(&bucket.name)).collect();
     let restored = (0..buckets.len()).filter(|at| buckets[*at]).map(|at| as_gossip(at, shape)).collect();
     gossip.restore_buckets(restored);
-    (gossip, buckets)
+    let table = table(&gossip);
+    (gossip, table)
+}
+
+fn table(gossip: &Gossip) -> BucketTable {
+    BucketTable::new(gossip.buckets().iter().map(Into::into))
 }
 
 impl Node {
@@ -108,7 +111,7 @@ impl Node {
     }
 
     pub(super) fn gossip_failed(&mut self, peer: u8, lost: Lost, kernel: &mut Kernel) {
-        let failure = if lost == Lost::Refused { Failure::Refused } else { Failure::Timeout };
+        let Some(failure) = lost.failure() else { return };
         self.step(kernel, |machine, now, effects| machine.failed(id_of(peer), failure, now, effects));
     }
 
@@ -129,7 +132,7 @@ impl Node {
     /// Runs every second: updates this node's own facts and the hedging time, and makes a round of gossip.
     pub(super) fn round_of_gossip(&mut self, kernel: &mut Kernel) {
         self.update_self(kernel, |_| {});
-        self.latencies.adapt_hedging();
+        self.requests.adapt_hedging();
         let random = self.chance.next();
         self.step(kernel, |machine, now, effects| machine.on_tick(now, random, effects));
     }
@@ -139,7 +142,7 @@ impl Node {
         let (now, me) = (kernel.clock_us(), self.me);
         for peer in (0..self.shape.nodes()).filter(|peer| *peer != me) {
             let (silent, heard) = self.silence(peer, Class::Foreground, now);
-            if silent > PATIENCE_US {
+            if silent > self.requests.settings.replica_us {
                 self.gossip_failed(peer, Lost::Timeout, kernel);
             } else if now.saturating_sub(heard) < LOOK_US {
                 self.gossip_heard(peer, kernel);
@@ -230,18 +233,11 @@ impl Node {
             if node == self.me {
                 continue;
             }
-            let standing = match (detector.state(), info.phase, info.disk) {
-                (PeerState::Up | PeerState::Suspect, Phase::Draining, _) => Standing::Down,
-                (PeerState::Up, _, Disk::Ok) => Standing::Up,
-                (PeerState::Up, ..) => Standing::ReadOnly,
-                (PeerState::Suspect, _, Disk::Ok) => Standing::Suspect,
-                _ => Standing::Down,
-            };
-            standings.push((node, standing));
+            standings.push((node, Standing::of(detector.state(), info)));
         }
         for (node, standing) in standings {
             self.peers[usize::from(node)].standing = standing;
-            self.handoff_reachable(node, standing == Standing::Up, kernel);
+            self.tell_handoff(hinted_handoff::Event::Reachable(id_of(node), standing == Standing::Up), kernel);
         }
     }
 
@@ -249,16 +245,14 @@ impl Node {
     pub(super) fn ring_changed(&mut self, epoch: u64, version: u64, kernel: &mut Kernel) {
         self.update_self(kernel, |info| (info.ring_epoch, info.ring_version) = (epoch, version));
         self.publish_states(kernel);
+        self.tell_handoff(hinted_handoff::Event::RingChanged, kernel);
     }
 
     fn take_buckets(&mut self, kernel: &mut Kernel) {
         let shape = self.shape.clone();
-        for (at, bucket) in shape.buckets.iter().enumerate() {
-            let known = self.gossip.buckets().get(&bucket.name).is_some();
-            if known && !self.buckets[at] {
-                cover!("gossip.buckets_learnt");
-            }
-            self.buckets[at] = known;
+        let before = std::mem::replace(&mut self.buckets, table(&self.gossip));
+        if self.buckets.list().len() > before.list().len() {
+            cover!("gossip.buckets_learnt");
         }
         let known = shape.buckets.iter().filter(|bucket| self.gossip.buckets().get(&bucket.name).is_some());
         let names: Vec<&str> = known.map(|bucket| bucket.name.as_str()).collect();

@@ -1,56 +1,45 @@
-//! One simulated node. It has the same machines as `dynamo-node` and does the same things in the same order, but
-//! events drive it instead of tokio and threads.
+//! One simulated node. It runs the same protocol crates as `dynamo-node`, driven by events instead of threads.
 //!
-//! | module | what it does |
+//! | module | what it drives |
 //! | --- | --- |
-//! | `coordinator` | clients' requests |
-//! | `replica` | peers' requests |
-//! | `handoff` | hints |
+//! | `requests` | the request path and hinted handoff |
 //! | `membership` | gossip |
-//! | `maintenance`, `maintenance_store` | the ring and the comparisons |
+//! | `maintenance`, `maintenance_store` | ring changes, repair and the collection of tombstones |
 //! | `edits`, `administered` | the calls of administrators and of operators |
-//! | `store` | the store's threads |
+//! | `store` | the store, on a simulated disk |
 //! | `link` | the streams to peers |
-//! | `cluster` | what the node knows about its peers |
 
 mod administered;
-mod cluster;
-mod coordinator;
 mod edits;
-mod handoff;
 mod link;
 mod maintenance;
 mod maintenance_store;
 mod membership;
-mod replica;
+mod requests;
 mod store;
 
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_gossip::Gossip;
 use dynamo_maintenance::Superseded;
+use dynamo_request::{Class, PeerStatus, Standing, Waiter, buckets::BucketTable};
 use dynamo_ring::ring_config::Gone;
 use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
+pub use self::membership::stored_table;
 use self::{
-    cluster::Peer,
-    coordinator::{Latencies, Requests},
-    handoff::Handoff,
     link::Link,
     maintenance::{MaintenanceTask, Start},
+    requests::{Requests, SimHost},
     store::{Store, StoreNews},
-};
-pub use self::{
-    coordinator::{ReplyTo, Write},
-    membership::stored_table,
 };
 use crate::{
     chance::{Chance, For},
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
-    message::{Class, ClientRequest},
+    message::Place,
     world::{Event, Kernel, NodeEvent, Shape, View, id_of, say},
 };
 
@@ -66,27 +55,12 @@ const SYNC_US: (u64, u64) = (400, 2_500);
 /// What happens when an operation of the store has ended.
 #[derive(Debug, Clone)]
 pub enum Done {
-    /// A step of a request that this node coordinates.
-    Local { id: u64, step: Step, durable: bool, hint_for: Option<u8> },
-    /// A peer's request, with its stream.
-    Peer { stream: u16, generation: u32, id: u64, durable: bool, hint_for: Option<u8> },
-    /// A hint that the coordinator keeps.
-    KeptHint { home: u8 },
-    /// Nothing waits for it: a value of the node itself, or a read repair of its own copy.
+    /// The request path waits for it. `mints` names the write whose version the operation creates.
+    Request { waiter: Waiter<Place>, mints: Option<WriteId> },
+    /// Nothing waits for it.
     Nobody,
     /// Maintenance asked for it.
     Maintenance { ticket: u64 },
-    /// Handoff asked for it.
-    Handoff { target: u8, what: handoff::HandoffAsk },
-}
-
-/// The step of a request that the store works on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
-    /// Minting the version of this write.
-    Mint(WriteId),
-    Write,
-    Read,
 }
 
 /// The identity on a disk: the node, the incarnation, and the boot number.
@@ -138,14 +112,11 @@ pub struct Node {
     store: Store,
     contexts: ContextCodec,
     requests: Requests,
-    latencies: Latencies,
-    peers: Vec<Peer>,
+    peers: Vec<PeerStatus>,
     /// By peer and class.
     links: Vec<Link>,
     gossip: Gossip,
-    /// For each bucket, whether this node knows it.
-    buckets: Vec<bool>,
-    handoff: Handoff,
+    buckets: BucketTable,
     keeping: MaintenanceTask,
     /// The ring configuration that requests use.
     view: Rc<View>,
@@ -177,7 +148,10 @@ impl Node {
         let stand_in = chance.next() | 1 << 63;
         let (mut store, opened) = Store::open(disk, plan, me, stand_in, found, kernel)?;
         let born = is_born(identity, &opened, &mut store, kernel);
-        let (peers, links) = (cluster::peers(me, &shape), link::links(&shape));
+        // A peer counts as down until its streams are open.
+        let status =
+            |node| PeerStatus { standing: if node == me { Standing::Up } else { Standing::Down }, latency_us: 0 };
+        let (peers, links) = ((0..shape.nodes()).map(status).collect(), link::links(&shape));
         let now = (kernel.clock_us(), chance.next());
         let Identity { incarnation, generation, .. } = *identity;
         let start = Start { incarnation, generation, stand_in, found: opened.commit, born, empty: opened.new };
@@ -191,19 +165,16 @@ impl Node {
         let view = kernel.view_of(version, &ring_config);
         let place = kernel.places[usize::from(me)];
         let (gossip, buckets) = membership::machine((me, place), identity, &shape, &store, &view);
-        let handoff = Handoff::new(&store, kernel.clock_us());
         let mut node = Self {
             me,
             life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
-            requests: Requests::default(),
-            latencies: Latencies::default(),
+            requests: Requests::new(plan.cluster.durability),
             store,
             peers,
             links,
             gossip,
             buckets,
-            handoff,
             whole: Arc::new(keeping.maintenance.whole().to_vec()),
             keeping,
             view,
@@ -225,6 +196,7 @@ impl Node {
                 kernel.connect(self.me, peer, self.place_of(peer), class);
             }
         }
+        self.start_handoff(kernel);
         self.announce_serving(kernel);
         self.look_at_line(kernel);
         let offset = self.chance.below(LOOK_US);
@@ -247,14 +219,9 @@ impl Node {
             NodeEvent::Tick => self.tick(kernel),
             NodeEvent::MaintenanceTick => self.maintenance_time(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
-            NodeEvent::CoordinateHere { write, reply } => self.begin_write(*write, reply, kernel),
+            NodeEvent::Notice(notice) => self.on_notice(*notice, kernel),
             NodeEvent::Drained | NodeEvent::Outlived => {}
         }
-    }
-
-    /// Takes a client's request.
-    pub fn on_client(&mut self, request: ClientRequest, kernel: &mut Kernel) {
-        self.begin_request(request, kernel);
     }
 
     fn look(&mut self, kernel: &mut Kernel) {
@@ -281,6 +248,9 @@ impl Node {
     /// Asks the store. The answer comes a little later.
     fn read(&mut self, read: &Read, done: Done, kernel: &mut Kernel) {
         let result = Box::new(self.read_now(read));
+        if matches!((read, &*result), (Read::State { hints, .. }, Ok(Outcome::State(Some(_)))) if !hints.is_empty()) {
+            cover!("get.from_hints");
+        }
         let after = self.read_time();
         kernel.node_after(after, self.me, self.life, NodeEvent::Read { done, result });
     }
@@ -319,7 +289,7 @@ impl Node {
     fn take_store_news(&mut self, news: Vec<StoreNews>, kernel: &mut Kernel) {
         for one in news {
             match one {
-                StoreNews::Applied { id, write, applied } => self.minted(id, write, &applied, kernel),
+                StoreNews::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
                 StoreNews::Done { done, result } => self.done(done, result, kernel),
             }
         }
@@ -327,27 +297,9 @@ impl Node {
 
     fn done(&mut self, done: Done, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
         match done {
-            Done::Local { id, step: Step::Read, .. } => self.read_here(id, result, kernel),
-            Done::Local { id, durable, hint_for, .. } => {
-                if let Some(home) = hint_for {
-                    self.hint_stored(home, kernel);
-                }
-                self.stored_here(id, result.map(|_| durable), kernel);
-            }
-            Done::Peer { stream, generation, id, durable, hint_for } => {
-                if let Some(home) = hint_for {
-                    self.hint_stored(home, kernel);
-                }
-                if let Err(error) = &result {
-                    self.report_damage(error, kernel);
-                }
-                let reply = replica::reply(id, result, durable);
-                kernel.send_reply(stream, generation, reply, 0);
-            }
-            Done::KeptHint { home } => self.hint_kept(home, result.is_ok(), kernel),
+            Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
             Done::Nobody => {}
             Done::Maintenance { ticket } => self.maintenance_engine_done(ticket, result, kernel),
-            Done::Handoff { target, what } => self.handoff_engine_done(target, what, result, kernel),
         }
     }
 
@@ -385,11 +337,6 @@ impl Node {
         }
     }
 
-    /// The epoch of the ring that requests use.
-    fn epoch(&self) -> u64 {
-        self.view.epoch()
-    }
-
     fn id(&self) -> dynamo_ring::NodeId {
         id_of(self.me)
     }
@@ -419,7 +366,7 @@ impl Node {
     }
 
     pub fn hints_sent(&self) -> usize {
-        self.handoff.sent()
+        self.requests.hints_sent()
     }
 
     pub fn store_waits(&self) -> usize {
@@ -444,7 +391,7 @@ impl Node {
 
     /// Whether the node believes that all these nodes are up, and takes writes itself.
     pub fn thinks_well_of(&self, nodes: &[u8]) -> bool {
-        nodes.iter().all(|node| self.peers[usize::from(*node)].standing == cluster::Standing::Up)
+        nodes.iter().all(|node| self.peers[usize::from(*node)].standing == Standing::Up)
     }
 
     /// The version of the ring configuration that the node uses.

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_merkle::{Shape as TreeShape, Tree};
+use dynamo_request::Waiter;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_storage::{
     Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpenFacts, Opened, Outcome,
@@ -16,12 +17,13 @@ use dynamo_storage::{
 };
 use dynamo_version::SiblingSet;
 
-use super::{Done, Step};
+use super::Done;
 use crate::{
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
     known_bad::KnownBad,
+    message::Place,
     plan::{DurabilityPlan, Plan},
     world::{EPOCH_MS, Kernel, id_of},
 };
@@ -44,7 +46,7 @@ const LEAF_NOTES: u16 = 12;
 pub enum StoreNews {
     /// A request's version is minted, and the operating system has it.
     Applied {
-        id: u64,
+        waiter: Waiter<Place>,
         write: WriteId,
         applied: Applied,
     },
@@ -130,15 +132,6 @@ impl Store {
         self.high_water.commit
     }
 
-    /// Whether a write with this `sync` is durable when it is done (§6.1).
-    pub fn is_durable(&self, sync: bool) -> bool {
-        match self.durability {
-            DurabilityPlan::Fsync => true,
-            DurabilityPlan::OneFsync => sync,
-            DurabilityPlan::Interval => false,
-        }
-    }
-
     /// Takes an operation. Returns true if the caller has to schedule `apply`.
     pub fn submit(&mut self, op: Op, done: Done) -> bool {
         self.waiting.push((op, done));
@@ -205,8 +198,8 @@ impl Store {
     }
 
     fn tell(&mut self, done: Done, sync: bool, result: Result<Outcome, StoreError>, news: &mut Vec<StoreNews>) {
-        if let (Ok(Outcome::Applied(applied)), Done::Local { id, step: Step::Mint(write), .. }) = (&result, &done) {
-            news.push(StoreNews::Applied { id: *id, write: *write, applied: applied.clone() });
+        if let (Ok(Outcome::Applied(applied)), Done::Request { waiter, mints: Some(write) }) = (&result, &done) {
+            news.push(StoreNews::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
         }
         match result {
             Ok(outcome) if sync => self.unsynced.push((done, outcome)),

@@ -5,9 +5,8 @@
 
 mod nodes;
 
-pub use nodes::{Change, Nodes, Wish};
-
 use dynamo_operator_planner::RingView;
+pub use nodes::{Change, Nodes, Wish};
 
 /// This bit marks the numbers of operators' questions. Administrators' questions use the same answers.
 pub const MARK: u64 = 1 << 62;

@@ -1,10 +1,12 @@
 //! The events of a run.
 
 use dynamo_gossip::Message;
+use dynamo_request::Lost;
 use dynamo_storage::{Outcome, StoreError};
+use dynamo_wire::v1::ReplicaReply;
 
 use crate::{
-    message::{Answer, ClientRequest, Lost, ReplicaReply, ReplicaRequest},
+    message::{Answer, ClientRequest, PeerRequest},
     node::Done,
 };
 
@@ -23,7 +25,7 @@ pub enum Event {
     /// A client's patience is over.
     ClientTimeout { client: u8, attempt: u32 },
     /// A request reaches the server of a stream.
-    StreamRequest { stream: u16, generation: u32, request: Box<ReplicaRequest> },
+    StreamRequest { stream: u16, generation: u32, request: Box<PeerRequest> },
     /// A reply reaches the client of a stream.
     StreamReply { stream: u16, generation: u32, reply: Box<ReplicaReply> },
     /// A stream is opened, if both processes are still the same and can reach each other.
@@ -31,7 +33,7 @@ pub enum Event {
     /// A stream could not be opened.
     StreamFails { stream: u16, client_life: u32, lost: Lost },
     /// The client of a stream notices that it is broken.
-    StreamBreaks { stream: u16, generation: u32, lost: Lost },
+    StreamBreaks { stream: u16, generation: u32 },
     /// A stream was silent for long. It is closed if it still is.
     StreamSilent { stream: u16, generation: u32 },
     /// Messages that waited for the end of a cut are sent again.
@@ -76,8 +78,8 @@ pub enum NodeEvent {
     HandoffTick,
     /// Check maintenance.
     MaintenanceTick,
-    /// Coordinate a write here that no home took.
-    CoordinateHere { write: Box<crate::node::Write>, reply: crate::node::ReplyTo },
+    /// Another part of the node acts on a notice of the request path.
+    Notice(Box<dynamo_request::Notice>),
     /// The time is over that a stopping node has to finish.
     Drained,
     /// The node's disk turned out to be old.

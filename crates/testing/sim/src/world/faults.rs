@@ -41,7 +41,7 @@ impl World {
                 for stream in 0..shape.nodes() * shape.nodes() * 2 {
                     let (client, server, _) = self.kernel.network.ends(stream.into());
                     if (client, server) == (*one, *other) || (server, client) == (*one, *other) {
-                        self.kernel.break_stream(stream.into(), crate::message::Lost::Refused);
+                        self.kernel.break_stream(stream.into());
                     }
                 }
             }

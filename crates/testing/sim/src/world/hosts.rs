@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use dynamo_request::{Class, Lost};
 use dynamo_storage::{HighWater, engine::Engine};
+use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use super::{
     World,
@@ -14,7 +16,7 @@ use crate::{
     coverage::cover,
     disk::{Image, SimDisk, new_disk},
     known_bad::KnownBad,
-    message::{Class, Lost, ReplicaReply, ReplicaRequest},
+    message::{PeerRequest, Place},
     node::{Identity, Node, NotStarted, Outlived, stored_table},
 };
 
@@ -204,8 +206,11 @@ impl World {
             let (client, ..) = self.kernel.network.ends(stream);
             if client == node {
                 self.kernel.network.close(stream);
-            } else if power == Power::Down && self.kernel.network.connected(client, node) {
-                self.kernel.break_stream(stream, Lost::Refused);
+            } else if power == Power::Down
+                && !self.kernel.network.stream(stream).ending
+                && self.kernel.network.connected(client, node)
+            {
+                self.kernel.break_stream(stream);
             }
         }
         self.kernel.watch_streams(|_, server| server == node, &mut self.chance);
@@ -225,7 +230,7 @@ impl World {
         for stream in self.streams_where(|_, server| server == node) {
             let (client, ..) = self.kernel.network.ends(stream);
             if self.kernel.network.connected(client, node) {
-                self.kernel.break_stream(stream, Lost::Refused);
+                self.kernel.break_stream(stream);
             }
         }
         self.start(node);
@@ -249,6 +254,9 @@ impl World {
         host.beside.high_water = Some(ended.close());
         host.disk.process_ends();
         say!(self.kernel, "node-{node} has stopped");
+        for stream in self.streams_where(|_, server| server == node) {
+            self.kernel.end_stream(stream);
+        }
         self.gone(node, Power::Down);
         if let Some(outlived) = outlived {
             self.begin_life(node, outlived);
@@ -307,11 +315,11 @@ impl World {
         }
     }
 
-    pub(super) fn stream_request(&mut self, stream: u16, generation: u32, request: Box<ReplicaRequest>) {
+    pub(super) fn stream_request(&mut self, stream: u16, generation: u32, request: Box<PeerRequest>) {
         let (client, server, _) = self.kernel.network.ends(stream);
         let cut = self.kernel.network.is_cut(client, server);
         let state = self.kernel.network.stream(stream);
-        if state.generation != generation || !state.open {
+        if state.generation != generation || !state.open || state.ending {
             return;
         }
         if cut || !state.waiting_there.is_empty() {
@@ -322,13 +330,14 @@ impl World {
         if self.kernel.lives[usize::from(server)] != server_life {
             // The host does not know the connection, and says so. A host that is off says nothing.
             if self.kernel.powers[usize::from(server)] != Power::Off {
-                self.kernel.break_stream(stream, Lost::Refused);
+                self.kernel.break_stream(stream);
             }
             return;
         }
         let again = |request| Event::StreamRequest { stream, generation, request };
         if let Some(((node, request), kernel)) = self.awake(server, again, request) {
-            node.serve(stream, generation, *request, kernel);
+            kernel.network.stream(stream).unanswered += 1;
+            node.serve(Place { stream, generation }, *request, kernel);
         }
     }
 
@@ -344,9 +353,19 @@ impl World {
             return state.waiting_back.push_back(reply);
         }
         let again = |reply| Event::StreamReply { stream, generation, reply };
-        if let Some(((node, reply), kernel)) = self.awake(client, again, reply) {
-            node.on_reply(server, class, *reply, kernel);
+        let Some(((node, reply), kernel)) = self.awake(client, again, reply) else { return };
+        let unanswered = &mut kernel.network.stream(stream).unanswered;
+        if !matches!(reply.reply, Some(Reply::End(_))) {
+            *unanswered -= 1;
+            return node.on_reply(server, class, *reply, kernel);
         }
+        // A real node sends the end only after it has answered everything. Otherwise the connection just closes.
+        let lost = if *unanswered == 0 { Lost::Ended } else { Lost::Broke };
+        if lost == Lost::Ended {
+            cover!("link.ended");
+        }
+        kernel.network.close(stream);
+        node.link_down(server, class, lost, kernel);
     }
 
     pub(super) fn stream_flush(&mut self, stream: u16, generation: u32) {

@@ -7,7 +7,11 @@ use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, rin
 use dynamo_storage::RecordKey;
 use dynamo_version::Mode;
 
-use super::{event::Event, event::NodeEvent, queue::Queue, view::View};
+use super::{
+    event::{Event, NodeEvent},
+    queue::Queue,
+    view::View,
+};
 use crate::{
     check::Seals,
     coverage::cover,
@@ -254,6 +258,11 @@ impl Kernel {
         if admitted {
             cover!("ring.life_admitted");
         }
+    }
+
+    /// A ring configuration with this epoch, if a node has used one.
+    pub fn view_of_epoch(&self, epoch: u64) -> Option<Rc<View>> {
+        self.views.values().rfind(|view| view.epoch() == epoch).cloned()
     }
 
     /// The newest ring configuration that any node uses.

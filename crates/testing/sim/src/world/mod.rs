@@ -13,6 +13,8 @@ mod view;
 
 use std::rc::Rc;
 
+use dynamo_request::Lost;
+
 pub(crate) use self::kernel::say;
 pub use self::{
     event::{Event, NodeEvent},
@@ -24,7 +26,6 @@ use crate::{
     chance::{Chance, For},
     client::Client,
     known_bad::KnownBad,
-    message::Lost,
     plan::Plan,
     trace::Trace,
 };
@@ -196,16 +197,16 @@ impl World {
                     self.tell_lost(client, server, class, lost);
                 }
             }
-            Event::StreamBreaks { stream, generation, lost } => {
+            Event::StreamBreaks { stream, generation } => {
                 let (client, server, class) = self.kernel.network.ends(stream);
                 if self.kernel.network.stream(stream).generation == generation {
-                    self.tell_lost(client, server, class, lost);
+                    self.tell_lost(client, server, class, Lost::Broke);
                 }
             }
             Event::StreamSilent { stream, generation } => {
                 let (client, server, class) = self.kernel.network.ends(stream);
                 if self.kernel.give_up_if_silent(stream, generation) {
-                    self.tell_lost(client, server, class, Lost::Timeout);
+                    self.tell_lost(client, server, class, Lost::Broke);
                 }
             }
             Event::StreamFlush { stream, generation } => self.stream_flush(stream, generation),

@@ -1,6 +1,8 @@
 //! Moves messages along streams, and as datagrams.
 
 use dynamo_gossip::Message;
+use dynamo_request::{Class, Lost};
+use dynamo_wire::v1::{ReplicaEnd, ReplicaReply, replica_reply::Reply};
 
 use super::{
     event::{Event, NodeEvent},
@@ -9,7 +11,7 @@ use super::{
 use crate::{
     chance::Chance,
     coverage::cover,
-    message::{Class, Lost, ReplicaReply, ReplicaRequest},
+    message::{PeerRequest, Place},
     network::Fate,
 };
 
@@ -48,30 +50,37 @@ impl Kernel {
     }
 
     /// Puts a request into an open stream.
-    pub fn send_request(&mut self, stream: u16, request: Box<ReplicaRequest>) {
+    pub fn send_request(&mut self, stream: u16, request: Box<PeerRequest>) {
         let at = self.network.stream_arrival(stream, false, self.now);
         let generation = self.network.stream(stream).generation;
         self.at(at, Event::StreamRequest { stream, generation, request });
     }
 
-    /// Puts a reply into the stream on which the request came, if that stream still exists. The reply leaves after
-    /// `delay_us`.
-    pub fn send_reply(&mut self, stream: u16, generation: u32, reply: ReplicaReply, delay_us: u64) {
+    /// Puts a reply into the stream on which the request came, if that stream still exists.
+    pub fn send_reply(&mut self, Place { stream, generation }: Place, reply: ReplicaReply) {
         if self.network.stream(stream).generation != generation {
             return;
         }
-        let at = self.network.stream_arrival(stream, true, self.now + delay_us);
+        let at = self.network.stream_arrival(stream, true, self.now);
         self.at(at, Event::StreamReply { stream, generation, reply: Box::new(reply) });
     }
 
+    /// Ends a stream in order: the server takes no more requests, and says so after its last reply.
+    pub fn end_stream(&mut self, stream: u16) {
+        let state = self.network.stream(stream);
+        state.ending = true;
+        let place = Place { stream, generation: state.generation };
+        self.send_reply(place, ReplicaReply { id: 0, reply: Some(Reply::End(ReplicaEnd {})) });
+    }
+
     /// Breaks a stream. Its client notices a moment later.
-    pub fn break_stream(&mut self, stream: u16, lost: Lost) {
+    pub fn break_stream(&mut self, stream: u16) {
         if self.network.close(stream) {
             cover!("link.reset");
             let (client, server, _) = self.network.ends(stream);
             let after = self.network.round_trip(client, server) / 2;
             let generation = self.network.stream(stream).generation;
-            self.after(after, Event::StreamBreaks { stream, generation, lost });
+            self.after(after, Event::StreamBreaks { stream, generation });
         }
     }
 

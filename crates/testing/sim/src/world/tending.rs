@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_kube_model::{self as model, Asked, Harm, Store, Told};
+use dynamo_kube_model::{
+    Asked, Harm, Store, Told, {self as model},
+};
 use dynamo_operator_planner::{Action, Mark, PodId, Reclaim, RingView, Uid};
 
 use super::{

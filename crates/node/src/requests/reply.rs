@@ -1,67 +1,11 @@
-//! Requests of clients, and where their answers go. A request comes from a unary call, a session, or a peer that
-//! forwards it.
+//! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
 
+use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
-    DeleteRequest, DeleteResponse, ErrorCode, Failure, ForwardedPut, ForwardedResult, GetRequest, GetResponse,
-    PutRequest, PutResponse, ReplicaReply, SessionResponse, replica_reply, session_response,
+    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, session_response,
 };
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
-
-/// A request of a client.
-#[derive(Debug)]
-pub enum ClientRequest {
-    /// Read all siblings.
-    Get(GetRequest),
-    /// Write a version.
-    Put(PutRequest),
-    /// Write a tombstone.
-    Delete(DeleteRequest),
-    /// A put or delete that a peer forwarded, because it is no home replica of the key.
-    Forwarded(ForwardedPut),
-}
-
-/// The answer to a request.
-#[derive(Debug)]
-pub enum ClientResponse {
-    /// To a get.
-    Get(GetResponse),
-    /// To a put or a delete, forwarded or not.
-    Written {
-        /// The sealed context. It covers the write and the writer's context.
-        context: bytes::Bytes,
-        /// The number of versions at the coordinator after the write.
-        siblings: u32,
-    },
-}
-
-/// Why a request failed.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Refused {
-    /// The code, for programs.
-    pub code: ErrorCode,
-    /// What failed, what happened to the data, and what to do.
-    pub message: String,
-}
-
-impl Refused {
-    /// A refusal with its sentence.
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
-    }
-
-    /// The error of a request that the node has not finished when it stops.
-    pub fn lost() -> Self {
-        // Not `NotReady`: that would say that nothing was begun, and the client would write again.
-        Self::new(
-            ErrorCode::CoordinatorLost,
-            "the node stopped before it could answer: a write may or may not have happened; read the key, or ask another node",
-        )
-    }
-}
-
-/// The outcome of a client's request.
-pub type Answer = Result<ClientResponse, Refused>;
 
 /// Where an answer goes. The place for it is reserved beforehand, so that giving the answer never waits.
 pub enum ReplyTo {
@@ -107,7 +51,9 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.send(Err(Refused::lost()));
+        if self.permit.is_some() {
+            self.send(Err(Refused::lost()));
+        }
     }
 }
 
@@ -120,7 +66,7 @@ impl ReplyTo {
             }
             Self::Session(place) => place.fill(answer),
             Self::Peer { id, place } => {
-                place.send(ReplicaReply { id, reply: Some(replica_reply::Reply::Put(forwarded_result(answer))) });
+                place.send(forwarded_reply(id, answer));
             }
         }
     }
@@ -134,27 +80,6 @@ fn session_response(answer: Answer, delete: bool) -> session_response::Response 
         Ok(ClientResponse::Written { context, siblings }) => Response::Put(PutResponse { context, siblings }),
         Err(refused) => Response::Failure(failure(refused)),
     }
-}
-
-fn forwarded_result(answer: Answer) -> ForwardedResult {
-    match answer {
-        Ok(ClientResponse::Written { context, siblings }) => {
-            ForwardedResult { context, siblings, error: 0, message: String::new() }
-        }
-        Ok(ClientResponse::Get(_)) => unreachable!("only writes are forwarded"),
-        Err(Refused { code, message }) => {
-            ForwardedResult { context: bytes::Bytes::new(), siblings: 0, error: code as u32, message }
-        }
-    }
-}
-
-/// Reads a peer's answer to a forwarded write.
-pub fn forwarded_answer(result: ForwardedResult) -> Answer {
-    if result.error == 0 {
-        return Ok(ClientResponse::Written { context: result.context, siblings: result.siblings });
-    }
-    let code = i32::try_from(result.error).ok().and_then(|code| ErrorCode::try_from(code).ok());
-    Err(Refused::new(code.unwrap_or(ErrorCode::Internal), result.message))
 }
 
 /// An error in the form for batches and sessions.

@@ -6,10 +6,10 @@ use dynamo_storage::StoreError;
 use dynamo_version::ContextError;
 use dynamo_wire::v1::{ErrorCode, ReplicaRefusal, replica_refusal::Reason};
 
-use crate::coordinator::reply::Refused;
+use crate::Refused;
 
 /// R or W could not be met.
-pub(super) fn not_enough(error: &NotEnough) -> Refused {
+pub(crate) fn not_enough(error: &NotEnough) -> Refused {
     let code = match (error.operation, error.begun) {
         (Operation::Write, true) => ErrorCode::MayBeWritten,
         (Operation::Write, false) | (Operation::Read, _) => ErrorCode::NotEnoughReplicas,
@@ -18,14 +18,14 @@ pub(super) fn not_enough(error: &NotEnough) -> Refused {
 }
 
 /// A write has a version but can't be continued. `error` is the result of its last attempt.
-pub(super) fn cut_short(error: &NotEnough, why: &str) -> Refused {
+pub(crate) fn cut_short(error: &NotEnough, why: &str) -> Refused {
     let error = NotEnough { begun: true, ..*error };
     Refused::new(ErrorCode::MayBeWritten, format!("{error}; tried again under the newer ring: {why}"))
 }
 
 /// The coordinator's own engine created no version, or failed while it did. The write may go to another node, unless
 /// the code says that it may be written.
-pub(super) fn refused_by_store(error: &StoreError) -> Refused {
+pub(crate) fn refused_by_store(error: &StoreError) -> Refused {
     let code = match error {
         StoreError::InDoubt(_) => ErrorCode::MayBeWritten,
         StoreError::DiskFull | StoreError::HintsFull { .. } => ErrorCode::DiskFull,
@@ -38,7 +38,7 @@ pub(super) fn refused_by_store(error: &StoreError) -> Refused {
 }
 
 /// The context of a write is invalid.
-pub(super) fn bad_context(error: &ContextError) -> Refused {
+pub(crate) fn bad_context(error: &ContextError) -> Refused {
     Refused::new(
         ErrorCode::BadContext,
         format!("{error}: nothing was written; get the key again and use the context that the get returns"),
@@ -46,7 +46,7 @@ pub(super) fn bad_context(error: &ContextError) -> Refused {
 }
 
 /// How a failed engine operation counts in a quorum.
-pub fn refusal_of_store(error: &StoreError) -> Refusal {
+pub(crate) fn refusal_of_store(error: &StoreError) -> Refusal {
     match error {
         StoreError::DiskFull => Refusal::DiskFull,
         StoreError::DiskFailing(_) | StoreError::InDoubt(_) => Refusal::DiskFailing,
@@ -60,7 +60,7 @@ pub fn refusal_of_store(error: &StoreError) -> Refusal {
 }
 
 /// A refusal in the form that peers get.
-pub fn wire_refusal(refusal: Refusal, message: String) -> ReplicaRefusal {
+pub(crate) fn wire_refusal(refusal: Refusal, message: String) -> ReplicaRefusal {
     let reason = match refusal {
         Refusal::DiskFull => Reason::DiskFull,
         Refusal::DiskFailing => Reason::DiskFailing,
@@ -76,7 +76,7 @@ pub fn wire_refusal(refusal: Refusal, message: String) -> ReplicaRefusal {
 }
 
 /// Reads a peer's refusal.
-pub fn refusal_of_wire(refusal: &ReplicaRefusal) -> Refusal {
+pub(crate) fn refusal_of_wire(refusal: &ReplicaRefusal) -> Refusal {
     match refusal.reason() {
         Reason::DiskFull => Refusal::DiskFull,
         Reason::DiskFailing => Refusal::DiskFailing,

@@ -1,0 +1,42 @@
+//! The state that all tasks and threads of a node share.
+
+use std::sync::Arc;
+
+use dynamo_version::ContextCodec;
+
+use crate::{
+    cluster::{Cluster, buckets::Buckets},
+    config::LimitsConfig,
+    handoff::HandoffQueue,
+    maintenance::MaintenanceQueue,
+    requests::Requests,
+    store::LocalStore,
+    system::clock::Clock,
+    telemetry::metrics::NodeMetrics,
+};
+
+/// This node. Services, links, background tasks and the engine's threads each hold it in an [`Arc`].
+pub struct LocalNode {
+    /// The ring, and the state of its members.
+    pub cluster: Arc<Cluster>,
+    /// The buckets.
+    pub buckets: Buckets,
+    /// Seals and checks clients' contexts.
+    pub contexts: ContextCodec,
+    /// This node's own store.
+    pub store: Arc<LocalStore>,
+    /// The requests that this node coordinates.
+    pub requests: Requests,
+    /// Sends events to hinted handoff.
+    pub handoff: HandoffQueue,
+    /// Sends events to maintenance.
+    pub maintenance: MaintenanceQueue,
+    /// Limits for clients.
+    pub limits: LimitsConfig,
+    /// The node's clock.
+    pub clock: Clock,
+    /// The node's metrics.
+    pub metrics: NodeMetrics,
+    /// The engine's threads start tasks on it.
+    pub runtime: tokio::runtime::Handle,
+}

@@ -1,0 +1,185 @@
+//! Gives the request path this node's clock, ring, links and store.
+
+use std::{
+    cell::OnceCell,
+    sync::{Arc, atomic::Ordering},
+};
+
+use arc_swap::Guard;
+use bytes::Bytes;
+use dynamo_request::{
+    Answer, Class, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings, Standing,
+    Surroundings, Unsent, Waiter, buckets::BucketSettings,
+};
+use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
+use dynamo_storage::{Op, Outcome, Read, StoreError};
+use dynamo_version::ContextCodec;
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest};
+use tokio::sync::mpsc::OwnedPermit;
+
+use super::{observe::observe, reply::ReplyTo};
+use crate::{cluster::View, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done, system::clock::Clock};
+
+/// The node during one call into the request path. It loads the view at most once, so make a new one for each call.
+pub struct NodeHost<'a> {
+    node: &'a Arc<LocalNode>,
+    view: OnceCell<Guard<Arc<View>>>,
+}
+
+impl<'a> NodeHost<'a> {
+    /// A host for one call.
+    pub fn new(node: &'a Arc<LocalNode>) -> Self {
+        Self { node, view: OnceCell::new() }
+    }
+
+    fn view(&self) -> &View {
+        self.view.get_or_init(|| self.node.cluster.view())
+    }
+}
+
+impl Surroundings for NodeHost<'_> {
+    fn me(&self) -> NodeId {
+        self.node.cluster.me
+    }
+
+    fn settings(&self) -> &Settings {
+        &self.node.requests.settings
+    }
+
+    fn contexts(&self) -> &ContextCodec {
+        &self.node.contexts
+    }
+
+    fn phase(&self) -> Phase {
+        let requests = &self.node.requests;
+        match (requests.starting.load(Ordering::Relaxed), requests.stopping.load(Ordering::Relaxed)) {
+            (_, true) => Phase::Stopping,
+            (true, false) => Phase::Starting,
+            (false, false) => Phase::Serving,
+        }
+    }
+
+    fn in_flight(&self) -> usize {
+        self.node.requests.in_flight()
+    }
+
+    fn now_us(&self) -> u64 {
+        self.node.clock.now_us()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        Clock::wall_ms()
+    }
+
+    fn ring_config(&self) -> &RingConfig {
+        &self.view().config
+    }
+
+    fn member(&self, index: usize) -> PeerStatus {
+        let peer = self.view().member(index);
+        PeerStatus { standing: peer.standing(), latency_us: peer.latency_us() }
+    }
+
+    fn is_connected(&self, peer: NodeId, class: Class) -> bool {
+        self.view().link(peer, class).is_some_and(|link| link.is_open())
+    }
+
+    fn last_break_us(&self) -> Option<u64> {
+        Some(self.node.requests.broke_us.load(Ordering::Relaxed)).filter(|us| *us != 0)
+    }
+
+    fn get_p95_us(&self) -> Option<u64> {
+        Some(self.node.requests.get_p95_us.load(Ordering::Relaxed)).filter(|us| *us != 0)
+    }
+
+    fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
+        self.node.buckets.get(name)
+    }
+
+    fn is_complete(&self, partition: Partition) -> bool {
+        self.node.cluster.is_whole(partition)
+    }
+
+    fn is_quarantined(&self) -> bool {
+        self.node.cluster.is_in_doubt()
+    }
+}
+
+impl Host for NodeHost<'_> {
+    type Caller = ReplyTo;
+    type Place = OwnedPermit<ReplicaReply>;
+
+    // A step has a host of its own, which loads the view under the lock. So the ring never goes backwards for
+    // the request, on whichever threads its steps run.
+    fn start(&mut self, request: Request<ReplyTo>) {
+        self.node.requests.table.insert(request, |id, request| request.start(id, &mut Self::new(self.node)));
+        self.node.requests.arrived.notify_one();
+    }
+
+    fn step(&mut self, id: RequestId, news: News<'_>) {
+        self.node.requests.table.step(id, |request| request.step(news, &mut Self::new(self.node)));
+    }
+
+    fn answer(&mut self, caller: ReplyTo, answer: Answer) {
+        if let Err(refused) = &answer {
+            self.node.metrics.refused(refused.code);
+        }
+        caller.give(answer);
+    }
+
+    fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {
+        self.view().link(to, class).ok_or(Unsent)?.send(request)
+    }
+
+    fn reply(&mut self, place: Self::Place, reply: ReplicaReply) {
+        place.send(reply);
+    }
+
+    fn forwarded_by(place: Self::Place, id: u64) -> ReplyTo {
+        ReplyTo::Peer { id, place }
+    }
+
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Self::Place) {
+        self.node.maintenance.send(MaintenanceEvent::Question { from, id, question, place });
+    }
+
+    fn submit(&mut self, op: Op, waiter: Waiter<Self::Place>) {
+        if let Err((done, busy)) = self.node.store.submit(op, Done::Request(self.node.clone(), waiter)) {
+            done.not_taken(busy);
+        }
+    }
+
+    fn read(&mut self, read: Read, waiter: Waiter<Self::Place>) {
+        if let Err((done, busy)) = self.node.store.read(read, Done::Request(self.node.clone(), waiter)) {
+            done.not_taken(busy);
+        }
+    }
+
+    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+        self.node.store.at_hand(read)
+    }
+
+    fn random(&mut self) -> u64 {
+        rand::random()
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        let maintenance = &self.node.maintenance;
+        match notice {
+            Notice::NewerRing(peer) => maintenance.send(MaintenanceEvent::Newer(peer)),
+            Notice::OlderRing(peer) => maintenance.send(MaintenanceEvent::Behind(peer)),
+            Notice::Damaged(record) => maintenance.send(MaintenanceEvent::Damaged(record.as_bytes().clone())),
+            Notice::ReadOnly => self.view().me().set_standing(Standing::ReadOnly),
+            Notice::Latency(peer, us) => {
+                if let Some(peer) = self.view().peer(peer) {
+                    peer.answered_in(us);
+                }
+            }
+            Notice::Handoff(event) => self.node.handoff.send(event),
+        }
+    }
+
+    fn observe(&mut self, observation: Observation<'_>) {
+        observe(observation, &self.node.metrics);
+    }
+}

@@ -1,0 +1,123 @@
+//! Runs the request path, [`dynamo_request`], on this node's threads. Nothing is decided here.
+//!
+//! There is no task per request and none per replica call. A request is an entry in a [`Table`]. When there is news of
+//! it, the link's reader, an engine thread or the ticker runs one step under the entry's lock. [`NodeHost`] gives the
+//! step its links, store and clock.
+
+mod host;
+mod observe;
+pub mod reply;
+mod table;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use dynamo_request::{ClientRequest, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator};
+use dynamo_ring::NodeId;
+use tokio::sync::{Notify, watch};
+
+pub use self::host::NodeHost;
+use self::{reply::ReplyTo, table::Table};
+use crate::local_node::LocalNode;
+
+/// How often the ticker visits the requests.
+const TICK: Duration = Duration::from_millis(1);
+
+/// The requests in flight, and what they share.
+pub struct Requests {
+    /// Their limits and timeouts.
+    pub settings: Settings,
+    table: Table<Request<ReplyTo>>,
+    /// Wakes the ticker when the first request arrives.
+    arrived: Notify,
+    /// When a stream to a peer last broke. 0: never.
+    broke_us: AtomicU64,
+    /// The 95th percentile of recent gets. 0: not known yet.
+    get_p95_us: AtomicU64,
+    starting: AtomicBool,
+    stopping: AtomicBool,
+}
+
+impl Requests {
+    /// Refuses requests until [`Requests::open`].
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            table: Table::new(),
+            arrived: Notify::new(),
+            broke_us: AtomicU64::new(0),
+            get_p95_us: AtomicU64::new(0),
+            starting: AtomicBool::new(true),
+            stopping: AtomicBool::new(false),
+        }
+    }
+
+    /// Accepts requests from now on.
+    pub fn open(&self) {
+        self.starting.store(false, Ordering::Relaxed);
+    }
+
+    /// Refuses new requests from now on. Those in flight continue.
+    pub fn stop(&self) {
+        self.stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// The number of unfinished requests.
+    pub fn in_flight(&self) -> usize {
+        self.table.len()
+    }
+}
+
+/// Begins a client's request. The answer goes to `reply`, at once or later.
+pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
+    coordinator::begin(request, reply, &mut NodeHost::new(node));
+}
+
+/// Answers a request with an error, and counts it.
+pub fn refuse(node: &Arc<LocalNode>, refused: Refused, reply: ReplyTo) {
+    NodeHost::new(node).answer(reply, Err(refused));
+}
+
+/// Tells all requests that the foreground stream to `peer` has ended.
+pub fn peer_lost(node: &Arc<LocalNode>, peer: NodeId, lost: Lost) {
+    if lost == Lost::Broke {
+        node.requests.broke_us.store(node.clock.now_us(), Ordering::Relaxed);
+    }
+    node.requests.table.sweep(|request| request.step(News::peer_lost(peer, lost), &mut NodeHost::new(node)));
+}
+
+/// Updates the latency from which on reads are hedged.
+pub fn adapt_hedging(node: &LocalNode) {
+    if let Some(p95) = node.metrics.p95_get_us() {
+        node.requests.get_p95_us.store(p95.max(1), Ordering::Relaxed);
+    }
+}
+
+/// Visits all requests every millisecond, and sleeps while there are none. Ends when `stop` is true and none is left.
+///
+/// A visit costs some nanoseconds per request. A timer per request would cost more, and would need a task.
+pub async fn run_ticker(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
+    let requests = &node.requests;
+    loop {
+        if requests.in_flight() == 0 {
+            tokio::select! {
+                () = requests.arrived.notified() => {}
+                _ = stop.wait_for(|stop| *stop) => return,
+            }
+        }
+        tokio::time::sleep(TICK).await;
+        let now = node.clock.now_us();
+        requests.table.sweep(|request| match request.next_time() <= now {
+            true => request.step(News::time(), &mut NodeHost::new(&node)),
+            false => Progress::Pending,
+        });
+        if *stop.borrow() && requests.in_flight() == 0 {
+            return;
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Turns what the request path reports into metrics and log lines.
+
+use dynamo_request::Observation;
+
+use crate::telemetry::metrics::NodeMetrics;
+
+pub fn observe(observation: Observation<'_>, metrics: &NodeMetrics) {
+    match observation {
+        Observation::Got { took_us, .. } => metrics.got(took_us),
+        Observation::Found { set, values, context_bytes } => {
+            metrics.version(context_bytes, set.siblings().len());
+            if values > 1 {
+                metrics.siblings_read.increment(1);
+            }
+        }
+        Observation::Minted { siblings, context_bytes } => metrics.version(context_bytes, siblings),
+        Observation::Acknowledged { took_us, .. } => metrics.put(took_us),
+        Observation::Hedged => metrics.hedged.increment(1),
+        Observation::Repair { .. } => metrics.repairs.increment(1),
+        Observation::Forwarded => metrics.forwarded.increment(1),
+        Observation::WriteSent { hint_for: Some(_), .. } => metrics.hinted.increment(1),
+        Observation::KeptHint { stored: true } => metrics.hints_kept.increment(1),
+        Observation::KeptHint { stored: false } => metrics.hints_lost.increment(1),
+        Observation::HintConfirmed { dropped: true } => metrics.hints_delivered.increment(1),
+        Observation::Retry { .. } => metrics.tried_again.increment(1),
+        Observation::StoreFailed => metrics.engine_errors.increment(1),
+        Observation::RepairFailed(error) => tracing::debug!(
+            target: "dynamo_node::completion",
+            %error,
+            "this node's own copy was not repaired; the next read tries again"
+        ),
+        Observation::HintUnreadable { target, error } => {
+            tracing::warn!(target: "dynamo_node::handoff", %target, %error, "a hint can't be read");
+        }
+        Observation::HintNotMerged { target, error } => {
+            tracing::debug!(target: "dynamo_node::handoff", %target, %error, "a hint can't be merged on this node");
+        }
+        _ => {}
+    }
+}

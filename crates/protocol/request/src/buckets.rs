@@ -1,0 +1,163 @@
+//! Buckets: the settings that a set of keys shares, and a node's table of them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dynamo_version::Mode;
+use dynamo_wire::{
+    DEFAULT_BUCKET,
+    v1::{self, BucketMode, ErrorCode},
+};
+
+use crate::Refused;
+
+const NAME_BYTES_MAX: usize = 64;
+
+/// The settings of a bucket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BucketSettings {
+    /// Its name.
+    pub name: Arc<str>,
+    /// What happens to concurrent writes.
+    pub mode: Mode,
+    /// How many replicas a read waits for. `None`: a majority of N.
+    pub r: Option<u8>,
+    /// How many replicas a write waits for. `None`: a majority of N.
+    pub w: Option<u8>,
+    /// Whether only home replicas count.
+    pub strict: bool,
+}
+
+impl BucketSettings {
+    /// The bucket that every cluster has. It keeps siblings, uses majorities, and is sloppy.
+    pub fn default_bucket() -> Self {
+        Self { name: DEFAULT_BUCKET.into(), mode: Mode::Siblings, r: None, w: None, strict: false }
+    }
+
+    /// Checks the settings that a client sent, given N.
+    pub fn from_wire(bucket: &v1::Bucket, n: u8) -> Result<Self, Refused> {
+        let invalid = |message: String| Refused::new(ErrorCode::InvalidArgument, message);
+        check_name(&bucket.name)?;
+        let mode = match bucket.mode() {
+            BucketMode::LastWriteWins => Mode::LastWriteWins,
+            BucketMode::Siblings | BucketMode::Unspecified => Mode::Siblings,
+        };
+        let quorum = |letter: char, value: u32| match u8::try_from(value) {
+            Ok(0) => Ok(None),
+            Ok(value) if value <= n => Ok(Some(value)),
+            _ => Err(invalid(format!(
+                "{letter} = {value} is more than N = {n} replicas: the bucket was not created; choose {letter} from 1 to {n}"
+            ))),
+        };
+        Ok(Self {
+            name: bucket.name.as_str().into(),
+            mode,
+            r: quorum('R', bucket.r)?,
+            w: quorum('W', bucket.w)?,
+            strict: bucket.strict,
+        })
+    }
+
+    /// The settings in the form that clients get.
+    pub fn to_wire(&self) -> v1::Bucket {
+        let mode = match self.mode {
+            Mode::Siblings => BucketMode::Siblings,
+            Mode::LastWriteWins => BucketMode::LastWriteWins,
+        };
+        v1::Bucket {
+            name: self.name.to_string(),
+            mode: mode as i32,
+            r: self.r.unwrap_or(0).into(),
+            w: self.w.unwrap_or(0).into(),
+            strict: self.strict,
+        }
+    }
+}
+
+/// Refuses invalid bucket names.
+pub fn check_name(name: &str) -> Result<(), Refused> {
+    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-');
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(allowed) {
+        return Ok(());
+    }
+    Err(Refused::new(
+        ErrorCode::InvalidArgument,
+        format!(
+            "{name:?} is no name for a bucket: 1 to {NAME_BYTES_MAX} characters of a-z A-Z 0-9 _ . - (nothing was changed)"
+        ),
+    ))
+}
+
+/// The buckets that a node knows.
+///
+/// A node that has just started may not have heard of every bucket yet, and with an empty disk it knows none. So the
+/// methods ask whether the table is `complete`, which [`dynamo_gossip::Gossip::knows_buckets`] says.
+#[derive(Debug)]
+pub struct BucketTable(BTreeMap<Arc<str>, Arc<BucketSettings>>);
+
+impl BucketTable {
+    /// A table of these buckets and the default bucket.
+    pub fn new(buckets: impl IntoIterator<Item = BucketSettings>) -> Self {
+        let mut table = BTreeMap::new();
+        for bucket in [BucketSettings::default_bucket()].into_iter().chain(buckets) {
+            table.insert(bucket.name.clone(), Arc::new(bucket));
+        }
+        Self(table)
+    }
+
+    /// Looks up a bucket. The empty name means the default bucket.
+    pub fn get(&self, name: &str, complete: bool) -> Result<Arc<BucketSettings>, Refused> {
+        self.0.get(if name.is_empty() { DEFAULT_BUCKET } else { name }).cloned().ok_or_else(|| {
+            if !complete {
+                let message = format!(
+                    "this node has just started and not heard yet whether there is a bucket {name:?}: nothing was read or written; ask another node, or this one in a moment"
+                );
+                return Refused::new(ErrorCode::NotReady, message);
+            }
+            Refused::new(
+                ErrorCode::UnknownBucket,
+                format!(
+                    "there is no bucket {name:?}: nothing was read or written; create it first (dynamo bucket create {name})"
+                ),
+            )
+        })
+    }
+
+    /// All buckets, sorted by name.
+    pub fn list(&self) -> Vec<Arc<BucketSettings>> {
+        self.0.values().cloned().collect()
+    }
+
+    /// How many old homes of a partition have to give all their data before a ring change goes on: max(R, N - R + 1),
+    /// the largest over all buckets.
+    pub fn homes_needed(&self, n: u8, complete: bool) -> usize {
+        let majority = n / 2 + 1;
+        let of_bucket = |r: u8| usize::from(r.max(n.saturating_sub(r) + 1));
+        if !complete {
+            // An unknown bucket may have R = 1 or R = N.
+            return usize::from(n);
+        }
+        let largest = self.0.values().map(|bucket| of_bucket(bucket.r.unwrap_or(majority).min(n))).max();
+        largest.unwrap_or(0).max(of_bucket(majority))
+    }
+
+    /// How many homes of a key have to answer so that every bucket can be read and written: the largest R or W.
+    pub fn quorum(&self, n: u8, complete: bool) -> usize {
+        let majority = n / 2 + 1;
+        if !complete {
+            return usize::from(n);
+        }
+        let of_bucket =
+            |bucket: &Arc<BucketSettings>| bucket.r.unwrap_or(majority).max(bucket.w.unwrap_or(majority)).min(n);
+        self.0.values().map(of_bucket).fold(majority, u8::max).into()
+    }
+}
+
+impl From<&dynamo_gossip::Bucket> for BucketSettings {
+    fn from(bucket: &dynamo_gossip::Bucket) -> Self {
+        let mode = match bucket.mode {
+            dynamo_gossip::BucketMode::Siblings => Mode::Siblings,
+            dynamo_gossip::BucketMode::LastWriteWins => Mode::LastWriteWins,
+        };
+        Self { name: bucket.name.as_str().into(), mode, r: bucket.r, w: bucket.w, strict: bucket.strict }
+    }
+}

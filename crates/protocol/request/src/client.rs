@@ -1,0 +1,88 @@
+//! Requests of clients, and their answers.
+
+use dynamo_wire::v1::{
+    DeleteRequest, ErrorCode, ForwardedPut, ForwardedResult, GetRequest, GetResponse, PutRequest, ReplicaReply,
+    replica_reply::Reply,
+};
+
+/// A request of a client.
+#[derive(Debug)]
+pub enum ClientRequest {
+    /// Read all siblings.
+    Get(GetRequest),
+    /// Write a version.
+    Put(PutRequest),
+    /// Write a tombstone.
+    Delete(DeleteRequest),
+    /// A put or delete that a peer forwarded, because it is no home replica of the key.
+    Forwarded(ForwardedPut),
+}
+
+/// The answer to a request.
+#[derive(Debug)]
+pub enum ClientResponse {
+    /// To a get.
+    Get(GetResponse),
+    /// To a put or a delete, forwarded or not.
+    Written {
+        /// The sealed context. It covers the write and the writer's context.
+        context: bytes::Bytes,
+        /// The number of versions at the coordinator after the write.
+        siblings: u32,
+    },
+}
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Refused {
+    /// The code, for programs.
+    pub code: ErrorCode,
+    /// What failed, what happened to the data, and what to do.
+    pub message: String,
+}
+
+impl Refused {
+    /// A refusal with its sentence.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+
+    /// The error of a request that the node has not finished when it stops.
+    pub fn lost() -> Self {
+        // Not `NotReady`: that would say that nothing was begun, and the client would write again.
+        Self::new(
+            ErrorCode::CoordinatorLost,
+            "the node stopped before it could answer: a write may or may not have happened; read the key, or \
+             ask another node",
+        )
+    }
+}
+
+/// The outcome of a client's request.
+pub type Answer = Result<ClientResponse, Refused>;
+
+/// The reply to the write that a peer forwarded as its request `id`.
+pub fn forwarded_reply(id: u64, answer: Answer) -> ReplicaReply {
+    ReplicaReply { id, reply: Some(Reply::Put(forwarded_result(answer))) }
+}
+
+fn forwarded_result(answer: Answer) -> ForwardedResult {
+    match answer {
+        Ok(ClientResponse::Written { context, siblings }) => {
+            ForwardedResult { context, siblings, error: 0, message: String::new() }
+        }
+        Ok(ClientResponse::Get(_)) => unreachable!("only writes are forwarded"),
+        Err(Refused { code, message }) => {
+            ForwardedResult { context: bytes::Bytes::new(), siblings: 0, error: code as u32, message }
+        }
+    }
+}
+
+/// Reads a peer's answer to a forwarded write.
+pub(crate) fn forwarded_answer(result: ForwardedResult) -> Answer {
+    if result.error == 0 {
+        return Ok(ClientResponse::Written { context: result.context, siblings: result.siblings });
+    }
+    let code = i32::try_from(result.error).ok().and_then(|code| ErrorCode::try_from(code).ok());
+    Err(Refused::new(code.unwrap_or(ErrorCode::Internal), result.message))
+}

@@ -1,0 +1,104 @@
+//! Forwards a write to a home replica (§4.5, 6.4): a home coordinates each write if one is up.
+//!
+//! Only a home can continue from the dots that it has created for the key. A fallback would have to begin a new key
+//! epoch for each write. Reads are not forwarded: any node can collect the answers with as many hops.
+
+use dynamo_quorum::{Candidate, NodeState, Refusal};
+use dynamo_ring::NodeId;
+use dynamo_wire::v1::{ErrorCode, ForwardedPut, replica_request::Request};
+use smallvec::SmallVec;
+
+use super::{
+    Event, Progress,
+    request::Call,
+    write::{Next, WriteRequest},
+};
+use crate::{Host, Observation, Refused, client::forwarded_answer, preference_list::LAST_RESORT_US};
+
+/// A write that a home coordinates for this node.
+pub(super) struct Forward {
+    /// The home that has the write now, followed by those to try next.
+    homes: SmallVec<[NodeId; 4]>,
+    /// Homes that have reported a full disk.
+    full: SmallVec<[NodeId; 4]>,
+    pub deadline_us: u64,
+}
+
+/// Whether a node is a home that can write.
+pub(super) fn can_coordinate(candidate: &Candidate) -> bool {
+    candidate.home && candidate.state == NodeState::Up
+}
+
+impl Forward {
+    /// The homes are tried in the order of the preference list, suspects last.
+    pub fn new(candidates: &[Candidate], host: &mut impl Host) -> Self {
+        host.observe(Observation::Forwarded);
+        let homes = |suspect: bool| {
+            let wanted =
+                move |home: &&Candidate| can_coordinate(home) && (home.latency_us == LAST_RESORT_US) == suspect;
+            candidates.iter().filter(wanted).map(|home| home.node)
+        };
+        let deadline_us = host.now_us() + host.settings().deadline_us;
+        Self { homes: homes(false).chain(homes(true)).collect(), full: SmallVec::new(), deadline_us }
+    }
+
+    /// Sends the write to the first home that can be reached. If none can, this node coordinates as a fallback (§4.6).
+    pub fn send<H: Host>(&mut self, write: &WriteRequest, call: &Call<H::Caller>, host: &mut H) -> Next {
+        while let Some(&home) = self.homes.first() {
+            let put = ForwardedPut {
+                bucket: write.bucket.clone(),
+                key: write.key.clone(),
+                value: write.value.clone().unwrap_or_default(),
+                tombstone: write.value.is_none(),
+                context: write.context.clone(),
+                w: write.w,
+            };
+            if call.send(home, host.ring().epoch(), Request::Put(put), host).is_ok() {
+                return Next::Stay(Progress::Pending);
+            }
+            self.homes.remove(0);
+        }
+        Next::CoordinateHere { full: std::mem::take(&mut self.full) }
+    }
+
+    pub fn step<H: Host>(
+        &mut self,
+        event: Event<'_>,
+        write: &WriteRequest,
+        call: &mut Call<H::Caller>,
+        host: &mut H,
+    ) -> Next {
+        let home = self.homes[0];
+        let answer = match event {
+            Event::Coordinated { from, result } if from == home => match forwarded_answer(result) {
+                Err(Refused { code: ErrorCode::NotReady, .. }) => return self.try_next(write, call, host),
+                Err(Refused { code: ErrorCode::DiskFull, .. }) => {
+                    self.full.push(home);
+                    return self.try_next(write, call, host);
+                }
+                answer => answer,
+            },
+            Event::Refused { from, refusal: Refusal::Unreachable } if from == home => Err(home_lost()),
+            Event::Refused { from, .. } if from == home => return self.try_next(write, call, host),
+            Event::Time => Err(home_lost()),
+            _ => return Next::Stay(Progress::Pending),
+        };
+        call.answer(answer, host);
+        Next::Stay(Progress::Ended)
+    }
+
+    /// The home has written nothing, and another one may be able to.
+    fn try_next<H: Host>(&mut self, write: &WriteRequest, call: &Call<H::Caller>, host: &mut H) -> Next {
+        host.observe(Observation::ForwardRefused);
+        self.homes.remove(0);
+        self.send(write, call, host)
+    }
+}
+
+/// A lost home may have written, so the client has to decide. If this node chose a second coordinator instead, one
+/// write could get two versions.
+fn home_lost() -> Refused {
+    let message = "the node that coordinated the write was lost before it answered: the write may or may not have \
+                   happened; read the key, or write it again";
+    Refused::new(ErrorCode::CoordinatorLost, message)
+}

@@ -1,0 +1,211 @@
+//! Coordinates a get (§4.5): asks R replicas, and answers the client with the merge of their states.
+
+use bytes::Bytes;
+use dynamo_quorum::{Found, GetEffect, GetEffects, GetSettings, NotEnough, Refusal};
+use dynamo_ring::NodeId;
+use dynamo_version::SiblingSet;
+use dynamo_wire::v1::{ErrorCode, GetRequest, GetResponse, ReplicaRead, replica_request::Request};
+use smallvec::SmallVec;
+
+use super::{
+    Event, Progress, ReplicaState, read_repair,
+    request::Call,
+    retry,
+    target::{Target, quorum},
+};
+use crate::{
+    Answer, ClientResponse, Host, Notice, Observation, Refused, Surroundings, Waiter, errors::not_enough,
+    preference_list::candidates, replica, waiter::own_state,
+};
+
+pub(super) struct Get {
+    request: GetRequest,
+    state: State,
+}
+
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
+enum State {
+    Waiting { due_us: u64 },
+    Asking(Asking),
+}
+
+/// One attempt of a get.
+struct Asking {
+    target: Target,
+    quorum: dynamo_quorum::Get,
+    epoch: u64,
+    began_us: u64,
+    /// Homes that refused because they are being filled. The error names them.
+    filling: SmallVec<[NodeId; 2]>,
+}
+
+impl Get {
+    pub fn new(request: GetRequest) -> Self {
+        Self { request, state: State::Waiting { due_us: 0 } }
+    }
+
+    pub fn next_time(&self) -> Option<u64> {
+        match &self.state {
+            State::Waiting { due_us } => Some(*due_us),
+            State::Asking(asking) => asking.quorum.next_time(),
+        }
+    }
+
+    pub fn attempt<H: Host>(&mut self, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        call.next_attempt();
+        let mut effects = GetEffects::new();
+        match self.prepare(&mut effects, host) {
+            Ok(()) => self.carry_out(&mut effects, call, host),
+            Err(refused) => call.fail(refused, host),
+        }
+    }
+
+    fn prepare(&mut self, effects: &mut GetEffects, host: &mut impl Host) -> Result<(), Refused> {
+        let target = Target::new(&self.request.bucket, &self.request.key, host)?;
+        let (bucket, now) = (&target.bucket, host.now_us());
+        let settings = GetSettings {
+            r: quorum('R', self.request.r, bucket.r, host.ring().n())?,
+            sloppy: !bucket.strict,
+            mode: bucket.mode,
+            hedge_after_us: host.settings().hedge_after_us(host.get_p95_us()),
+            replica_timeout_us: host.settings().replica_us,
+            deadline_us: host.settings().deadline_us,
+        };
+        let candidates = candidates(host, target.record.partition(), bucket.strict);
+        let mut quorum = dynamo_quorum::Get::new(host.me(), &candidates, settings, now).map_err(|error| {
+            host.observe(Observation::GetFailed(&error));
+            not_enough(&error)
+        })?;
+        quorum.start(now, effects);
+        let epoch = host.ring().epoch();
+        self.state = State::Asking(Asking { target, quorum, epoch, began_us: now, filling: SmallVec::new() });
+        Ok(())
+    }
+
+    pub fn step<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        let (mut effects, now) = (GetEffects::new(), host.now_us());
+        match (&mut self.state, event) {
+            (State::Waiting { .. }, Event::Time) => return self.attempt(call, host),
+            (State::Asking(asking), Event::Time) => {
+                asking.quorum.on_time(now, &mut effects);
+                if effects.iter().any(|effect| matches!(effect, GetEffect::Ask { .. })) {
+                    host.observe(Observation::Hedged);
+                }
+            }
+            (State::Asking(asking), Event::State { from, state }) => {
+                host.notify(Notice::Latency(from, now - asking.began_us));
+                asking.take(from, Ok(state), now, &mut effects);
+            }
+            (State::Asking(asking), Event::Refused { from, refusal }) => {
+                asking.take(from, Err(refusal), now, &mut effects);
+            }
+            _ => {}
+        }
+        self.carry_out(&mut effects, call, host)
+    }
+
+    fn carry_out<H: Host>(&mut self, effects: &mut GetEffects, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        let State::Asking(asking) = &mut self.state else { return Progress::Pending };
+        let (mut next, mut progress, mut retry_us) = (0, Progress::Pending, None);
+        // An effect may add further ones.
+        while let Some(effect) = effects.get_mut(next) {
+            next += 1;
+            match std::mem::replace(effect, GetEffect::Finished) {
+                GetEffect::Ask { to, digest } => {
+                    if let Some(answer) = asking.ask(to, digest, call, host) {
+                        asking.take(to, answer, host.now_us(), effects);
+                    }
+                }
+                GetEffect::Answer(answer) => {
+                    let took_us = host.now_us() - asking.began_us;
+                    host.observe(Observation::Got { took_us, diverged: answer.diverged });
+                    call.answer(asking.answer(answer.found, host), host);
+                }
+                GetEffect::Fail(error) => {
+                    retry_us = retry::after_failure(&error, call, host);
+                    if retry_us.is_none() {
+                        host.observe(Observation::GetFailed(&error));
+                        call.answer(Err(asking.refusal(&error, host)), host);
+                    }
+                }
+                GetEffect::Repair { to, state } => read_repair::send(&asking.target, to, state, asking.epoch, host),
+                GetEffect::Finished => progress = Progress::Ended,
+            }
+        }
+        let Some(due_us) = retry_us else { return progress };
+        self.state = State::Waiting { due_us };
+        Progress::Pending
+    }
+}
+
+impl Asking {
+    /// Asks a replica. Returns its answer if that is known at once.
+    fn ask<H: Host>(
+        &self,
+        to: NodeId,
+        digest: bool,
+        call: &Call<H::Caller>,
+        host: &mut H,
+    ) -> Option<Result<ReplicaState, Refusal>> {
+        let Target { bucket, key, record } = &self.target;
+        if to != host.me() {
+            let read =
+                ReplicaRead { bucket: String::from(&*bucket.name), key: key.clone(), digest, strict: bucket.strict };
+            return call.send(to, self.epoch, Request::Read(read), host).err().map(Err);
+        }
+        let read =
+            match replica::read_of(record.clone(), bucket.mode, bucket.strict.then_some(self.epoch), digest, host) {
+                Ok(read) => read,
+                Err(incomplete) => {
+                    host.observe(Observation::Rejected(&incomplete));
+                    return Some(Err(Refusal::Refilling));
+                }
+            };
+        if let Some(result) = host.read_cached(&read) {
+            return Some(own_state(result, host));
+        }
+        host.read(read, Waiter::Read(call.attempt()));
+        None
+    }
+
+    /// Takes a replica's answer.
+    fn take(&mut self, from: NodeId, answer: Result<ReplicaState, Refusal>, now: u64, effects: &mut GetEffects) {
+        match answer {
+            Ok(Some((set, digest))) if set.is_empty() => self.quorum.on_digest(from, digest, now, effects),
+            Ok(state) => self.quorum.on_state(from, state, now, effects),
+            Err(refusal) => {
+                if refusal == Refusal::Refilling {
+                    self.filling.push(from);
+                }
+                self.quorum.on_refusal(from, refusal, now, effects);
+            }
+        }
+    }
+
+    fn answer(&self, found: Option<Found>, host: &mut impl Host) -> Answer {
+        let Some(Found { encoded, .. }) = found else { return Ok(ClientResponse::Get(GetResponse::default())) };
+        let set = SiblingSet::decode(encoded).map_err(|error| {
+            let message = format!("the replicas' state of the key can't be read ({error}): nothing was changed");
+            Refused::new(ErrorCode::Internal, message)
+        })?;
+        let Target { bucket, key, .. } = &self.target;
+        let context = host.contexts().seal(&bucket.name, key, set.causality(), set.max_timestamp());
+        let values: Vec<Bytes> = set.values().into_iter().cloned().collect();
+        host.observe(Observation::Found { set: &set, values: values.len(), context_bytes: context.len() });
+        Ok(ClientResponse::Get(GetResponse { values, context: context.into() }))
+    }
+
+    /// The message names the homes that are being filled, because they seem to be up everywhere else.
+    fn refusal(&self, error: &NotEnough, node: &impl Surroundings) -> Refused {
+        let name = |id: &NodeId| node.ring().member(*id).map_or_else(|| id.to_string(), |member| member.name.clone());
+        let names: Vec<String> = self.filling.iter().map(name).collect();
+        let mut refused = not_enough(error);
+        if !names.is_empty() {
+            refused.message += &format!(
+                " (being filled: {}; `dynamo status` shows how far they are, and a sloppy bucket is read meanwhile)",
+                names.join(", ")
+            );
+        }
+        refused
+    }
+}

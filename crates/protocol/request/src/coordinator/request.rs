@@ -1,0 +1,204 @@
+//! A request in flight, and the news that moves it on.
+
+use bytes::Bytes;
+use dynamo_quorum::Refusal;
+use dynamo_ring::NodeId;
+use dynamo_storage::{Applied, StoreError};
+use dynamo_wire::v1::{ForwardedResult, ReplicaRequest, replica_request};
+
+use super::{get::Get, write::Write};
+use crate::{Answer, Class, ClientRequest, Host, Lost, Refused};
+
+/// The host's number for a request, below 2^[`RequestId::BITS`]. The host does not use it again while a reply to the
+/// earlier request can still arrive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestId(pub u64);
+
+impl RequestId {
+    /// A message's number has 8 more bits for the attempt. Its top bit marks the messages of maintenance.
+    pub const BITS: u32 = 55;
+}
+
+/// One attempt of a request. Attempts count from 1, so a message with the number 0 belongs to no request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Attempt(u64);
+
+impl Attempt {
+    pub(super) fn of_message(id: u64) -> Self {
+        Self(id)
+    }
+
+    /// Tells the request what happened to this attempt.
+    pub(crate) fn tell(self, event: Event<'_>, host: &mut impl Host) {
+        host.step(RequestId(self.0 >> u8::BITS), News { attempt: Some(self), event });
+    }
+}
+
+/// Something that happened to a request.
+#[derive(Debug)]
+pub struct News<'a> {
+    /// `None` if it concerns any attempt.
+    attempt: Option<Attempt>,
+    event: Event<'a>,
+}
+
+impl News<'_> {
+    /// The time of [`Request::next_time`] has come.
+    pub fn time() -> Self {
+        Self { attempt: None, event: Event::Time }
+    }
+
+    /// The foreground stream to `peer` has ended. The peer will not reply to anything that was sent so far.
+    pub fn peer_lost(peer: NodeId, lost: Lost) -> Self {
+        // A peer that closed the stream in order has begun none of these requests.
+        let refusal = if lost == Lost::Ended { Refusal::Stopping } else { Refusal::Unreachable };
+        Self { attempt: None, event: Event::Refused { from: peer, refusal } }
+    }
+}
+
+/// A replica's versions of a key, and their digest. The bytes are empty if only the digest was asked for. `None` if the
+/// replica has no record.
+pub(crate) type ReplicaState = Option<(Bytes, u64)>;
+
+#[derive(Debug)]
+pub(crate) enum Event<'a> {
+    Time,
+    /// The version has its dot, and this node's operating system has it.
+    Minted(&'a Applied),
+    /// This node's store has failed to write.
+    NotStored(&'a StoreError),
+    /// A replica has the write.
+    Acked {
+        from: NodeId,
+        durable: bool,
+    },
+    /// A replica has answered a read.
+    State {
+        from: NodeId,
+        state: ReplicaState,
+    },
+    /// A replica has refused, or will not answer.
+    Refused {
+        from: NodeId,
+        refusal: Refusal,
+    },
+    /// A home has answered a forwarded write.
+    Coordinated {
+        from: NodeId,
+        result: ForwardedResult,
+    },
+}
+
+/// Whether the host still has to keep a request. A request may go on after its answer, to repair and to keep hints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub enum Progress {
+    /// The request waits for news.
+    Pending,
+    /// The request can be dropped.
+    Ended,
+}
+
+/// A request that this node coordinates. `C` is [`Host::Caller`].
+pub struct Request<C> {
+    call: Call<C>,
+    kind: Kind,
+}
+
+#[allow(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
+enum Kind {
+    Get(Get),
+    Write(Write),
+}
+
+impl<C> Request<C> {
+    pub(super) fn new(request: ClientRequest, caller: C) -> Self {
+        let kind = match request {
+            ClientRequest::Get(get) => Kind::Get(Get::new(get)),
+            ClientRequest::Put(put) => Kind::Write(Write::new(put.into())),
+            ClientRequest::Delete(delete) => Kind::Write(Write::new(delete.into())),
+            ClientRequest::Forwarded(put) => Kind::Write(Write::new(put.into())),
+        };
+        Self { call: Call { id: RequestId(0), attempts: 0, deadline_us: 0, caller: Some(caller) }, kind }
+    }
+
+    /// Makes the first attempt. The host calls this before any step.
+    pub fn start(&mut self, id: RequestId, host: &mut impl Host<Caller = C>) -> Progress {
+        assert!(id.0 >> RequestId::BITS == 0, "the id of a request is too large");
+        self.call.id = id;
+        self.call.deadline_us = host.now_us() + host.settings().deadline_us;
+        match &mut self.kind {
+            Kind::Get(get) => get.attempt(&mut self.call, host),
+            Kind::Write(write) => write.attempt(&[], &mut self.call, host),
+        }
+    }
+
+    /// Takes news. News of an earlier attempt changes nothing, nor does [`News::time`] before its time.
+    pub fn step(&mut self, news: News<'_>, host: &mut impl Host<Caller = C>) -> Progress {
+        let late = news.attempt.is_some_and(|attempt| attempt != self.call.attempt());
+        let early = matches!(news.event, Event::Time) && host.now_us() < self.next_time();
+        match &mut self.kind {
+            _ if late || early => Progress::Pending,
+            Kind::Get(get) => get.step(news.event, &mut self.call, host),
+            Kind::Write(write) => write.step(news.event, &mut self.call, host),
+        }
+    }
+
+    /// When the request next needs [`News::time`].
+    pub fn next_time(&self) -> u64 {
+        let next = match &self.kind {
+            Kind::Get(get) => get.next_time(),
+            Kind::Write(write) => write.next_time(),
+        };
+        next.unwrap_or(self.call.deadline_us)
+    }
+}
+
+/// What every kind of request has: its number, its deadline, and a caller that is answered once.
+pub(super) struct Call<C> {
+    id: RequestId,
+    attempts: u8,
+    /// No attempt is scheduled after this time.
+    pub deadline_us: u64,
+    caller: Option<C>,
+}
+
+impl<C> Call<C> {
+    pub fn attempt(&self) -> Attempt {
+        Attempt(self.id.0 << u8::BITS | u64::from(self.attempts))
+    }
+
+    /// From now on, replies to earlier messages are ignored.
+    pub fn next_attempt(&mut self) {
+        self.attempts += 1;
+    }
+
+    /// Whether there are numbers left for a retry. One retry takes at most two: it may forward or read first.
+    pub fn has_attempts_left(&self) -> bool {
+        self.attempts <= u8::MAX - 2
+    }
+
+    /// Sends a message of the present attempt to a peer.
+    pub fn send(
+        &self,
+        to: NodeId,
+        epoch: u64,
+        request: replica_request::Request,
+        host: &mut impl Host,
+    ) -> Result<(), Refusal> {
+        let request = ReplicaRequest { id: self.attempt().0, epoch, request: Some(request) };
+        host.send(to, Class::Foreground, request).map_err(|_| Refusal::Unreachable)
+    }
+
+    pub fn answer(&mut self, answer: Answer, host: &mut impl Host<Caller = C>) {
+        if let Some(caller) = self.caller.take() {
+            host.answer(caller, answer);
+        }
+    }
+
+    /// Ends the request with an error.
+    pub fn fail(&mut self, refused: Refused, host: &mut impl Host<Caller = C>) -> Progress {
+        self.answer(Err(refused), host);
+        Progress::Ended
+    }
+}

@@ -1,0 +1,47 @@
+//! Decides whether and when a request is tried again, without the client noticing.
+//!
+//! Two obstacles last only a moment. One is an epoch switch (§4.9): a partition that moves is sealed for some
+//! milliseconds. Its homes accept nothing of the old epoch any more, and the new epoch has not arrived yet. The other
+//! is broken streams to peers: a node that was paused finds all of them broken, and opens them again.
+
+use dynamo_quorum::{NotEnough, Refusal};
+
+use super::request::Call;
+use crate::{Class, Host, Observation, Standing, Surroundings};
+
+/// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
+const PAUSE_US: u64 = 10_000;
+/// On a machine that is not overloaded, a broken stream is open again after this time.
+const REOPEN_US: u64 = 1_000_000;
+
+/// When to try again after a missed quorum. `None` if the obstacle will last, or the time is up.
+pub(super) fn after_failure<H: Host>(error: &NotEnough, call: &Call<H::Caller>, host: &mut H) -> Option<u64> {
+    let sealed = error.refusals.count(Refusal::Sealed) > 0;
+    let passing = sealed || (error.refusals.count(Refusal::Unreachable) > 0 && is_reconnecting(host));
+    if passing { schedule(sealed, call, host) } else { None }
+}
+
+/// When to try again after an epoch switch. `None` if the time is up.
+pub(super) fn after_seal<H: Host>(call: &Call<H::Caller>, host: &mut H) -> Option<u64> {
+    schedule(true, call, host)
+}
+
+fn schedule<H: Host>(sealed: bool, call: &Call<H::Caller>, host: &mut H) -> Option<u64> {
+    let now = host.now_us();
+    if now + PAUSE_US >= call.deadline_us || !call.has_attempts_left() {
+        return None;
+    }
+    host.observe(Observation::Retry { sealed });
+    let passed = now.saturating_sub(call.deadline_us - host.settings().deadline_us);
+    Some((now + PAUSE_US.max(passed / 4)).min(call.deadline_us - PAUSE_US))
+}
+
+/// Whether a stream has just broken, or is not open although its peer is up. Either it opens in a moment, or the peer
+/// is found to be down.
+fn is_reconnecting(node: &impl Surroundings) -> bool {
+    let mut peers = node.ring().members().iter().enumerate().filter(|(_, member)| member.id != node.me());
+    node.last_break_us().is_some_and(|broke_us| node.now_us() <= broke_us + REOPEN_US)
+        || peers.any(|(index, member)| {
+            node.member(index).standing == Standing::Up && !node.is_connected(member.id, Class::Foreground)
+        })
+}

@@ -1,0 +1,198 @@
+//! Coordinates a put or a delete (§4.5): checks it, and then forwards it to a home or replicates it from here.
+
+use bytes::Bytes;
+use dynamo_quorum::{NodeState, Put};
+use dynamo_ring::NodeId;
+use dynamo_version::{Causality, Mode, Payload, Timestamp};
+use dynamo_wire::v1::{DeleteRequest, ErrorCode, ForwardedPut, PutRequest};
+use smallvec::SmallVec;
+
+use super::{
+    Event, Progress,
+    forward::{self, Forward},
+    replicate::{Replication, put_settings},
+    request::Call,
+    target::Target,
+};
+use crate::{
+    Host, Observation, Refused, Surroundings,
+    errors::{bad_context, not_enough},
+    preference_list::candidates,
+};
+
+/// A put or a delete, from a client or a peer.
+pub(super) struct WriteRequest {
+    pub bucket: String,
+    pub key: Bytes,
+    /// `None` for a delete.
+    pub value: Option<Bytes>,
+    pub context: Bytes,
+    pub w: u32,
+    /// The write was forwarded before. This node then coordinates it, even if another node is better placed, so that a
+    /// write can't go in circles.
+    forwarded: bool,
+}
+
+pub(super) struct Write {
+    request: WriteRequest,
+    state: State,
+}
+
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
+enum State {
+    /// No node has a version of the write yet.
+    Waiting {
+        due_us: u64,
+    },
+    Forwarding(Forward),
+    Replicating(Replication),
+}
+
+/// What follows a step of a write.
+pub(super) enum Next {
+    /// The write stays in its state, or ends.
+    Stay(Progress),
+    /// An epoch switch came before the version. The write begins again at this time.
+    BeginAgain { due_us: u64 },
+    /// No home took the forwarded write. These homes have reported a full disk.
+    CoordinateHere { full: SmallVec<[NodeId; 4]> },
+}
+
+impl Write {
+    pub fn new(request: WriteRequest) -> Self {
+        Self { request, state: State::Waiting { due_us: 0 } }
+    }
+
+    pub fn next_time(&self) -> Option<u64> {
+        match &self.state {
+            State::Waiting { due_us } => Some(*due_us),
+            State::Forwarding(forward) => Some(forward.deadline_us),
+            State::Replicating(replication) => replication.next_time(),
+        }
+    }
+
+    pub fn step<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        let next = match &mut self.state {
+            State::Waiting { .. } if matches!(event, Event::Time) => return self.attempt(&[], call, host),
+            State::Waiting { .. } => return Progress::Pending,
+            State::Forwarding(forward) => forward.step(event, &self.request, call, host),
+            State::Replicating(replication) => replication.step(event, self.request.w, call, host),
+        };
+        self.follow(next, call, host)
+    }
+
+    fn follow<H: Host>(&mut self, next: Next, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        match next {
+            Next::Stay(progress) => progress,
+            Next::BeginAgain { due_us } => {
+                self.state = State::Waiting { due_us };
+                Progress::Pending
+            }
+            Next::CoordinateHere { .. } if !is_member(host) => call.fail(no_member(host), host),
+            Next::CoordinateHere { full } => {
+                self.request.forwarded = true;
+                call.deadline_us = host.now_us() + host.settings().deadline_us;
+                self.attempt(&full, call, host)
+            }
+        }
+    }
+
+    /// `full` lists homes that have just reported a full disk, which gossip may not know yet. If the other nodes are
+    /// too few, the client learns that nothing was written. Otherwise this node would create a version first, and
+    /// these homes would then refuse it.
+    pub fn attempt<H: Host>(&mut self, full: &[NodeId], call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        call.next_attempt();
+        match self.route(full, call, host) {
+            Ok(next) => self.follow(next, call, host),
+            Err(refused) => call.fail(refused, host),
+        }
+    }
+
+    fn route<H: Host>(&mut self, full: &[NodeId], call: &Call<H::Caller>, host: &mut H) -> Result<Next, Refused> {
+        let (request, me) = (&self.request, host.me());
+        let target = Target::new(&request.bucket, &request.key, host)?;
+        let settings = put_settings(&target.bucket, request.w, host.settings().deadline_us, host)?;
+        let seen = request.check(&target, host)?;
+        let mut candidates = candidates(host, target.record.partition(), target.bucket.strict);
+        for candidate in candidates.iter_mut().filter(|candidate| full.contains(&candidate.node)) {
+            candidate.state = NodeState::ReadOnly;
+        }
+        if !candidates.iter().any(|candidate| candidate.node == me && forward::can_coordinate(candidate)) {
+            // A node that has left the ring also forwards writes that were forwarded to it. Their senders have not
+            // heard yet that it left.
+            if (!request.forwarded || !is_member(host)) && candidates.iter().any(forward::can_coordinate) {
+                let mut forward = Forward::new(&candidates, host);
+                let next = forward.send(request, call, host);
+                self.state = State::Forwarding(forward);
+                return Ok(next);
+            }
+            if !is_member(host) {
+                return Err(no_member(host));
+            }
+        }
+        let quorum = Put::new(me, &candidates, settings, true, host.now_us()).map_err(|error| {
+            host.observe(Observation::WriteFailed(&error));
+            not_enough(&error)
+        })?;
+        let payload = request.value.clone().map_or(Payload::Tombstone, Payload::Value);
+        self.state = State::Replicating(Replication::mint(target, quorum, &candidates, payload, seen, call, host));
+        Ok(Next::Stay(Progress::Pending))
+    }
+}
+
+fn is_member(node: &impl Surroundings) -> bool {
+    node.ring().member(node.me()).is_some()
+}
+
+/// The error of a node that has left the ring or has not joined yet. It can't keep hints for homes that are down,
+/// because no node would accept them.
+fn no_member(host: &mut impl Host) -> Refused {
+    host.observe(Observation::NoMember);
+    let message = "this node is no member of the ring and keeps no write for homes that do not answer: nothing was \
+                   written; ask a member";
+    Refused::new(ErrorCode::NotReady, message)
+}
+
+impl WriteRequest {
+    /// Checks value and context. Returns the causal history that the writer has seen, and its latest timestamp.
+    fn check(&self, target: &Target, node: &impl Surroundings) -> Result<(Causality, Timestamp), Refused> {
+        let limit = node.settings().value_bytes;
+        match &self.value {
+            Some(value) if value.len() > limit => Err(Refused::new(
+                ErrorCode::InvalidArgument,
+                format!(
+                    "the value has {} bytes, the limit is {limit} (limits.value_bytes): nothing was written; split \
+                     it, or store it elsewhere and keep a reference here",
+                    value.len()
+                ),
+            )),
+            None if self.context.is_empty() && target.bucket.mode == Mode::Siblings => Err(Refused::new(
+                ErrorCode::BadContext,
+                "a delete in a bucket that keeps siblings needs the context of a get, or it would hide versions that \
+                 nobody read: nothing was deleted; get the key first",
+            )),
+            _ if self.context.is_empty() => Ok((Causality::default(), Timestamp(0))),
+            _ => {
+                node.contexts().open(&target.bucket.name, &self.key, &self.context).map_err(|error| bad_context(&error))
+            }
+        }
+    }
+}
+
+impl From<PutRequest> for WriteRequest {
+    fn from(PutRequest { bucket, key, value, context, w }: PutRequest) -> Self {
+        Self { bucket, key, value: Some(value), context, w, forwarded: false }
+    }
+}
+
+impl From<DeleteRequest> for WriteRequest {
+    fn from(DeleteRequest { bucket, key, context, w }: DeleteRequest) -> Self {
+        Self { bucket, key, value: None, context, w, forwarded: false }
+    }
+}
+
+impl From<ForwardedPut> for WriteRequest {
+    fn from(ForwardedPut { bucket, key, value, tombstone, context, w }: ForwardedPut) -> Self {
+        Self { bucket, key, value: (!tombstone).then_some(value), context, w, forwarded: true }
+    }
+}

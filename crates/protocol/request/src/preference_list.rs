@@ -1,0 +1,52 @@
+//! Chooses the nodes that a request may ask: the homes of its key, and the fallbacks of a sloppy quorum (§4.3, 4.6).
+
+use dynamo_quorum::{Candidate, NodeState};
+use dynamo_ring::Partition;
+use smallvec::SmallVec;
+
+use crate::{Class, Host, Observation, PeerStatus, Standing};
+
+/// The nodes for a request: the homes first, then the fallbacks.
+pub(crate) type Candidates = SmallVec<[Candidate; 8]>;
+
+/// The latency of a node that is only asked for want of others.
+pub(crate) const LAST_RESORT_US: u32 = u32::MAX;
+
+/// The nodes that a request for `partition` may go to, in the order of the preference list.
+///
+/// A suspect counts as down while N other nodes are up, so that requests do not wait for it. If fewer are up, or if
+/// fallbacks do not count (`strict`), the suspect is asked too, as the slowest node: it may answer, and a node that is
+/// left out can't.
+///
+/// Even a node that counts as down may be asked. On an overloaded machine all nodes look down for a while. If the
+/// request would have to be refused otherwise, all nodes with an open stream are asked.
+pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: bool) -> Candidates {
+    let ring = host.ring();
+    let (walk, homes) = (ring.walk_ids(partition), usize::from(ring.n()));
+    let standings = || walk.iter().map(|index| host.member(usize::from(*index)).standing);
+    let ask_suspects = strict || standings().filter(|standing| *standing == Standing::Up).take(homes).count() < homes;
+    let alive = |standing: &Standing| matches!(standing, Standing::Up | Standing::Suspect);
+    let (counted, majority) = (if strict { homes } else { walk.len() }, homes / 2 + 1);
+    let ask_all = standings().take(counted).filter(alive).take(majority).count() < majority;
+    let mut asks_down_node = false;
+    let candidate = |(place, index): (usize, &u16)| {
+        let node = ring.members()[usize::from(*index)].id;
+        let PeerStatus { standing, latency_us } = host.member(usize::from(*index));
+        let (state, latency_us) = match standing {
+            Standing::Up => (NodeState::Up, latency_us),
+            Standing::ReadOnly => (NodeState::ReadOnly, latency_us),
+            Standing::Suspect if ask_suspects => (NodeState::Up, LAST_RESORT_US),
+            Standing::Down if ask_all && host.is_connected(node, Class::Foreground) => {
+                asks_down_node = true;
+                (NodeState::Up, LAST_RESORT_US)
+            }
+            Standing::Suspect | Standing::Down => (NodeState::Down, LAST_RESORT_US),
+        };
+        Candidate { node, home: place < homes, state, latency_us }
+    };
+    let candidates = walk.iter().enumerate().map(candidate).collect();
+    if asks_down_node {
+        host.observe(Observation::AsksDownNode);
+    }
+    candidates
+}

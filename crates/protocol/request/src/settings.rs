@@ -1,0 +1,56 @@
+//! Limits and timeouts of requests.
+
+use dynamo_quorum::Durability;
+
+/// The delay of hedged reads until enough reads were measured.
+const HEDGE_DEFAULT_US: u64 = 20_000;
+/// The shortest delay. Hedging sooner costs more reads than it saves time.
+const HEDGE_MIN_US: u64 = 1_000;
+
+/// Limits and timeouts of requests. The default is that of a node's configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settings {
+    /// The longest key.
+    pub key_bytes: usize,
+    /// The largest value.
+    pub value_bytes: usize,
+    /// The most unfinished requests. Further ones are refused as overload.
+    pub in_flight: usize,
+    /// The time for a whole request.
+    pub deadline_us: u64,
+    /// The time for one replica, before another one is asked too.
+    pub replica_us: u64,
+    /// The time for the first replicas of a read, before one more is asked. `None`: the observed 95th percentile.
+    pub hedge_us: Option<u64>,
+    /// What an acknowledgement promises (§6.1).
+    pub durability: Durability,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            key_bytes: 2 << 10,
+            value_bytes: 1 << 20,
+            in_flight: 20_000,
+            deadline_us: 5_000_000,
+            replica_us: 500_000,
+            hedge_us: None,
+            durability: Durability::AllDurable,
+        }
+    }
+}
+
+impl Settings {
+    /// Whether a write with this `sync` is on stable storage when the store is done (§6.1).
+    pub(crate) fn is_durable(&self, sync: bool) -> bool {
+        match self.durability {
+            Durability::AllDurable => true,
+            Durability::OneDurable => sync,
+            Durability::Buffered => false,
+        }
+    }
+
+    pub(crate) fn hedge_after_us(&self, p95_us: Option<u64>) -> u64 {
+        self.hedge_us.or(p95_us.map(|us| us.max(HEDGE_MIN_US))).unwrap_or(HEDGE_DEFAULT_US)
+    }
+}

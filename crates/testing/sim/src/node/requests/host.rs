@@ -1,0 +1,225 @@
+//! Gives the request path a simulated node's clock, ring, streams and store.
+
+use std::{rc::Rc, sync::Arc};
+
+use bytes::Bytes;
+use dynamo_request::{
+    Answer, Class, ClientResponse, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
+    RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
+};
+use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
+use dynamo_storage::{Op, Outcome, Read, StoreError};
+use dynamo_version::ContextCodec;
+use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, replica_request};
+
+use super::observe::Notes;
+use crate::{
+    coverage::cover,
+    known_bad::KnownBad,
+    message::{
+        About, PeerRequest, Place, {self},
+    },
+    node::{Done, Node},
+    world::{Kernel, NodeEvent, View, index_of, say},
+};
+
+/// The share of reads that find their record in memory.
+const CACHED_PERMILLE: u32 = 500;
+
+/// Where an answer goes.
+pub enum Caller {
+    Client { client: u8, attempt: u32 },
+    Peer { place: Place, id: u64 },
+}
+
+/// A node during one call into the request path.
+pub struct SimHost<'a> {
+    pub(super) node: &'a mut Node,
+    pub(super) kernel: &'a mut Kernel,
+    pub(super) view: Rc<View>,
+    /// Those of the request whose step this is.
+    pub(super) notes: Notes,
+}
+
+impl<'a> SimHost<'a> {
+    pub fn new(node: &'a mut Node, kernel: &'a mut Kernel) -> Self {
+        Self { view: node.view.clone(), node, kernel, notes: Notes::default() }
+    }
+
+    /// Runs a step of a request that is not in the table, and puts it there unless it has ended.
+    fn run(
+        &mut self,
+        id: RequestId,
+        mut entry: Box<(Request<Caller>, Notes)>,
+        step: impl FnOnce(&mut Request<Caller>, &mut Self) -> Progress,
+    ) {
+        let (request, notes) = &mut *entry;
+        self.notes = std::mem::take(notes);
+        if step(request, self) == Progress::Pending {
+            *notes = std::mem::take(&mut self.notes);
+            self.node.plan_tick(request.next_time(), self.kernel);
+            self.node.requests.table.insert(id, entry);
+        }
+    }
+}
+
+impl Surroundings for SimHost<'_> {
+    fn me(&self) -> NodeId {
+        self.node.id()
+    }
+
+    fn settings(&self) -> &Settings {
+        &self.node.requests.settings
+    }
+
+    fn contexts(&self) -> &ContextCodec {
+        &self.node.contexts
+    }
+
+    fn phase(&self) -> Phase {
+        if self.node.stopping { Phase::Stopping } else { Phase::Serving }
+    }
+
+    fn in_flight(&self) -> usize {
+        self.node.requests.len()
+    }
+
+    fn now_us(&self) -> u64 {
+        self.kernel.clock_us()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.kernel.wall_ms(self.node.me)
+    }
+
+    fn ring_config(&self) -> &RingConfig {
+        &self.view.ring_config
+    }
+
+    fn member(&self, index: usize) -> PeerStatus {
+        self.node.peers[usize::from(index_of(self.ring().members()[index].id))]
+    }
+
+    fn is_connected(&self, peer: NodeId, class: Class) -> bool {
+        self.node.is_open(index_of(peer), class)
+    }
+
+    fn last_break_us(&self) -> Option<u64> {
+        self.node.requests.broke_us
+    }
+
+    fn get_p95_us(&self) -> Option<u64> {
+        self.node.requests.get_p95_us
+    }
+
+    fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
+        self.node.buckets.get(name, self.node.gossip.knows_buckets())
+    }
+
+    fn is_complete(&self, partition: Partition) -> bool {
+        self.node.is_whole(partition)
+    }
+
+    fn is_quarantined(&self) -> bool {
+        self.node.in_doubt()
+    }
+}
+
+impl Host for SimHost<'_> {
+    type Caller = Caller;
+    type Place = Place;
+
+    fn start(&mut self, request: Request<Caller>) {
+        self.node.requests.last_id += 1;
+        let (id, notes) = (RequestId(self.node.requests.last_id), std::mem::take(&mut self.notes));
+        self.run(id, Box::new((request, notes)), |request, host| request.start(id, host));
+    }
+
+    fn step(&mut self, id: RequestId, news: News<'_>) {
+        if let Some(entry) = self.node.requests.table.remove(&id) {
+            self.run(id, entry, |request, host| request.step(news, host));
+        }
+    }
+
+    fn answer(&mut self, caller: Caller, mut answer: Answer) {
+        match (&mut answer, self.notes.too_wide_context.take()) {
+            (Err(Refused { code: ErrorCode::CoordinatorLost, .. }), _) => cover!("put.coordinator_lost"),
+            (Ok(ClientResponse::Written { context, .. }), Some(too_wide)) => *context = too_wide,
+            _ => {}
+        }
+        match caller {
+            Caller::Peer { place, id } => self.reply(place, forwarded_reply(id, answer)),
+            Caller::Client { client, attempt } => {
+                let answer = message::Answer { answer, deletes: std::mem::take(&mut self.notes.deletes) };
+                self.node.answer_client(client, attempt, answer, self.kernel);
+            }
+        }
+    }
+
+    fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {
+        let (me, to, mut about) = (self.node.me, index_of(to), About::default());
+        match &request.request {
+            Some(replica_request::Request::Put(_)) => {
+                about = self.notes.about;
+                say!(self.kernel, "node-{me} forwards {about} to node-{to}");
+            }
+            Some(replica_request::Request::Read(read)) => {
+                let part = if read.digest { "'s digest" } else { "" };
+                say!(self.kernel, "node-{me} asks node-{to} for key-{}{part}", self.notes.about.key);
+            }
+            _ => {}
+        }
+        self.node.send(to, class, PeerRequest { about, request }, self.kernel)
+    }
+
+    fn reply(&mut self, place: Place, reply: ReplicaReply) {
+        self.kernel.send_reply(place, reply);
+    }
+
+    fn forwarded_by(place: Place, id: u64) -> Caller {
+        Caller::Peer { place, id }
+    }
+
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Place) {
+        self.node.maintenance_asked(index_of(from), (place, id), &question, self.kernel);
+    }
+
+    fn submit(&mut self, op: Op, waiter: Waiter<Place>) {
+        if let Op::Merge { key, hint_for, .. } = &op {
+            self.note_merge(key, *hint_for);
+            let repair = matches!(waiter, Waiter::Repair | Waiter::Peer(_, 0, _));
+            if repair && self.kernel.known_bad == Some(KnownBad::RepairOverwrites) {
+                self.node.store.forget(key);
+            }
+        }
+        let mints = self.notes.about.write.filter(|_| matches!(waiter, Waiter::Mint(..)));
+        self.node.submit(op, Done::Request { waiter, mints }, self.kernel);
+    }
+
+    fn read(&mut self, read: Read, waiter: Waiter<Place>) {
+        self.node.read(&read, Done::Request { waiter, mints: None }, self.kernel);
+    }
+
+    /// As in the real store, only a home's existing records are ever in memory.
+    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+        let of_home = matches!(read, Read::State { hints, .. } if hints.is_empty());
+        let result = (of_home && self.node.disk_chance.permille(CACHED_PERMILLE)).then(|| self.node.read_now(read));
+        result.filter(|result| !matches!(result, Ok(Outcome::State(None)))).inspect(|_| cover!("get.from_memory"))
+    }
+
+    fn random(&mut self) -> u64 {
+        self.node.chance.next()
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        match notice {
+            Notice::ReadOnly | Notice::Latency(..) => self.node.on_notice(notice, self.kernel),
+            // In a real node these go through a queue to another task.
+            _ => self.kernel.node_after(0, self.node.me, self.node.life, NodeEvent::Notice(Box::new(notice))),
+        }
+    }
+
+    fn observe(&mut self, observation: Observation<'_>) {
+        self.note(observation);
+    }
+}

@@ -1,0 +1,188 @@
+//! Runs the request path, [`dynamo_request`], under virtual time. Nothing is decided here.
+//!
+//! This file keeps the requests and their timers. `host` gives them a network and a disk, and `observe` tells the
+//! checkers, the trace and the coverage what they do.
+
+mod host;
+mod observe;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use dynamo_request::{
+    Durability, Handoff, Host as _, Lost, News, Notice, Request, RequestId, Settings, Waiter, coordinator,
+    hinted_handoff, replica,
+};
+use dynamo_storage::Applied;
+
+pub use self::host::SimHost;
+use self::{host::Caller, observe::Notes};
+use super::Node;
+use crate::{
+    coverage::cover,
+    history::WriteId,
+    known_bad::KnownBad,
+    message::{ClientRequest, PeerRequest, Place},
+    plan::DurabilityPlan,
+    world::{Kernel, NodeEvent, id_of, index_of},
+};
+
+/// The real node visits its requests this often. The simulator skips the visits at which nothing is due.
+const TICK_US: u64 = 1_000;
+/// The number of recent gets whose durations decide when a read is hedged.
+const GETS_KEPT: usize = 64;
+/// The defaults of a real node.
+const HANDOFF_WINDOW: usize = 64;
+const HANDOFF_BYTES_PER_S: u64 = 16 << 20;
+
+/// The requests in flight, and hinted handoff.
+#[derive(Default)]
+pub struct Requests {
+    pub settings: Settings,
+    /// A request is taken out during its step. An id is never used twice.
+    table: BTreeMap<RequestId, Box<(Request<Caller>, Notes)>>,
+    last_id: u64,
+    /// When the next visit is scheduled.
+    tick_at: Option<u64>,
+    broke_us: Option<u64>,
+    recent_gets_us: VecDeque<u64>,
+    get_p95_us: Option<u64>,
+    /// Taken out during its step.
+    handoff: Option<Handoff>,
+    handoff_ticks: bool,
+}
+
+impl Requests {
+    pub fn new(durability: DurabilityPlan) -> Self {
+        let durability = match durability {
+            DurabilityPlan::Fsync => Durability::AllDurable,
+            DurabilityPlan::OneFsync => Durability::OneDurable,
+            DurabilityPlan::Interval => Durability::Buffered,
+        };
+        Self { settings: Settings { durability, ..Settings::default() }, ..Self::default() }
+    }
+
+    pub fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    pub fn hints_sent(&self) -> usize {
+        self.handoff.as_ref().map_or(0, Handoff::unconfirmed)
+    }
+
+    fn got(&mut self, took_us: u64) {
+        self.recent_gets_us.push_front(took_us);
+        self.recent_gets_us.truncate(GETS_KEPT);
+    }
+
+    /// Updates the latency from which on reads are hedged.
+    pub fn adapt_hedging(&mut self) {
+        let mut sorted = Vec::from(self.recent_gets_us.clone());
+        sorted.sort_unstable();
+        self.get_p95_us = sorted.get(sorted.len() * 95 / 100).copied();
+    }
+}
+
+impl Node {
+    /// Takes a client's request.
+    pub fn on_client(&mut self, ClientRequest { client, attempt, about, request }: ClientRequest, kernel: &mut Kernel) {
+        let host = &mut SimHost::new(self, kernel);
+        host.notes.about = about;
+        coordinator::begin(request, Caller::Client { client, attempt }, host);
+    }
+
+    /// Takes a peer's request.
+    pub fn serve(&mut self, place: Place, PeerRequest { about, request }: PeerRequest, kernel: &mut Kernel) {
+        let (from, ..) = kernel.network.ends(place.stream);
+        let host = &mut SimHost::new(self, kernel);
+        host.notes.about = about;
+        // In this variant an old home goes on serving under the old ring.
+        if host.kernel.known_bad == Some(KnownBad::TurnWithoutSeals)
+            && about.write.is_none()
+            && request.epoch < host.view.epoch()
+            && let Some(old) = host.kernel.view_of_epoch(request.epoch)
+        {
+            host.view = old;
+        }
+        replica::serve(id_of(from), request, place, host);
+    }
+
+    /// The store has created the version of a write.
+    pub(super) fn minted(&mut self, waiter: &Waiter<Place>, write: WriteId, applied: &Applied, kernel: &mut Kernel) {
+        let host = &mut SimHost::new(self, kernel);
+        host.note_minted(write, applied);
+        waiter.applied(applied, host);
+    }
+
+    /// The foreground stream to `peer` has ended.
+    pub(super) fn peer_lost(&mut self, peer: u8, lost: Lost, kernel: &mut Kernel) {
+        if lost == Lost::Broke {
+            self.requests.broke_us = Some(kernel.clock_us());
+        }
+        for id in self.requests.table.keys().copied().collect::<Vec<_>>() {
+            SimHost::new(self, kernel).step(id, News::peer_lost(id_of(peer), lost));
+        }
+    }
+
+    /// Visits the requests.
+    pub(super) fn tick(&mut self, kernel: &mut Kernel) {
+        if self.requests.tick_at.take_if(|at| *at <= kernel.clock_us()).is_some() {
+            for id in self.requests.table.keys().copied().collect::<Vec<_>>() {
+                SimHost::new(self, kernel).step(id, News::time());
+            }
+        }
+    }
+
+    fn plan_tick(&mut self, next: u64, kernel: &mut Kernel) {
+        let at = next.max(kernel.clock_us()).next_multiple_of(TICK_US);
+        if self.requests.tick_at.is_none_or(|planned| planned > at) {
+            self.requests.tick_at = Some(at);
+            kernel.node_after(at - kernel.clock_us(), self.me, self.life, NodeEvent::Tick);
+        }
+    }
+
+    /// Acts on a notice of the request path.
+    pub(super) fn on_notice(&mut self, notice: Notice, kernel: &mut Kernel) {
+        match notice {
+            Notice::NewerRing(peer) => self.pull_ring_from(index_of(peer), kernel),
+            Notice::OlderRing(peer) => self.tell_ring_to(index_of(peer), kernel),
+            Notice::Damaged(record) => {
+                cover!("keeper.damage_met");
+                let key = record.as_bytes().clone();
+                self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
+            }
+            Notice::ReadOnly => self.peers[usize::from(self.me)].standing = dynamo_request::Standing::ReadOnly,
+            Notice::Latency(peer, us) => {
+                let peer = &mut self.peers[usize::from(index_of(peer))];
+                peer.latency_us = dynamo_request::average_latency_us(peer.latency_us, us);
+            }
+            Notice::Handoff(event) => self.tell_handoff(event, kernel),
+        }
+    }
+
+    pub(super) fn start_handoff(&mut self, kernel: &mut Kernel) {
+        let targets = self.store.hints_by_target();
+        let host = SimHost::new(self, kernel);
+        let handoff = Handoff::new(targets.keys().copied(), HANDOFF_WINDOW, HANDOFF_BYTES_PER_S, &host);
+        self.requests.handoff = Some(handoff);
+    }
+
+    pub(super) fn tell_handoff(&mut self, event: hinted_handoff::Event, kernel: &mut Kernel) {
+        self.drive_handoff(kernel, |handoff, host| handoff.on_event(event, host));
+    }
+
+    pub(super) fn handoff_time(&mut self, kernel: &mut Kernel) {
+        self.requests.handoff_ticks = false;
+        self.drive_handoff(kernel, |handoff, host| handoff.on_time(host));
+    }
+
+    fn drive_handoff(&mut self, kernel: &mut Kernel, step: impl FnOnce(&mut Handoff, &mut SimHost<'_>)) {
+        let mut handoff = self.requests.handoff.take().expect("handoff has started, and is in no other step");
+        step(&mut handoff, &mut SimHost::new(self, kernel));
+        if let Some(next) = handoff.next_time().filter(|_| !self.requests.handoff_ticks) {
+            self.requests.handoff_ticks = true;
+            let after = next.saturating_sub(kernel.clock_us()).clamp(TICK_US, hinted_handoff::TICK_US);
+            kernel.node_after(after, self.me, self.life, NodeEvent::HandoffTick);
+        }
+        self.requests.handoff = Some(handoff);
+    }
+}

@@ -1,0 +1,243 @@
+//! The smallest host: a cluster in one thread, with stores in memory and one queue for messages and disk operations.
+//! Messages are encoded and decoded. The tests use it, and so do the instruction counts of `bench-micro`.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use dynamo_request::{
+    Answer, Class, ClientRequest, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
+    RequestId, Settings, Standing, Surroundings, Unsent, Waiter,
+    buckets::{BucketSettings, BucketTable},
+    coordinator, forwarded_reply, replica,
+};
+use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
+use dynamo_storage::{
+    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
+};
+use dynamo_version::ContextCodec;
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest};
+use prost::Message;
+
+/// All nodes, of which one runs at a time. A node is named by its index in the ring.
+pub struct Cluster {
+    pub nodes: Vec<Node>,
+    /// The node that runs.
+    pub at: usize,
+    pub ring_config: RingConfig,
+    pub settings: Settings,
+    pub now_us: u64,
+    /// Whether the stores answer reads at once.
+    pub cached: bool,
+    /// What has yet to happen, and on which node.
+    pub queue: VecDeque<(usize, Work)>,
+    /// The requests in flight, and their coordinators.
+    pub requests: Vec<(RequestId, usize, Box<Request<Caller>>)>,
+    pub answers: Vec<Answer>,
+    pub notices: Vec<(usize, Notice)>,
+    buckets: BucketTable,
+    contexts: ContextCodec,
+    last_id: u64,
+}
+
+pub struct Node {
+    pub store: Core,
+    pub phase: Phase,
+    /// What all nodes believe about it, and whether their streams to it are open.
+    pub standing: Standing,
+    pub connected: bool,
+}
+
+pub enum Work {
+    Request { from: usize, encoded: Bytes },
+    Reply { from: usize, encoded: Bytes },
+    Op(Vec<Op>, Waiter<usize>),
+    Read(Box<Read>, Waiter<usize>),
+}
+
+pub enum Caller {
+    Client,
+    Peer(usize, u64),
+}
+
+impl Cluster {
+    pub fn new(ring: Ring, buckets: BucketTable) -> Self {
+        let node = |id: NodeId| {
+            let settings = CoreSettings {
+                identity: Identity { node: id.0, incarnation: 1 },
+                hints_bytes_max: 1 << 20,
+                siblings_max: 100,
+                tree_shape: Default::default(),
+                leaf_notes: LEAF_NOTES,
+            };
+            let (store, _) = Core::open(Arc::new(MemoryEngine::new()), settings, OpenFacts::NothingKept).unwrap();
+            Node { store, phase: Phase::Serving, standing: Standing::Up, connected: true }
+        };
+        Self {
+            nodes: ring.members().iter().map(|member| node(member.id)).collect(),
+            at: 0,
+            ring_config: RingConfig::first(ring),
+            settings: Settings::default(),
+            now_us: 0,
+            cached: true,
+            queue: VecDeque::new(),
+            requests: Vec::new(),
+            answers: Vec::new(),
+            notices: Vec::new(),
+            buckets,
+            contexts: ContextCodec::new(b"a key for a test", "test"),
+            last_id: 0,
+        }
+    }
+
+    pub fn id(&self, node: usize) -> NodeId {
+        self.ring().members()[node].id
+    }
+
+    fn index(&self, id: NodeId) -> usize {
+        self.ring().members().iter().position(|member| member.id == id).unwrap()
+    }
+
+    pub fn begin(&mut self, node: usize, request: ClientRequest) {
+        self.at = node;
+        coordinator::begin(request, Caller::Client, self);
+    }
+
+    /// Works until the queue is empty. Returns the client's answer, if there is one by then.
+    pub fn run(&mut self) -> Option<Answer> {
+        while self.work() {}
+        self.answers.pop()
+    }
+
+    /// Does the first work in the queue. Returns false if there is none.
+    pub fn work(&mut self) -> bool {
+        let Some((node, work)) = self.queue.pop_front() else { return false };
+        self.at = node;
+        match work {
+            Work::Request { from, encoded } => {
+                replica::serve(self.id(from), ReplicaRequest::decode(encoded).unwrap(), from, self);
+            }
+            Work::Reply { from, encoded } => {
+                coordinator::on_reply(self.id(from), ReplicaReply::decode(encoded).unwrap(), self);
+            }
+            Work::Op(op, waiter) => {
+                let result = self.nodes[node].store.apply(op).pop().unwrap();
+                if let Ok(Outcome::Applied(applied)) = &result {
+                    waiter.applied(applied, self);
+                }
+                waiter.done(result, self);
+            }
+            Work::Read(read, waiter) => waiter.done(self.nodes[node].store.read(&read), self),
+        }
+        true
+    }
+}
+
+impl Surroundings for Cluster {
+    fn me(&self) -> NodeId {
+        self.id(self.at)
+    }
+    fn settings(&self) -> &Settings {
+        &self.settings
+    }
+    fn contexts(&self) -> &ContextCodec {
+        &self.contexts
+    }
+    fn phase(&self) -> Phase {
+        self.nodes[self.at].phase
+    }
+    fn in_flight(&self) -> usize {
+        self.requests.len()
+    }
+    fn now_us(&self) -> u64 {
+        self.now_us
+    }
+    fn wall_ms(&self) -> u64 {
+        self.now_us / 1000
+    }
+    fn ring_config(&self) -> &RingConfig {
+        &self.ring_config
+    }
+    fn member(&self, index: usize) -> PeerStatus {
+        PeerStatus { standing: self.nodes[index].standing, latency_us: 100 }
+    }
+    fn is_connected(&self, peer: NodeId, _: Class) -> bool {
+        self.nodes[self.index(peer)].connected
+    }
+    fn last_break_us(&self) -> Option<u64> {
+        None
+    }
+    fn get_p95_us(&self) -> Option<u64> {
+        None
+    }
+    fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
+        self.buckets.get(name, true)
+    }
+    fn is_complete(&self, _: Partition) -> bool {
+        true
+    }
+    fn is_quarantined(&self) -> bool {
+        false
+    }
+}
+
+impl Host for Cluster {
+    type Caller = Caller;
+    type Place = usize;
+
+    fn start(&mut self, request: Request<Caller>) {
+        self.last_id += 1;
+        let (id, mut request) = (RequestId(self.last_id), Box::new(request));
+        if request.start(id, self) == Progress::Pending {
+            self.requests.push((id, self.at, request));
+        }
+    }
+    fn step(&mut self, id: RequestId, news: News<'_>) {
+        let Some(index) = self.requests.iter().position(|(known, ..)| *known == id) else { return };
+        let (_, node, mut request) = self.requests.swap_remove(index);
+        self.at = node;
+        if request.step(news, self) == Progress::Pending {
+            self.requests.push((id, node, request));
+        }
+    }
+    fn answer(&mut self, caller: Caller, answer: Answer) {
+        match caller {
+            Caller::Client => self.answers.push(answer),
+            Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, answer)),
+        }
+    }
+    fn send(&mut self, to: NodeId, _: Class, request: ReplicaRequest) -> Result<(), Unsent> {
+        let to = self.index(to);
+        if !self.nodes[to].connected {
+            return Err(Unsent);
+        }
+        self.queue.push_back((to, Work::Request { from: self.at, encoded: request.encode_to_vec().into() }));
+        Ok(())
+    }
+    fn reply(&mut self, peer: usize, reply: ReplicaReply) {
+        self.queue.push_back((peer, Work::Reply { from: self.at, encoded: reply.encode_to_vec().into() }));
+    }
+    fn forwarded_by(peer: usize, id: u64) -> Caller {
+        Caller::Peer(peer, id)
+    }
+    fn ask_maintenance(&mut self, _: NodeId, _: u64, _: Bytes, _: usize) {
+        unreachable!("these nodes have no maintenance that could ask");
+    }
+    fn submit(&mut self, op: Op, waiter: Waiter<usize>) {
+        self.queue.push_back((self.at, Work::Op(vec![op], waiter)));
+    }
+    fn read(&mut self, read: Read, waiter: Waiter<usize>) {
+        self.queue.push_back((self.at, Work::Read(Box::new(read), waiter)));
+    }
+    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+        self.cached.then(|| self.nodes[self.at].store.read(read))
+    }
+    fn random(&mut self) -> u64 {
+        self.now_us
+    }
+    fn notify(&mut self, notice: Notice) {
+        if !matches!(notice, Notice::Latency(..)) {
+            self.notices.push((self.at, notice));
+        }
+    }
+    fn observe(&mut self, _: Observation<'_>) {}
+}

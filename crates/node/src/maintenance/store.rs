@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use super::{MaintenanceEvent, MaintenanceQueue};
 use crate::{
-    coordinator::Coordinator,
+    local_node::LocalNode,
     store::{Done, LocalStore},
 };
 
@@ -44,9 +44,9 @@ impl std::fmt::Debug for MaintenanceQueue {
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
-    pub fn begin(coordinator: &Arc<Coordinator>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
-        let mode_of = |bucket: &str| coordinator.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
-        let (task, asked) = match Task::begin(ask, coordinator.store.counters().tombstones(), mode_of) {
+    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
+        let mode_of = |bucket: &str| node.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
+        let (task, asked) = match Task::begin(ask, node.store.counters().tombstones(), mode_of) {
             Ok(begun) => begun,
             Err(done) => return events.send(MaintenanceEvent::Stored(ticket, done)),
         };
@@ -54,8 +54,8 @@ impl Pending {
         for asked in asked {
             let done = Done::Maintenance(pending.clone());
             let taken = match asked {
-                Asked::Op(op) => coordinator.store.submit(op, done),
-                Asked::Read(read) => coordinator.store.read(read, done),
+                Asked::Op(op) => node.store.submit(op, done),
+                Asked::Read(read) => node.store.read(read, done),
             };
             if let Err((done, busy)) = taken {
                 done.not_taken(busy);

@@ -79,12 +79,12 @@ fn digest_from_wire(digest: GossipDigest) -> Digest {
     }
 }
 
-fn version_to_wire(Version { generation, number }: Version) -> GossipVersion {
+fn version_to_wire(Version { boot: generation, number }: Version) -> GossipVersion {
     GossipVersion { generation, number }
 }
 
 fn version_from_wire(version: Option<GossipVersion>) -> Version {
-    version.map(|GossipVersion { generation, number }| Version { generation, number }).unwrap_or_default()
+    version.map(|GossipVersion { generation, number }| Version { boot: generation, number }).unwrap_or_default()
 }
 
 fn node_to_wire((info, version): (NodeInfo, Version)) -> GossipNode {
@@ -106,7 +106,7 @@ fn node_to_wire((info, version): (NodeInfo, Version)) -> GossipNode {
         disk_free: info.load.disk_free,
         ring_epoch: info.ring_epoch,
         ring_version: info.ring_version,
-        leftovers: info.leftovers,
+        leftovers: info.surrendered,
         refilling: info.refilling,
         protocol: info.protocol,
         protocol_lowest: info.protocol_lowest,
@@ -146,7 +146,7 @@ fn node_from_wire(node: GossipNode) -> Option<(NodeInfo, Version)> {
         },
         ring_epoch: node.ring_epoch,
         ring_version: node.ring_version,
-        leftovers: node.leftovers,
+        surrendered: node.leftovers,
         refilling: node.refilling,
         protocol: node.protocol,
         protocol_lowest: node.protocol_lowest,
@@ -218,7 +218,7 @@ mod tests {
             load: Load { keys: 1, tombstones: 2, bytes: 3, hints_held: 4, disk_free: 5 },
             ring_epoch: 6,
             ring_version: 21,
-            leftovers: 22,
+            surrendered: 22,
             refilling: 23,
             protocol: 24,
             protocol_lowest: 22,
@@ -228,7 +228,7 @@ mod tests {
             trusted: vec!["cd".repeat(32), "ef".repeat(32)],
             certificate_signed_by: "cd".repeat(32),
         };
-        let version = Version { generation: 8, number: 9 };
+        let version = Version { boot: 8, number: 9 };
         let entries = vec![(NodeId(7), version), (NodeId(u128::MAX), Version::default())];
         let digest = Digest { entries, others: Some(0), buckets: 11 };
         let bucket =

@@ -144,8 +144,8 @@ impl Membership {
     }
 
     /// Sets what this node publishes about surrendered partitions and those that are being filled.
-    pub fn set_upkeep(&self, leftovers: u32, refilling: u32) {
-        self.machine.lock().set_self(|info| (info.leftovers, info.refilling) = (leftovers, refilling));
+    pub fn set_upkeep(&self, surrendered: u32, refilling: u32) {
+        self.machine.lock().set_self(|info| (info.surrendered, info.refilling) = (surrendered, refilling));
     }
 
     /// Sets what this node publishes about its certificate and the authorities that it trusts.

@@ -164,7 +164,7 @@ impl Cluster {
 
     /// Whether this node can answer strict reads of a partition. It can if its disk was never emptied, or has been
     /// filled since.
-    pub fn is_whole(&self, partition: Partition) -> bool {
+    pub fn is_complete(&self, partition: Partition) -> bool {
         self.whole.load().get(usize::from(partition.0)).copied().unwrap_or(false)
     }
 
@@ -175,12 +175,12 @@ impl Cluster {
     }
 
     /// Starts or ends the quarantine.
-    pub fn set_in_doubt(&self, in_doubt: bool) {
+    pub fn set_quarantined(&self, in_doubt: bool) {
         self.in_doubt.store(in_doubt, Ordering::Relaxed);
     }
 
     /// Sets which partitions are complete.
-    pub fn set_whole(&self, whole: Arc<Vec<bool>>) {
+    pub fn set_complete(&self, whole: Arc<Vec<bool>>) {
         self.whole.store(whole);
     }
 }

@@ -42,14 +42,15 @@ pub struct Identity {
     /// The incarnation of the disk: when it began, in milliseconds since the Unix epoch.
     pub incarnation: u64,
     /// The boot number: how often the node was started.
-    pub generation: u64,
+    #[serde(rename = "generation")]
+    pub boot: u64,
 }
 
 impl Identity {
     /// The identity for an engine in memory, which forgets everything at each start. Each start is then an incarnation
     /// of its own. Otherwise the node would create dots again that other nodes still have (§4.4).
     pub fn after_amnesia(self) -> Self {
-        Self { incarnation: self.incarnation + self.generation, ..self }
+        Self { incarnation: self.incarnation + self.boot, ..self }
     }
 }
 
@@ -69,11 +70,11 @@ impl Home {
     ///
     /// # Errors
     /// The file can't be written. The old incarnation continues.
-    pub fn begin_life(&mut self, now_ms: u64, after: (u64, u64)) -> Result<(), IdentityError> {
+    pub fn begin_incarnation(&mut self, now_ms: u64, after: (u64, u64)) -> Result<(), IdentityError> {
         let failed = |error| IdentityError::Io { dir: self.dir.display().to_string(), error };
         let identity = Identity {
             incarnation: now_ms.max(self.identity.incarnation.max(after.0).saturating_add(1)),
-            generation: self.identity.generation.max(after.1),
+            boot: self.identity.boot.max(after.1),
             ..self.identity.clone()
         };
         write(&self.dir.join(FILE), &identity).map_err(failed)?;
@@ -97,7 +98,7 @@ impl Home {
         }
         let failed = |error| IdentityError::Io { dir: self.dir.display().to_string(), error };
         self.discard_store().map_err(failed)?;
-        self.begin_life(now_ms, (retired, 0))?;
+        self.begin_incarnation(now_ms, (retired, 0))?;
         tracing::warn!(
             target: "dynamo_node::identity",
             node = self.identity.name,
@@ -222,7 +223,7 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
                 return Err(IdentityError::Missing { dir: dir.display().to_string() });
             }
             let (cluster, name) = (cluster.to_owned(), name.to_owned());
-            Identity { format: FORMAT, cluster, name, id: id.to_string(), incarnation: now_ms, generation: 0 }
+            Identity { format: FORMAT, cluster, name, id: id.to_string(), incarnation: now_ms, boot: 0 }
         }
         Err(error) => return Err(failed(error)),
     };
@@ -236,8 +237,8 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
         });
     }
     // With an engine in memory, the sum of the two numbers is an incarnation, too.
-    let next = identity.generation.checked_add(1).filter(|next| identity.incarnation.checked_add(*next).is_some());
-    identity.generation = next.ok_or_else(|| damaged("there is no generation after its own".into()))?;
+    let next = identity.boot.checked_add(1).filter(|next| identity.incarnation.checked_add(*next).is_some());
+    identity.boot = next.ok_or_else(|| damaged("there is no generation after its own".into()))?;
     write(&path, &identity).map_err(failed)?;
     Ok(Home { identity, dir: dir.to_owned(), _lock: lock })
 }
@@ -306,20 +307,20 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let first = open_as(dir.path(), "a").unwrap();
         let second = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 99).unwrap().identity;
-        assert_eq!((second.incarnation, second.generation), (first.incarnation, first.generation + 1));
+        assert_eq!((second.incarnation, second.boot), (first.incarnation, first.boot + 1));
     }
 
     #[test]
-    fn a_new_life_is_above_all_that_is_known_and_outlives_the_process() {
+    fn a_new_incarnation_is_above_all_that_is_known_and_outlives_the_process() {
         let dir = tempfile::tempdir().unwrap();
         let mut home = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
-        home.begin_life(5, (0, 0)).unwrap();
-        assert_eq!((home.identity.incarnation, home.identity.generation), (8, 1));
-        home.begin_life(5, (40, 9)).unwrap();
-        assert_eq!((home.identity.incarnation, home.identity.generation), (41, 9));
+        home.begin_incarnation(5, (0, 0)).unwrap();
+        assert_eq!((home.identity.incarnation, home.identity.boot), (8, 1));
+        home.begin_incarnation(5, (40, 9)).unwrap();
+        assert_eq!((home.identity.incarnation, home.identity.boot), (41, 9));
         drop(home);
         let again = open_as(dir.path(), "a").unwrap();
-        assert_eq!((again.incarnation, again.generation), (41, 10), "and a start is counted as ever");
+        assert_eq!((again.incarnation, again.boot), (41, 10), "and a start is counted as ever");
     }
 
     #[test]
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_that_is_retired_is_emptied_once_and_a_later_one_is_not_touched() {
+    fn an_incarnation_that_is_retired_is_emptied_once_and_a_later_one_is_not_touched() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(STORE).join("file");
         let keep = || {
@@ -364,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_while_a_disk_is_emptied_never_leaves_a_new_life_with_an_old_store() {
+    fn a_crash_while_a_disk_is_emptied_never_leaves_a_new_incarnation_with_an_old_store() {
         let dir = tempfile::tempdir().unwrap();
         let again = || open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
         let (store, aside) = (dir.path().join(STORE), dir.path().join(DISCARDED));
@@ -392,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_in_use_is_refused_and_its_generation_not_counted() {
+    fn a_directory_in_use_is_refused_and_its_boot_not_counted() {
         let dir = tempfile::tempdir().unwrap();
         let home = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
         let before = fs::read(dir.path().join(FILE)).unwrap();
@@ -401,9 +402,9 @@ mod tests {
             assert!(matches!(error, IdentityError::InUse { .. }), "{error}");
         }
         assert_eq!(fs::read(dir.path().join(FILE)).unwrap(), before);
-        let generation = home.identity.generation;
+        let boot = home.identity.boot;
         drop(home);
-        assert_eq!(open_as(dir.path(), "a").unwrap().generation, generation + 1);
+        assert_eq!(open_as(dir.path(), "a").unwrap().boot, boot + 1);
     }
 
     #[test]
@@ -411,11 +412,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "format: 9\nnew_key: 1\n").unwrap();
         assert!(matches!(open_as(dir.path(), "a").unwrap_err(), IdentityError::Newer { found: 9, .. }));
-        let whole = |incarnation: u64, generation: u64| {
+        let whole = |incarnation: u64, boot: u64| {
             let id = NodeId::initial("c", "a");
-            format!(
-                "{{format: 1, cluster: c, name: a, id: {id}, incarnation: {incarnation}, generation: {generation}}}"
-            )
+            format!("{{format: 1, cluster: c, name: a, id: {id}, incarnation: {incarnation}, generation: {boot}}}")
         };
         let (last, sum) = (whole(7, u64::MAX), whole(u64::MAX, 7));
         for damage in [

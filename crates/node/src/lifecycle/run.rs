@@ -99,7 +99,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
     tokio::task::spawn_blocking(move || store.close()).await.context("closing the store")?;
     match outcome? {
         Verdict::Superseded(superseded) => {
-            home.begin_life(Clock::wall_ms(), (superseded.newest_life, superseded.mark.generation))?;
+            home.begin_incarnation(Clock::wall_ms(), (superseded.newest_incarnation, superseded.mark.boot))?;
             tracing::error!(
                 target: "dynamo_node::server",
                 node = me.name,
@@ -109,7 +109,7 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
             Ok(Ended::AsAnOldCopy)
         }
         Verdict::Outlived => {
-            home.begin_life(Clock::wall_ms(), (0, 0))?;
+            home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
             home.discard_store().context("emptying a disk that is older than what was collected since")?;
             tracing::error!(
                 target: "dynamo_node::server",
@@ -129,13 +129,13 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
 /// Whether the disk's incarnation begins with this start. It does on a new disk, and on one whose store is gone or has
 /// lost durable writes: then the disk gets a new incarnation.
 fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened) -> anyhow::Result<bool> {
-    let first = home.identity.generation == 1;
+    let first = home.identity.boot == 1;
     if config.storage.engine == EngineKind::Memory {
         return Ok(first);
     }
     let gone = found.new && !first;
     if found.lost_tail || gone {
-        home.begin_life(Clock::wall_ms(), (0, 0))?;
+        home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
         store.loss_is_known().context("the loss of durable writes can't be noted")?;
     }
     if gone {
@@ -155,12 +155,12 @@ fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened)
 
 /// How this start is identified to other nodes.
 fn started(config: &Config, identity: &Identity, found: &Opened) -> Started {
-    let Identity { incarnation: life, generation, .. } = *identity;
-    let lot = rand::random();
+    let Identity { incarnation, boot, .. } = *identity;
+    let nonce = rand::random();
     match config.storage.engine {
-        EngineKind::Fjall => Started { life, generation, lot, found: found.commit, durable: found.commit },
+        EngineKind::Fjall => Started { incarnation, boot, nonce, found: found.commit, durable: found.commit },
         // An engine in memory has no durable data, so none can be missing.
-        EngineKind::Memory => Started { life, generation, lot, found: u64::MAX, durable: 0 },
+        EngineKind::Memory => Started { incarnation, boot, nonce, found: u64::MAX, durable: 0 },
     }
 }
 
@@ -238,7 +238,7 @@ struct Assembly {
     node: Arc<LocalNode>,
     membership: Arc<Membership>,
     handoff: HandoffInbox,
-    keeping: MaintenanceTask,
+    maintenance: MaintenanceTask,
     network: Arc<Network>,
     handoff_events: HandoffQueue,
     maintenance_events: MaintenanceQueue,
@@ -299,15 +299,15 @@ impl Assembly {
         let settings = GossipSettings { down_after_us: config.gossip.down_after_ms * 1000 };
         let known = config.cluster.members.iter().filter(|member| member.name != me.name);
         let known = known.map(|member| configured_info(config, member)).collect();
-        let mut machine = Gossip::new(info, identity.generation, config.cluster.seeds.clone(), known, settings);
+        let mut machine = Gossip::new(info, identity.boot, config.cluster.seeds.clone(), known, settings);
         machine.restore_buckets(membership::stored_buckets(&store));
         let membership = Membership::new(machine, node.clone(), address, connect_timeout, tls.clone());
         node.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
         let queue = (maintenance_events.clone(), maintenance_inbox);
-        let keeping =
+        let maintenance =
             MaintenanceTask::new(maintenance, node.clone(), membership.clone(), network.clone(), queue, start);
         let signer = None;
-        Ok(Self { node, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer })
+        Ok(Self { node, membership, handoff, maintenance, network, handoff_events, maintenance_events, tls, signer })
     }
 
     async fn serve(
@@ -317,7 +317,7 @@ impl Assembly {
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<Verdict> {
-        let Self { node, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer } =
+        let Self { node, membership, handoff, maintenance, network, handoff_events, maintenance_events, tls, signer } =
             self;
         // The tasks run until the requests in flight are done, which is after `stop` turns true.
         let (ended, end) = watch::channel(false);
@@ -332,11 +332,11 @@ impl Assembly {
             node.clone(),
             membership.clone(),
             maintenance_events.clone(),
-            keeping.status(),
+            maintenance.status(),
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
         );
-        let mut verdict = keeping.verdict();
-        tasks.spawn(keeping.run(end.clone()));
+        let mut verdict = maintenance.verdict();
+        tasks.spawn(maintenance.run(end.clone()));
         tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
         tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
         let interval = Duration::from_millis(config.gossip.interval_ms);

@@ -20,9 +20,9 @@ pub enum Asked {
         reply: oneshot::Sender<Result<u64, ChangeError>>,
     },
     /// Check with a majority whether this node knows the newest ring configuration.
-    Look {
+    QuorumRead {
         /// Gets the result, and the node's status after it.
-        reply: oneshot::Sender<Looked>,
+        reply: oneshot::Sender<QuorumReadResult>,
     },
     /// Report the progress of the ring change under way.
     Watch,
@@ -30,10 +30,10 @@ pub enum Asked {
 
 /// The result of a quorum read of the register: the newest version, or why it is not known. With the node's status
 /// after it.
-pub type Looked = (Result<u64, String>, Arc<MaintenanceStatus>);
+pub type QuorumReadResult = (Result<u64, String>, Arc<MaintenanceStatus>);
 
 /// The sender for such a result.
-pub(super) type Looking = oneshot::Sender<Looked>;
+pub(super) type QuorumReadSender = oneshot::Sender<QuorumReadResult>;
 
 /// The maintenance's status.
 pub struct MaintenanceStatus {
@@ -46,7 +46,7 @@ pub struct MaintenanceStatus {
     /// The progress of the current step of a ring change, as far as this node has asked.
     pub progress: Option<StepProgress>,
     /// The number of surrendered partitions: this node still has their records, and is no longer a home of them.
-    pub leftovers: usize,
+    pub surrendered: usize,
     /// The number of partitions that other nodes are filling on this node, after its disk was emptied.
     pub refilling: usize,
     /// The status of tombstone collection.
@@ -54,7 +54,7 @@ pub struct MaintenanceStatus {
 }
 
 impl MaintenanceStatus {
-    /// The present status of a keeper.
+    /// The present status of maintenance.
     pub fn of(maintenance: &Maintenance) -> Self {
         let ring_config = maintenance.ring_config().clone();
         Self {
@@ -62,7 +62,7 @@ impl MaintenanceStatus {
             progress: maintenance.progress(|id| name(&ring_config, id)),
             ring_config,
             votes: maintenance.votes(),
-            leftovers: maintenance.leftovers(),
+            surrendered: maintenance.surrendered(),
             refilling: maintenance.refilling(),
             collecting: maintenance.collecting(),
         }
@@ -85,11 +85,11 @@ impl MaintenanceTask {
                 self.changes.insert(request, reply);
                 self.drive(|maintenance, at, effects| maintenance.change(request, expected, *ring_config, at, effects));
             }
-            Asked::Look { reply } => {
+            Asked::QuorumRead { reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
-                self.looks.insert(request, reply);
-                self.drive(|maintenance, at, effects| maintenance.look(request, at, effects));
+                self.quorum_reads.insert(request, reply);
+                self.drive(|maintenance, at, effects| maintenance.quorum_read(request, at, effects));
             }
             Asked::Watch => {
                 let until = self.node.clock.now_us() + WATCH_US;

@@ -2,7 +2,7 @@
 //! fills, compares and surrenders partitions (§4.7, 4.9).
 //!
 //! One task owns it. Questions of peers, their answers over the background links, results of the engine and requests
-//! of administrators come to this task. It sends, reads and writes what the keeper asks for, and switches requests to
+//! of administrators come to this task. It sends, reads and writes what maintenance asks for, and switches requests to
 //! a newer ring.
 
 mod admin;
@@ -14,8 +14,8 @@ use std::{
     time::Duration,
 };
 
-use admin::Looking;
-pub use admin::{Asked, Looked, MaintenanceStatus};
+use admin::QuorumReadSender;
+pub use admin::{Asked, MaintenanceStatus, QuorumReadResult};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -70,7 +70,7 @@ pub enum MaintenanceEvent {
 }
 
 /// Sends events to the task. The queue needs no bound of its own. Questions of peers are bounded by the places in
-/// their streams, results of the engine by the keeper's own requests, and news of gossip by the number of members.
+/// their streams, results of the engine by maintenance's own requests, and news of gossip by the number of members.
 #[derive(Clone)]
 pub struct MaintenanceQueue(mpsc::UnboundedSender<MaintenanceEvent>);
 
@@ -80,7 +80,7 @@ impl MaintenanceQueue {
         let _ = self.0.send(news);
     }
 
-    /// Whether a reply answers one of the keeper's questions.
+    /// Whether a reply answers one of maintenance's questions.
     pub fn is_own(reply: &ReplicaReply) -> bool {
         reply.id & MARK != 0
     }
@@ -108,14 +108,14 @@ pub struct MaintenanceTask {
     next_place: u64,
     calls: OpenCalls,
     changes: HashMap<u64, oneshot::Sender<Result<u64, ChangeError>>>,
-    looks: HashMap<u64, Looking>,
+    quorum_reads: HashMap<u64, QuorumReadSender>,
     next_change: u64,
     sampler: Sampler,
-    /// When the keeper last got the time.
+    /// When maintenance last got the time.
     told_us: u64,
 }
 
-/// Creates a keeper from the state on the disk.
+/// Creates maintenance from the state on the disk.
 ///
 /// # Errors
 /// The state can't be used.
@@ -137,7 +137,7 @@ pub fn open(node: &LocalNode, config: &Config, first: &RingConfig, start: &Start
 }
 
 impl MaintenanceTask {
-    /// The task around a keeper.
+    /// The task around maintenance.
     pub fn new(
         maintenance: Maintenance,
         node: Arc<LocalNode>,
@@ -147,11 +147,11 @@ impl MaintenanceTask {
         start: Start,
     ) -> Self {
         let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
-        node.cluster.set_whole(Arc::new(maintenance.whole().to_vec()));
-        node.cluster.set_in_doubt(maintenance.in_doubt());
+        node.cluster.set_complete(Arc::new(maintenance.complete().to_vec()));
+        node.cluster.set_quarantined(maintenance.is_quarantined());
         // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
         // one that is done.
-        membership.set_upkeep(maintenance.leftovers() as u32, maintenance.refilling() as u32);
+        membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling() as u32);
         Self {
             maintenance,
             node,
@@ -166,7 +166,7 @@ impl MaintenanceTask {
             next_place: 0,
             calls: OpenCalls::default(),
             changes: HashMap::new(),
-            looks: HashMap::new(),
+            quorum_reads: HashMap::new(),
             next_change: 0,
             sampler: Sampler::default(),
             told_us: 0,
@@ -187,7 +187,7 @@ impl MaintenanceTask {
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         loop {
             let pause = Duration::from_micros(driver::tick_us(&self.maintenance));
-            // The pause counts from the last time that the keeper got the time, not from the last event. Under a
+            // The pause counts from the last time that maintenance got the time, not from the last event. Under a
             // steady stream of events, time has to pass as well.
             let passed = self.node.clock.now_us().saturating_sub(self.told_us);
             let left = pause.saturating_sub(Duration::from_micros(passed));
@@ -229,8 +229,8 @@ impl MaintenanceTask {
             self.node.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
-        self.membership.set_upkeep(status.leftovers as u32, status.refilling as u32);
-        self.node.metrics.keeping(&status);
+        self.membership.set_upkeep(status.surrendered as u32, status.refilling as u32);
+        self.node.metrics.maintenance(&status);
     }
 
     /// The peers whose background stream is open.
@@ -301,7 +301,7 @@ impl MaintenanceTask {
         let mut effects = Effects::new();
         step(&mut self.maintenance, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
-        // Questions that could not be sent count as unanswered. The keeper may react to each with another question.
+        // Questions that could not be sent count as unanswered. Maintenance may react to each with another question.
         while let Some(call) = self.calls.close_unsent() {
             let mut effects = Effects::new();
             let at = Situation { now, random: rand::random(), trees: &trees };
@@ -313,7 +313,7 @@ impl MaintenanceTask {
 
     /// Passes what is known about the disk to the request path, the store and the lifecycle.
     fn apply_verdict(&self) {
-        self.node.cluster.set_in_doubt(self.maintenance.in_doubt());
+        self.node.cluster.set_quarantined(self.maintenance.is_quarantined());
         self.node.store.set_incarnation(self.start.minting_incarnation(&self.maintenance));
         let now = Verdict::of(&self.maintenance);
         let changed = *self.verdict.borrow() != now;
@@ -333,9 +333,9 @@ impl MaintenanceTask {
                 }
                 Effect::Store { ticket, what } => Pending::begin(&self.node, &self.events, ticket, what),
                 Effect::Adopt { version, ring_config } => self.adopt(version, &ring_config),
-                Effect::Whole(whole) => self.node.cluster.set_whole(whole),
-                Effect::Looked { request, result } => {
-                    if let Some(waiting) = self.looks.remove(&request) {
+                Effect::Complete(complete) => self.node.cluster.set_complete(complete),
+                Effect::QuorumRead { request, result } => {
+                    if let Some(waiting) = self.quorum_reads.remove(&request) {
                         let status = self.publish();
                         let _ = waiting.send((result, status));
                     }

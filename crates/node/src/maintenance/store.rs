@@ -1,4 +1,4 @@
-//! Translates the keeper's requests into engine operations, and their results back, with the help of [`Task`]. Runs on
+//! Translates maintenance's requests into engine operations, and their results back, with the help of [`Task`]. Runs on
 //! the engine's threads.
 
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl Trees for LocalTrees<'_> {
     }
 }
 
-/// One request of the keeper. The engine may need several operations for it.
+/// One request of maintenance. The engine may need several operations for it.
 #[derive(Debug)]
 pub struct Pending {
     events: MaintenanceQueue,

@@ -97,7 +97,7 @@ impl Surroundings for NodeHost<'_> {
     }
 
     fn is_complete(&self, partition: Partition) -> bool {
-        self.node.cluster.is_whole(partition)
+        self.node.cluster.is_complete(partition)
     }
 
     fn is_quarantined(&self) -> bool {

@@ -62,7 +62,7 @@ impl AdminService {
             certificate_problem: info.certificate_problem.clone(),
             peer_protocol: info.protocol,
             refilling: info.refilling,
-            leftovers: info.leftovers,
+            leftovers: info.surrendered,
         }
     }
 }

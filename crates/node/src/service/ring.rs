@@ -28,7 +28,7 @@ use crate::{
         protocol_version,
     },
     local_node::LocalNode,
-    maintenance::{Asked, Looked, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus},
+    maintenance::{Asked, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus, QuorumReadResult},
     service::view::View,
 };
 
@@ -46,7 +46,7 @@ pub struct RingService {
 }
 
 impl RingService {
-    /// The service of the node with this keeper.
+    /// The service of the node with this maintenance task.
     pub fn new(
         node: Arc<LocalNode>,
         membership: Arc<Membership>,
@@ -107,9 +107,9 @@ impl RingService {
     }
 
     /// Asks a majority of the members whether this node knows the newest ring configuration.
-    async fn look(&self) -> Result<Looked, Status> {
+    async fn look(&self) -> Result<QuorumReadResult, Status> {
         let (reply, looked) = oneshot::channel();
-        self.maintenance.send(MaintenanceEvent::Asked(Asked::Look { reply }));
+        self.maintenance.send(MaintenanceEvent::Asked(Asked::QuorumRead { reply }));
         looked.await.map_err(|_| Status::unavailable("the node is stopping: ask another one"))
     }
 
@@ -188,7 +188,7 @@ fn bytes_moved(ring: &Ring, replicas: usize, known: &[Known]) -> u64 {
 pub fn leftovers(ring: &Ring, known: &[Known]) -> u32 {
     // The last news of a node that has left and was switched off no longer counts.
     let there = |known: &&Known| known.state != PeerState::Down || ring.member(known.info.id).is_some();
-    known.iter().filter(there).map(|known| known.info.leftovers).sum()
+    known.iter().filter(there).map(|known| known.info.surrendered).sum()
 }
 
 /// The ring change under way, and its progress.
@@ -196,7 +196,7 @@ pub fn change_under_way(status: &MaintenanceStatus, known: &[Known]) -> Option<R
     let change = status.ring_config.change()?;
     let progress = status.progress.clone().unwrap_or_default();
     let (done, left) = (change.undo.len() as u32, change.steps.len() as u32);
-    let copies: usize = dynamo_maintenance::step::copies(&status.ring_config);
+    let copies: usize = dynamo_maintenance::topology::step::copies(&status.ring_config);
     Some(RingChange {
         change: change.id,
         what: change.what.clone(),
@@ -376,7 +376,7 @@ impl RingAdmin for RingService {
         };
         let receipt = Receipt::of(&status.ring_config, status.version, &known);
         let complete = receipt.is_complete();
-        let Receipt { tokens, homes, leftovers, hints, incarnation, left, missing } = receipt;
+        let Receipt { tokens, homes, surrendered: leftovers, hints, incarnation, left, missing } = receipt;
         Ok(Response::new(ReceiptResponse {
             node: name,
             complete,

@@ -271,11 +271,11 @@ impl NodeMetrics {
     }
 
     /// Updates the metrics of the ring and of tombstone collection.
-    pub fn keeping(&self, status: &crate::maintenance::MaintenanceStatus) {
+    pub fn maintenance(&self, status: &crate::maintenance::MaintenanceStatus) {
         self.ring_epoch.set(status.ring_config.ring().epoch() as f64);
         self.ring_changing.set(if status.ring_config.change().is_some() { 1.0 } else { 0.0 });
         self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
-        self.leftovers.set(status.leftovers as f64);
+        self.leftovers.set(status.surrendered as f64);
         self.refilling.set(status.refilling as f64);
         let figures = &status.collecting.figures;
         self.collected.set(figures.collected);

@@ -59,7 +59,7 @@ fn without(first: &RingConfig, leaves: NodeId) -> [RingConfig; 2] {
     let steps = vec![moves.map(|partition| Move { partition, to }).collect()];
     let (what, lives) = ("one leaves".to_owned(), BTreeMap::from([(leaves, 5)]));
     let begun = first.begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, lives }).unwrap();
-    let turned = begun.turn().unwrap();
+    let turned = begun.switch_epoch().unwrap();
     [begun, turned]
 }
 

@@ -90,11 +90,11 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// A node in its start number `generation`, counted from 1. `seeds` are addresses, host:port, at which nodes can be
+    /// A node in its start number `boot`, counted from 1. `seeds` are addresses, host:port, at which nodes can be
     /// found (§4.8.2). `known` are nodes that the configuration names. They are looked for at their configured
     /// addresses until they announce others themselves.
-    pub fn new(me: NodeInfo, generation: u64, seeds: Vec<String>, known: Vec<NodeInfo>, settings: Settings) -> Self {
-        let nodes = Nodes::new(me, generation, known);
+    pub fn new(me: NodeInfo, boot: u64, seeds: Vec<String>, known: Vec<NodeInfo>, settings: Settings) -> Self {
+        let nodes = Nodes::new(me, boot, known);
         Self {
             nodes,
             seeds,

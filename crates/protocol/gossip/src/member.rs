@@ -69,7 +69,7 @@ pub struct NodeInfo {
     /// Its version of the ring's register. If two nodes have different versions, one of them has news for the other.
     pub ring_version: u64,
     /// Surrendered partitions: it has records of them and is no home of them any more.
-    pub leftovers: u32,
+    pub surrendered: u32,
     /// Partitions that are still being filled. The node is one of their homes.
     pub refilling: u32,
     /// The newest version of the protocol between nodes that it speaks. 0 means that it has not said.
@@ -88,37 +88,37 @@ pub struct NodeInfo {
     pub certificate_problem: String,
 }
 
-/// How new a [`NodeInfo`] is (§4.8.1): the greater version is the newer one. The generation is a counter on the node's
+/// How new a [`NodeInfo`] is (§4.8.1): the greater version is the newer one. The boot number is a counter on the node's
 /// disk that grows with each start. So what a restarted node says is newer than everything it said before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Version {
     /// The start number, counted from 1. It is higher if an earlier incarnation had to be outdone.
-    pub generation: u64,
+    pub boot: u64,
     /// The number of the change since that start. It begins at the incarnation, not at 1. A lost disk loses its
     /// counter, and two incarnations of one node must not give the same number to two things.
     pub number: u64,
 }
 
 impl Version {
-    pub(crate) fn first(generation: u64, incarnation: u64) -> Self {
-        Self { generation, number: incarnation.max(1) }
+    pub(crate) fn first(boot: u64, incarnation: u64) -> Self {
+        Self { boot, number: incarnation.max(1) }
     }
 
     /// The version of the next change. At the very end of the numbers, which only a made-up version can reach, it stays
     /// the same.
     pub(crate) fn next(self) -> Self {
-        match (self.number.checked_add(1), self.generation.checked_add(1)) {
+        match (self.number.checked_add(1), self.boot.checked_add(1)) {
             (Some(number), _) => Self { number, ..self },
-            (None, Some(generation)) => Self { generation, number: 0 },
+            (None, Some(boot)) => Self { boot, number: 0 },
             (None, None) => self,
         }
     }
 
-    /// A version newer than `other`, which peers remember of this node. It takes a generation of its own, because the
-    /// other generation may have newer numbers that this node has not seen.
+    /// A version newer than `other`, which peers remember of this node. It takes a boot number of its own, because the
+    /// other boot may have newer numbers that this node has not seen.
     pub(crate) fn beyond(self, other: Version) -> Self {
-        match other.generation.checked_add(1) {
-            Some(generation) => Self { generation, ..self },
+        match other.boot.checked_add(1) {
+            Some(boot) => Self { boot, ..self },
             None => other.next(),
         }
     }

@@ -46,7 +46,7 @@ impl Known {
         }
         let mut known = Fingerprint::new();
         known.eat(&self.info.id.0.to_be_bytes());
-        known.eat(&self.version.generation.to_be_bytes());
+        known.eat(&self.version.boot.to_be_bytes());
         known.eat(&self.version.number.to_be_bytes());
         known.summand()
     }
@@ -69,11 +69,11 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub fn new(me: NodeInfo, generation: u64, known: Vec<NodeInfo>) -> Self {
+    pub fn new(me: NodeInfo, boot: u64, known: Vec<NodeInfo>) -> Self {
         let id = me.id;
         let unheard = known.into_iter().map(|info| (info.id, Known::new(info, Version::default(), 0)));
         let mut all: BTreeMap<_, _> = unheard.collect();
-        let version = Version::first(generation, me.incarnation);
+        let version = Version::first(boot, me.incarnation);
         all.insert(id, Known::new(me, version, 1));
         Self { me: id, all, settled: version, last_told: NodeId::default(), learnt: 1 }
     }

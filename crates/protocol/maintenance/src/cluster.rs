@@ -21,7 +21,7 @@ pub(crate) struct NodeView {
     /// Whether rollback detection has found that the disk is no old copy.
     pub verified: bool,
     /// Whether the disk's records may be older than the last collection of tombstones.
-    pub in_doubt: bool,
+    pub quarantined: bool,
 }
 
 /// What this node knows about the other nodes.

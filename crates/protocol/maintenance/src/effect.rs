@@ -1,4 +1,4 @@
-//! What a keeper asks its driver to do, and what the driver reports when that is done.
+//! What maintenance asks its driver to do, and what the driver reports when that is done.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,8 +33,8 @@ pub enum Effect {
         /// The answer.
         answer: Answer,
     },
-    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once. Apply
-    /// changes in the order in which they are given.
+    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once.
+    /// Apply changes in the order in which they are given.
     Store {
         /// The number of this operation.
         ticket: u64,
@@ -50,7 +50,7 @@ pub enum Effect {
     },
     /// By partition: whether this node is complete, which means that it has everything that it acknowledged in any
     /// incarnation. It refuses strict reads of the other partitions.
-    Whole(Arc<Vec<bool>>),
+    Complete(Arc<Vec<bool>>),
     /// The result of an administrator's request.
     Done {
         /// The request's number.
@@ -59,7 +59,7 @@ pub enum Effect {
         result: Result<u64, ChangeError>,
     },
     /// The result of a quorum read of the register.
-    Looked {
+    QuorumRead {
         /// The request's number.
         request: u64,
         /// The version by which this node goes, which was the newest at some moment since the request. Or a sentence
@@ -71,10 +71,10 @@ pub enum Effect {
 /// A list of effects, in order.
 pub type Effects = Vec<Effect>;
 
-/// What a keeper asks of the store.
+/// What maintenance asks of the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreAsk {
-    /// Store a value under a name of the keeper's own, durably.
+    /// Store a value under a name of maintenance's own, durably.
     Put {
         /// The name.
         key: &'static str,

@@ -2,7 +2,7 @@
 
 use dynamo_merkle::Tree;
 
-/// What the driver knows and the keeper does not.
+/// What the driver knows and maintenance does not.
 pub struct Situation<'a> {
     /// Microseconds since any moment. Never goes back.
     pub now: u64,

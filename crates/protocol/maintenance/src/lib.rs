@@ -1,8 +1,8 @@
 //! Maintenance: what a node does in the background. It votes on the ring, takes part in ring changes, and keeps its
 //! partitions complete and equal to those of the other homes (§4.7, 4.9).
 //!
-//! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the time
-//! go in, and [`Effect`]s come out.
+//! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the
+//! time go in, and [`Effect`]s come out.
 //!
 //! It consists of parts that each own their state. `router` passes events between them.
 //!
@@ -17,7 +17,7 @@
 //! - [`admin`]: answers to administrators of the ring.
 //! - [`driver`]: the decisions that the node and the simulator share when they drive maintenance.
 //! - [`store`]: disk operations in the terms of `dynamo_storage`.
-//! - [`message`]: what the keepers of two nodes say to each other.
+//! - [`message`]: what two nodes say to each other for maintenance.
 //!
 //! This crate does not handle clients' requests, hints or gossip (the driver says which nodes answer). It does not
 //! place tokens (`dynamo_ring::planner` does), and does not decide who may ask for a change.
@@ -44,11 +44,11 @@ pub mod topology;
 pub use effect::{ChangeError, Effect, Effects, StoreAsk, StoreDone};
 pub use input::{Situation, Trees, with_tree};
 pub use message::{Answer, Question};
-pub use repair::completeness::WHOLE_KEY;
+pub use repair::completeness::COMPLETE_KEY;
 pub use router::{Kept, Maintenance};
 pub use settings::{Limits, Settings};
 pub use stale_disk::{
-    nonces::LOTS_KEY,
+    nonces::NONCES_KEY,
     quarantine::CLEAR_KEY,
     rollback::{Found, Mark, STARTS_KEY, Started, Superseded},
 };

@@ -1,4 +1,4 @@
-//! The questions and answers between the keepers of two nodes. They travel as bytes, each in one message.
+//! The questions and answers that two nodes exchange for maintenance. They travel as bytes, each in one message.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::{
     topology::report::Report,
 };
 
-/// A question of one node's keeper to that of another.
+/// A question of one node to another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
     /// To a voter of the ring's register.
@@ -48,7 +48,7 @@ pub enum Question {
     /// Do the partitions that we share have the same roots?
     Roots(RootsQuestion),
     /// This is how the asking node started. What do you remember of its incarnation?
-    Recall(Started),
+    Boot(Started),
     /// To a member, from the caller of a round of tombstone collection.
     Round(RoundAsk),
     /// To another home: do you have exactly these items?
@@ -75,12 +75,12 @@ pub enum Answer {
     Compare(dynamo_transfer::Answer),
     /// To [`Question::Roots`].
     Roots(RootsReply),
-    /// To [`Question::Recall`].
-    Recalled {
+    /// To [`Question::Boot`].
+    BootNoted {
         /// What was known of the same incarnation before. If this start can follow it, the start is noted durably.
         mark: Option<Mark>,
         /// The highest incarnation of the asking node that this node knows. 0 means none.
-        newest_life: u64,
+        newest_incarnation: u64,
     },
     /// To [`Question::Round`].
     Round(RoundReply),
@@ -121,7 +121,7 @@ const SEAL: u8 = 6;
 const COMPARE: u8 = 7;
 const UNABLE: u8 = 8;
 const ROOTS: u8 = 9;
-const RECALL: u8 = 10;
+const BOOT: u8 = 10;
 const UNHEARD: u8 = 11;
 const ROUND: u8 = 12;
 const HELD: u8 = 13;
@@ -140,9 +140,9 @@ impl Question {
             Question::Seal { version } => number(SEAL, *version),
             Question::Compare(question) => kind(COMPARE, question.encode()),
             Question::Roots(question) => kind(ROOTS, question.encode()),
-            Question::Recall(started) => {
-                let Started { life, generation, lot, found, durable } = *started;
-                kind(RECALL, words(&[life, generation, lot, found, durable]))
+            Question::Boot(started) => {
+                let Started { incarnation, boot, nonce, found, durable } = *started;
+                kind(BOOT, words(&[incarnation, boot, nonce, found, durable]))
             }
             Question::Round(ask) => kind(ROUND, ask.encode()),
             Question::Held(items) => kind(HELD, items.encode()),
@@ -165,9 +165,9 @@ impl Question {
             SEAL => Question::Seal { version: number(&rest)? },
             COMPARE => Question::Compare(dynamo_transfer::Question::decode(&rest).map_err(malformed)?),
             ROOTS => Question::Roots(RootsQuestion::decode(&rest).map_err(malformed)?),
-            RECALL => {
-                let [life, generation, lot, found, durable] = numbers(&rest)?;
-                Question::Recall(Started { life, generation, lot, found, durable })
+            BOOT => {
+                let [incarnation, boot, nonce, found, durable] = numbers(&rest)?;
+                Question::Boot(Started { incarnation, boot, nonce, found, durable })
             }
             ROUND => Question::Round(RoundAsk::decode(&rest)?),
             HELD => Question::Held(Items::decode(&rest)?),
@@ -187,9 +187,9 @@ impl Answer {
             Answer::Report(report) => kind(REPORT, report.encode()),
             Answer::Compare(answer) => kind(COMPARE, answer.encode()),
             Answer::Roots(reply) => kind(ROOTS, reply.encode()),
-            Answer::Recalled { mark: None, newest_life } => kind(UNHEARD, words(&[*newest_life])),
-            Answer::Recalled { mark: Some(Mark { generation, lot, durable }), newest_life } => {
-                kind(RECALL, words(&[*newest_life, *generation, *lot, *durable]))
+            Answer::BootNoted { mark: None, newest_incarnation } => kind(UNHEARD, words(&[*newest_incarnation])),
+            Answer::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation } => {
+                kind(BOOT, words(&[*newest_incarnation, *boot, *nonce, *durable]))
             }
             Answer::Round(reply) => kind(ROUND, reply.encode()),
             Answer::Held { version, same } => kind(HELD, encode_same(*version, same)),
@@ -212,10 +212,10 @@ impl Answer {
             REPORT => Answer::Report(Report::decode(&rest)?),
             COMPARE => Answer::Compare(dynamo_transfer::Answer::decode(&rest).map_err(malformed)?),
             ROOTS => Answer::Roots(RootsReply::decode(&rest).map_err(malformed)?),
-            UNHEARD => Answer::Recalled { mark: None, newest_life: number(&rest)? },
-            RECALL => {
-                let [newest_life, generation, lot, durable] = numbers(&rest)?;
-                Answer::Recalled { mark: Some(Mark { generation, lot, durable }), newest_life }
+            UNHEARD => Answer::BootNoted { mark: None, newest_incarnation: number(&rest)? },
+            BOOT => {
+                let [newest_incarnation, boot, nonce, durable] = numbers(&rest)?;
+                Answer::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation }
             }
             ROUND => Answer::Round(RoundReply::decode(&rest)?),
             HELD => decode_same(&rest).map(|(version, same)| Answer::Held { version, same })?,

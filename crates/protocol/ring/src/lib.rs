@@ -3,7 +3,8 @@
 //! - [`Position`] and [`Partition`] say where a key is on the ring.
 //! - [`Ring`] holds the owners of all tokens at one epoch, with every preference list computed.
 //! - [`planner`] assigns tokens to nodes.
-//! - [`register`] is how the members agree on the ring, and [`ring_config`] is the ring configuration on which they vote.
+//! - [`register`] is how the members agree on the ring, and [`ring_config`] is the ring configuration on which they
+//!   vote.
 //! - [`NodeId`] names nodes.
 //!
 //! This crate has no addresses and no clock. A ring does not know which nodes are up.

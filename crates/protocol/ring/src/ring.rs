@@ -92,7 +92,7 @@ impl Ring {
     ///
     /// # Errors
     /// As for [`Ring::bootstrap`], or an owner is no member.
-    pub fn turned(&self, mut members: Vec<Member>, owner: impl Fn(Partition) -> NodeId) -> Result<Ring, RingError> {
+    pub fn next_epoch(&self, mut members: Vec<Member>, owner: impl Fn(Partition) -> NodeId) -> Result<Ring, RingError> {
         let epoch = self.epoch.checked_add(1).ok_or(RingError::Malformed("the last epoch"))?;
         members.sort_by_key(|member| member.id);
         let index = |partition| members.binary_search_by_key(&owner(partition), |member| member.id);

@@ -10,14 +10,14 @@ use proptest::prelude::*;
 const DELTA_NODES_MAX: usize = 256;
 const ERRANDS_MAX: usize = 64;
 const NODES_MAX: usize = 1 << 16;
-const ENDLESS: Version = Version { generation: u64::MAX, number: u64::MAX };
+const ENDLESS: Version = Version { boot: u64::MAX, number: u64::MAX };
 
 fn alone() -> Gossip {
     Gossip::new(info(0), 1, Vec::new(), vec![info(1), info(2)], SETTINGS)
 }
 
 fn news(nodes: std::ops::Range<usize>, number: u64) -> Message {
-    let version = Version { generation: 1, number };
+    let version = Version { boot: 1, number };
     let said = |node| (NodeInfo { ring_epoch: number, ..info(node) }, version);
     Message::Delta { nodes: nodes.map(said).collect(), digest: None }
 }
@@ -152,8 +152,7 @@ fn what_is_as_new_as_nothing_is_not_learnt() {
 
 #[test]
 fn made_up_versions_of_this_node_do_no_harm() {
-    let just_below =
-        [Version { generation: 3, number: u64::MAX }, Version { generation: u64::MAX, number: u64::MAX - 1 }];
+    let just_below = [Version { boot: 3, number: u64::MAX }, Version { boot: u64::MAX, number: u64::MAX - 1 }];
     for version in [ENDLESS].into_iter().chain(just_below) {
         let mut gossip = alone();
         tell(&mut gossip, Message::Delta { nodes: vec![(info(0), version)], digest: None });
@@ -196,7 +195,7 @@ fn any_id() -> impl Strategy<Value = NodeId> {
 }
 
 fn any_version() -> impl Strategy<Value = Version> {
-    (any_number(), any_number()).prop_map(|(generation, number)| Version { generation, number })
+    (any_number(), any_number()).prop_map(|(boot, number)| Version { boot, number })
 }
 
 fn any_digest() -> impl Strategy<Value = Digest> {

@@ -7,17 +7,17 @@ use proptest::prelude::*;
 /// What node `node` said at some version. Everything in it follows from the version.
 fn said(node: usize, version: Version) -> (NodeInfo, Version) {
     let mut info = info(node);
-    (info.load.keys, info.load.bytes) = (version.generation, version.number);
+    (info.load.keys, info.load.bytes) = (version.boot, version.number);
     (info, version)
 }
 
 fn version_in(gossip: &Gossip, node: usize) -> Version {
     let load = gossip.info(id(node)).map(|info| info.load).unwrap_or_default();
-    Version { generation: load.keys, number: load.bytes }
+    Version { boot: load.keys, number: load.bytes }
 }
 
 fn any_version() -> impl Strategy<Value = Version> {
-    (1..4u64, 1..5u64).prop_map(|(generation, number)| Version { generation, number })
+    (1..4u64, 1..5u64).prop_map(|(boot, number)| Version { boot, number })
 }
 
 proptest! {
@@ -64,8 +64,8 @@ proptest! {
     }
 
     #[test]
-    fn a_node_that_restarts_at_a_new_address_is_found_there_even_with_a_lower_generation(
-        seed in any::<u64>(), loss in 0..=20u64, generation in 1..=5u64, same_disk in any::<bool>(),
+    fn a_node_that_restarts_at_a_new_address_is_found_there_even_with_a_lower_boot(
+        seed in any::<u64>(), loss in 0..=20u64, boot in 1..=5u64, same_disk in any::<bool>(),
     ) {
         let mut world = World::of_members(5, seed);
         world.loss = loss;
@@ -78,7 +78,7 @@ proptest! {
         world.stop(4, Health::Crashed);
         world.run(5);
         let incarnation = if same_disk { 1_000 } else { 50_000 };
-        world.restart(4, restarted(4, "elsewhere:7000", generation, incarnation));
+        world.restart(4, restarted(4, "elsewhere:7000", boot, incarnation));
         world.rounds_until(40, "all know the new address", World::all_know_all);
         world.loss = 0;
         world.rounds_until(10, "it is up", |world| (0..4).all(|node| world.state(node, 4) == PeerState::Up));
@@ -106,10 +106,10 @@ proptest! {
 }
 
 /// A machine that knows the others from its configuration, at their first addresses.
-fn restarted(node: usize, at: &str, generation: u64, incarnation: u64) -> Gossip {
+fn restarted(node: usize, at: &str, boot: u64, incarnation: u64) -> Gossip {
     let me = NodeInfo { peer_addr: at.into(), incarnation, ..info(node) };
     let known = (0..5).filter(|other| *other != node).map(world::configured).collect();
-    Gossip::new(me, generation, vec![address(0)], known, SETTINGS)
+    Gossip::new(me, boot, vec![address(0)], known, SETTINGS)
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn two_lives_of_a_node_never_give_one_version_to_two_things() {
         first.set_self(|info| info.load.keys = keys);
     }
     assert!(version_of(&mut first) < version_of(&mut second), "the later life is the newer without a word from others");
-    let remembered = Version { generation: 4, number: 1_700 };
+    let remembered = Version { boot: 4, number: 1_700 };
     second.on_message(id(0), told(said(1, remembered)), 1, &mut Effects::new());
     assert!(version_of(&mut second) > remembered);
     first.on_message(id(0), told(said(1, remembered)), 1, &mut Effects::new());
@@ -144,10 +144,10 @@ fn a_node_of_which_others_remember_something_else_as_new_says_it_anew() {
 fn a_node_that_says_something_older_of_itself_is_told_so_where_it_is_now() {
     let mut gossip = Gossip::new(info(0), 1, Vec::new(), Vec::new(), SETTINGS);
     let mut effects = Effects::new();
-    let newer = said(1, Version { generation: 5, number: 3 });
+    let newer = said(1, Version { boot: 5, number: 3 });
     gossip.on_message(id(2), told(newer.clone()), 1, &mut effects);
     effects.clear();
-    let (mut older, version) = said(1, Version { generation: 1, number: 9 });
+    let (mut older, version) = said(1, Version { boot: 1, number: 9 });
     older.peer_addr = "moved:1".into();
     gossip.on_message(id(2), told((older.clone(), version)), 1, &mut effects);
     assert!(effects.is_empty(), "another's old news is nobody's loss");

@@ -201,9 +201,9 @@ impl Edits<'_> {
             lost.push(known.info.id);
         }
         let ring = self.ring_config.ring();
-        let (what, members, lives) =
+        let (what, members, incarnations) =
             ("nodes that left are given up".to_owned(), ring.members().to_vec(), BTreeMap::new());
-        let proposed = Proposed { what, members, steps: vec![], lost, accept_loss: false, lives };
+        let proposed = Proposed { what, members, steps: vec![], lost, accept_loss: false, incarnations };
         let (after, roles, blocked_by) = (ring.clone(), BTreeMap::new(), self.under_way());
         Ok(Some(Wanted { proposed, after, replicas: (0, 0), tokens: 0, roles, blocked_by, warnings }))
     }
@@ -298,7 +298,7 @@ impl Edits<'_> {
             let owner = ring.owner(partition).id;
             heirs.get(&owner).copied().unwrap_or(owner)
         };
-        let after = ring.turned(members.clone(), heir).map_err(|error| {
+        let after = ring.next_epoch(members.clone(), heir).map_err(|error| {
             EditError::Unfit(format!(
                 "{error}: nothing was changed; the new node has to stand in the zone of the one that it replaces"
             ))
@@ -328,9 +328,9 @@ impl Edits<'_> {
             )
         });
         let warnings = down.chain(self.being_filled(&change.lost)).chain(self.check_sources(&change.lost)?).collect();
-        let Change { what, lost, lives, roles } = change;
+        let Change { what, lost, incarnations, roles } = change;
         let what = what.join(", ") + if self.accept_loss { " (a loss is accepted)" } else { "" };
-        let proposed = Proposed { what, members, steps, lost, accept_loss: self.accept_loss, lives };
+        let proposed = Proposed { what, members, steps, lost, accept_loss: self.accept_loss, incarnations };
         Ok(Wanted { proposed, after, replicas, tokens, roles, blocked_by, warnings })
     }
 
@@ -491,14 +491,14 @@ fn not_alive(known: &Known) -> Result<(), EditError> {
 struct Change {
     what: Vec<String>,
     lost: Vec<NodeId>,
-    lives: BTreeMap<NodeId, u64>,
+    incarnations: BTreeMap<NodeId, u64>,
     roles: BTreeMap<NodeId, &'static str>,
 }
 
 impl Change {
     fn add(&mut self, known: &Known, role: &'static str) {
         self.what.push(format!("{} {role}", known.info.name));
-        self.lives.insert(known.info.id, known.info.incarnation);
+        self.incarnations.insert(known.info.id, known.info.incarnation);
         let role = match role {
             "is removed" => "leaves",
             "is replaced" => "replaced",

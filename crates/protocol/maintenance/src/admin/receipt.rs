@@ -13,7 +13,7 @@ pub struct Receipt {
     /// Partitions of which it is a home.
     pub homes: usize,
     /// Surrendered partitions: it has records of them and hands them over.
-    pub leftovers: u32,
+    pub surrendered: u32,
     /// Hints that it holds for others.
     pub hints: u64,
     /// The incarnation of its disk.
@@ -30,10 +30,10 @@ impl Receipt {
         let (ring, id) = (ring_config.ring(), known.info.id);
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
         let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, id)).count();
-        let (leftovers, hints) = (known.info.leftovers, known.info.load.hints_held);
+        let (surrendered, hints) = (known.info.surrendered, known.info.load.hints_held);
         let incarnation = known.info.incarnation;
         let left = ring_config.gone().contains(&Gone { id, incarnation });
-        let mut receipt = Receipt { tokens, homes, leftovers, hints, incarnation, left, missing: Vec::new() };
+        let mut receipt = Receipt { tokens, homes, surrendered, hints, incarnation, left, missing: Vec::new() };
         receipt.missing = receipt.missing(ring_config, version, known);
         receipt
     }
@@ -44,7 +44,7 @@ impl Receipt {
     }
 
     fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known) -> Vec<String> {
-        let Receipt { tokens, homes, leftovers, hints, incarnation, left, .. } = *self;
+        let Receipt { tokens, homes, surrendered, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
         let gone = ring_config.gone().iter().filter(|gone| gone.id == id);
@@ -54,7 +54,7 @@ impl Receipt {
         lacks(tokens + homes > 0, format!("it is home of {homes} partitions: let it leave first"));
         lacks(joining, "the change under way gives it partitions".to_owned());
         lacks(known.info.ring_version < version, "it has not said yet that it knows the present ring".to_owned());
-        lacks(leftovers > 0, format!("it still has records of {leftovers} partitions that it hands over"));
+        lacks(surrendered > 0, format!("it still has records of {surrendered} partitions that it hands over"));
         lacks(hints > 0, format!("it still holds {hints} hints for others"));
         let waited_for = ring_config.leavers().contains(&id);
         lacks(waited_for, "it has not yet told the register that it holds nothing for others".to_owned());

@@ -74,8 +74,8 @@ impl View<'_> {
     pub fn last_gone(&self) -> BTreeMap<NodeId, u64> {
         let mut last: BTreeMap<NodeId, u64> = BTreeMap::new();
         for gone in self.ring_config.gone() {
-            let life = last.entry(gone.id).or_default();
-            *life = gone.incarnation.max(*life);
+            let incarnation = last.entry(gone.id).or_default();
+            *incarnation = gone.incarnation.max(*incarnation);
         }
         last
     }

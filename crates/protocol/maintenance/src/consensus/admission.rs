@@ -23,8 +23,8 @@ impl Admission {
         now: u64,
     ) -> Option<RingConfig> {
         let ready = refilled && node.ring_config.change().is_none() && !node.proposing;
-        let life = registry.to_admit().filter(|_| ready && now >= self.not_before)?;
+        let incarnation = registry.to_admit().filter(|_| ready && now >= self.not_before)?;
         self.not_before = now.saturating_add(EVERY_US);
-        node.ring_config.admit(node.me, registry.first_life(), life).ok()
+        node.ring_config.admit(node.me, registry.first_incarnation(), incarnation).ok()
     }
 }

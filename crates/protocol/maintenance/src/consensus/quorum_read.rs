@@ -3,7 +3,7 @@
 
 use dynamo_ring::{
     NodeId,
-    register::{Ballot, Glimpse, Reading, Reply, Request, Value, Voter},
+    register::{Ballot, ReadOutcome, Reading, Reply, Request, Value, Voter},
 };
 
 /// How long a quorum read may take, in microseconds.
@@ -14,7 +14,7 @@ const AGAIN_US: u64 = 200_000;
 /// After this time a reader finishes a half-made change, in microseconds. Its proposer has died, in all likelihood.
 const HALF_DONE_US: u64 = 800_000;
 /// The most reads at once. Further callers are told that the answer is not known.
-const LOOKS_MAX: usize = 64;
+const READS_MAX: usize = 64;
 
 /// What the reads want to be done.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ pub struct Wants {
     pub ended: Vec<(u64, Result<u64, String>)>,
 }
 
-struct Look {
+struct QuorumRead {
     request: u64,
     reading: Reading,
     until: u64,
@@ -38,16 +38,16 @@ struct Look {
 }
 
 /// The quorum reads of a node.
-pub struct Looks {
+pub struct QuorumReads {
     me: NodeId,
-    all: Vec<Look>,
+    all: Vec<QuorumRead>,
     next: u64,
 }
 
-impl Looks {
+impl QuorumReads {
     /// No reads yet, for this node.
-    pub fn new(me: NodeId) -> Looks {
-        Looks { me, all: Vec::new(), next: 0 }
+    pub fn new(me: NodeId) -> QuorumReads {
+        QuorumReads { me, all: Vec::new(), next: 0 }
     }
 
     /// Whether there is no read.
@@ -57,14 +57,14 @@ impl Looks {
 
     /// Begins a read.
     pub fn begin(&mut self, request: u64, now: u64, wants: &mut Wants) {
-        if self.all.len() >= LOOKS_MAX {
+        if self.all.len() >= READS_MAX {
             let why = "too many ask at once whether this node knows the newest ring: ask again in a moment";
             return wants.ended.push((request, Err(why.to_owned())));
         }
         self.next += 1;
         // The counter tells this read from others. It is never used as an attempt's ballot.
         let name = Ballot { counter: self.next, proposer: Voter { id: self.me, incarnation: 0 } };
-        self.all.push(Look {
+        self.all.push(QuorumRead {
             request,
             reading: Reading::new(name),
             until: now.saturating_add(PATIENCE_US),
@@ -76,16 +76,16 @@ impl Looks {
     /// A voter's answer.
     pub fn on_reply(&mut self, reply: &Reply) {
         // A reply belongs to one read only, because each read has its own name.
-        let _ = self.all.iter_mut().any(|look| look.reading.on_reply(reply.clone()));
+        let _ = self.all.iter_mut().any(|read| read.reading.on_reply(reply.clone()));
     }
 
     /// Continues all reads.
     pub fn advance(&mut self, known: &Value, now: u64, wants: &mut Wants) {
-        self.all.retain_mut(|look| !look.advance(known, now, wants));
+        self.all.retain_mut(|read| !read.advance(known, now, wants));
     }
 }
 
-impl Look {
+impl QuorumRead {
     /// Continues the read. Returns whether it has ended.
     fn advance(&mut self, known: &Value, now: u64, wants: &mut Wants) -> bool {
         let again = now >= self.again_at;
@@ -94,21 +94,21 @@ impl Look {
             wants.ask.extend(self.reading.ask_again(known));
         }
         wants.ask.extend(self.reading.ask(known));
-        let glimpse = self.reading.look(known);
-        if glimpse != Glimpse::HalfDone {
+        let outcome = self.reading.outcome(known);
+        if outcome != ReadOutcome::HalfDone {
             self.half_done_since = None;
         }
-        let why = match glimpse {
-            Glimpse::Newest => {
+        let why = match outcome {
+            ReadOutcome::Newest => {
                 wants.ended.push((self.request, Ok(known.version())));
                 return true;
             }
-            Glimpse::Chosen(value) => {
+            ReadOutcome::Chosen(value) => {
                 let version = value.version();
                 wants.learn = Some(value);
                 format!("this node has not taken over version {version} of the register yet")
             }
-            Glimpse::HalfDone => {
+            ReadOutcome::HalfDone => {
                 let since = *self.half_done_since.get_or_insert(now);
                 wants.finish |= now >= since.saturating_add(HALF_DONE_US);
                 if again {
@@ -117,7 +117,7 @@ impl Look {
                 }
                 "a change of the ring is being made, and may or may not have been".to_owned()
             }
-            Glimpse::Waiting { answered, needed, of } => {
+            ReadOutcome::Waiting { answered, needed, of } => {
                 format!(
                     "{answered} of {of} members answered, and {needed} are needed: what this node knows of the ring may be old"
                 )

@@ -26,7 +26,7 @@ use dynamo_ring::{
 };
 
 use crate::{
-    consensus::quorum_read::{Looks, Wants},
+    consensus::quorum_read::{QuorumReads, Wants},
     effect::ChangeError,
 };
 
@@ -47,9 +47,9 @@ pub const STATE_KEY: &str = "register/state";
 pub const KNOWN_KEY: &str = "register/known";
 /// The key under which the store keeps the first incarnations that this node heard of, and whether its own was
 /// attested.
-pub const LIVES_KEY: &str = "register/lives";
+pub const INCARNATIONS_KEY: &str = "register/lives";
 
-/// What the keeper has to do for the register.
+/// What maintenance has to do for the register.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RegistryEffect {
     /// Send a question to a voter.
@@ -82,7 +82,7 @@ pub enum RegistryEffect {
     /// A newer value is chosen. Fence, store the value, then call [`Registry::on_known`].
     Learnt(Value),
     /// A quorum read has ended: the version that was known to be the newest, or why that is not known.
-    Looked {
+    QuorumRead {
         /// The request.
         request: u64,
         /// The result.
@@ -103,7 +103,7 @@ pub enum Write {
     /// The voter's state, with its ticket.
     State(u64),
     /// The first incarnations.
-    Lives,
+    Incarnations,
 }
 
 /// What the disk holds for the register.
@@ -113,8 +113,8 @@ pub struct Kept {
     pub state: Option<Bytes>,
     /// The value under [`KNOWN_KEY`].
     pub known: Option<Bytes>,
-    /// The value under [`LIVES_KEY`].
-    pub lives: Option<Bytes>,
+    /// The value under [`INCARNATIONS_KEY`].
+    pub incarnations: Option<Bytes>,
 }
 
 /// A change that is wanted, or a read that a quorum read needs.
@@ -153,16 +153,16 @@ pub struct Registry {
     /// Whether this node's disk may be an old copy. Until that is known, it gives no vote and begins no attempt.
     held: bool,
     /// An earlier incarnation of this node of which another node heard first.
-    first_life: Option<u64>,
+    first_incarnation: Option<u64>,
     /// The nodes that heard of the present incarnation first.
     attestors: BTreeSet<NodeId>,
-    lives: BTreeMap<NodeId, u64>,
+    incarnations: BTreeMap<NodeId, u64>,
     /// Answers that wait until the first incarnations are durable.
-    lives_waiting: Vec<(u64, u64)>,
+    incarnations_waiting: Vec<(u64, u64)>,
     next_attest: u64,
     wanted: VecDeque<Wanted>,
     attempt: Option<Attempt>,
-    looks: Looks,
+    quorum_reads: QuorumReads,
 }
 
 impl Registry {
@@ -185,8 +185,10 @@ impl Registry {
             Some(bytes) => Some(State::decode(bytes).map_err(|error| damaged("this node's vote", &error))?),
             None => None,
         };
-        let (attested, lives) = match &kept.lives {
-            Some(bytes) => decode_lives(bytes).ok_or_else(|| damaged("the first lives of nodes", &"cut short"))?,
+        let (attested, incarnations) = match &kept.incarnations {
+            Some(bytes) => {
+                decode_incarnations(bytes).ok_or_else(|| damaged("the first lives of nodes", &"cut short"))?
+            }
             None => (None, BTreeMap::new()),
         };
         // An attestation of an earlier incarnation does not count for this one.
@@ -202,14 +204,14 @@ impl Registry {
             pending_states: BTreeMap::new(),
             attested,
             held: false,
-            first_life: None,
+            first_incarnation: None,
             attestors: BTreeSet::new(),
-            lives,
-            lives_waiting: Vec::new(),
+            incarnations,
+            incarnations_waiting: Vec::new(),
             next_attest: 0,
             wanted: VecDeque::new(),
             attempt: None,
-            looks: Looks::new(me),
+            quorum_reads: QuorumReads::new(me),
         })
     }
 
@@ -237,13 +239,13 @@ impl Registry {
     /// attested, or is no member.
     pub fn to_admit(&self) -> Option<u64> {
         let voter = self.ring_config.voter(self.me)?;
-        let founding = voter.incarnation == 0 && self.first_life.is_none();
+        let founding = voter.incarnation == 0 && self.first_incarnation.is_none();
         (voter != self.acceptor.state().me() && !founding).then_some(self.incarnation)
     }
 
     /// The incarnation of this node of which others heard before this one.
-    pub fn first_life(&self) -> Option<u64> {
-        self.first_life
+    pub fn first_incarnation(&self) -> Option<u64> {
+        self.first_incarnation
     }
 
     /// Asks for a change: `ring_config` is to be the value after version `expected`.
@@ -268,20 +270,20 @@ impl Registry {
         !self.wanted.is_empty()
     }
 
-    /// Asks whether the value known here is the register's newest. [`RegistryEffect::Looked`] tells the result.
-    pub fn look(&mut self, request: u64, now: u64, effects: &mut Vec<RegistryEffect>) {
+    /// Asks whether the value known here is the register's newest. [`RegistryEffect::QuorumRead`] tells the result.
+    pub fn quorum_read(&mut self, request: u64, now: u64, effects: &mut Vec<RegistryEffect>) {
         let mut wants = Wants::default();
-        self.looks.begin(request, now, &mut wants);
-        self.look_on(wants, now, effects);
+        self.quorum_reads.begin(request, now, &mut wants);
+        self.advance_reads(wants, now, effects);
     }
 
     /// Whether a quorum read is under way.
-    pub fn is_looked_at(&self) -> bool {
-        !self.looks.is_empty()
+    pub fn is_reading(&self) -> bool {
+        !self.quorum_reads.is_empty()
     }
 
-    fn look_on(&mut self, mut wants: Wants, now: u64, effects: &mut Vec<RegistryEffect>) {
-        self.looks.advance(&self.known, now, &mut wants);
+    fn advance_reads(&mut self, mut wants: Wants, now: u64, effects: &mut Vec<RegistryEffect>) {
+        self.quorum_reads.advance(&self.known, now, &mut wants);
         effects.extend(wants.ask.into_iter().map(RegistryEffect::Vote));
         if let Some(value) = wants.learn {
             self.on_chosen(value, effects);
@@ -290,7 +292,7 @@ impl Registry {
             self.want(None, now.saturating_add(GIVE_UP_US));
             self.advance(now, effects);
         }
-        effects.extend(wants.ended.into_iter().map(|(request, result)| RegistryEffect::Looked { request, result }));
+        effects.extend(wants.ended.into_iter().map(|(request, result)| RegistryEffect::QuorumRead { request, result }));
     }
 
     /// A question to this node as a voter.
@@ -306,8 +308,8 @@ impl Registry {
     /// A voter's answer.
     pub fn on_voted(&mut self, reply: Reply, now: u64, random: u64, effects: &mut Vec<RegistryEffect>) {
         if let Answer::Seen { .. } = reply.answer {
-            self.looks.on_reply(&reply);
-            return self.look_on(Wants::default(), now, effects);
+            self.quorum_reads.on_reply(&reply);
+            return self.advance_reads(Wants::default(), now, effects);
         }
         let mut out = Vec::new();
         if let Some(Attempt::Running { proposer, .. }) = &mut self.attempt {
@@ -318,21 +320,21 @@ impl Registry {
 
     /// A node asks of which of its incarnations this one heard first.
     pub fn on_attest(&mut self, from: NodeId, call: u64, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
-        if let Some(&first) = self.lives.get(&from) {
-            if self.lives_waiting.is_empty() {
+        if let Some(&first) = self.incarnations.get(&from) {
+            if self.incarnations_waiting.is_empty() {
                 return effects.push(RegistryEffect::Attested { call, incarnation: first });
             }
-            return self.lives_waiting.push((call, first));
+            return self.incarnations_waiting.push((call, first));
         }
-        self.lives.insert(from, incarnation);
-        self.lives_waiting.push((call, incarnation));
-        self.put_lives(effects);
+        self.incarnations.insert(from, incarnation);
+        self.incarnations_waiting.push((call, incarnation));
+        self.put_incarnations(effects);
     }
 
     /// A first member says of which incarnation of this node it heard first.
     pub fn on_attested(&mut self, from: NodeId, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
         if incarnation != self.incarnation {
-            self.first_life = Some(incarnation);
+            self.first_incarnation = Some(incarnation);
         } else if self.ring_config.ring().member(from).is_some() {
             self.attestors.insert(from);
         }
@@ -355,12 +357,12 @@ impl Registry {
                 self.acceptor = Acceptor::new(self.acceptor.state().me(), self.durable.clone());
                 self.end(Err(ChangeError::Unable("this node's disk takes no writes".into())), effects);
             }
-            (Write::Lives, true) => {
-                for (call, incarnation) in std::mem::take(&mut self.lives_waiting) {
+            (Write::Incarnations, true) => {
+                for (call, incarnation) in std::mem::take(&mut self.incarnations_waiting) {
                     effects.push(RegistryEffect::Attested { call, incarnation });
                 }
             }
-            (Write::Lives, false) => self.lives_waiting.clear(),
+            (Write::Incarnations, false) => self.incarnations_waiting.clear(),
         }
     }
 
@@ -397,8 +399,8 @@ impl Registry {
         }
         self.proposed(out, now, random, effects);
         self.advance(now, effects);
-        if !self.looks.is_empty() {
-            self.look_on(Wants::default(), now, effects);
+        if !self.quorum_reads.is_empty() {
+            self.advance_reads(Wants::default(), now, effects);
         }
         if now >= self.next_attest {
             self.next_attest = now.saturating_add(ATTEST_US);
@@ -408,7 +410,7 @@ impl Registry {
 
     fn may_be_founder(&self) -> bool {
         let founder = self.ring_config.voter(self.me).is_some_and(|voter| voter.incarnation == 0);
-        !self.held && founder && !self.attested && self.first_life.is_none()
+        !self.held && founder && !self.attested && self.first_incarnation.is_none()
     }
 
     fn ask_for_attests(&mut self, effects: &mut Vec<RegistryEffect>) {
@@ -433,12 +435,12 @@ impl Registry {
         self.acceptor = Acceptor::new(Voter { id: self.me, incarnation: 0 }, None);
         (self.durable, self.attempt) = (None, None);
         self.pending_states.clear();
-        self.put_lives(effects);
+        self.put_incarnations(effects);
     }
 
-    fn put_lives(&self, effects: &mut Vec<RegistryEffect>) {
-        let value = encode_lives(self.attested.then_some(self.incarnation), &self.lives).into();
-        effects.push(RegistryEffect::Put { write: Write::Lives, key: LIVES_KEY, value });
+    fn put_incarnations(&self, effects: &mut Vec<RegistryEffect>) {
+        let value = encode_incarnations(self.attested.then_some(self.incarnation), &self.incarnations).into();
+        effects.push(RegistryEffect::Put { write: Write::Incarnations, key: INCARNATIONS_KEY, value });
     }
 
     /// Begins the next attempt.
@@ -552,23 +554,23 @@ impl Registry {
 }
 
 /// `the attested incarnation u64, or 0 | (id 16 | incarnation u64)*`, with big-endian numbers.
-fn encode_lives(attested: Option<u64>, lives: &BTreeMap<NodeId, u64>) -> Vec<u8> {
+fn encode_incarnations(attested: Option<u64>, incarnations: &BTreeMap<NodeId, u64>) -> Vec<u8> {
     let mut out = attested.unwrap_or(0).to_be_bytes().to_vec();
-    for (id, incarnation) in lives {
+    for (id, incarnation) in incarnations {
         out.extend_from_slice(&id.0.to_be_bytes());
         out.extend_from_slice(&incarnation.to_be_bytes());
     }
     out
 }
 
-fn decode_lives(bytes: &[u8]) -> Option<(Option<u64>, BTreeMap<NodeId, u64>)> {
+fn decode_incarnations(bytes: &[u8]) -> Option<(Option<u64>, BTreeMap<NodeId, u64>)> {
     let (attested, rest) = bytes.split_first_chunk::<8>()?;
-    let (lives, []) = rest.as_chunks::<24>() else { return None };
-    let life = |life: &[u8; 24]| {
-        let (id, incarnation) = life.split_at(16);
+    let (incarnations, []) = rest.as_chunks::<24>() else { return None };
+    let entry = |bytes: &[u8; 24]| {
+        let (id, incarnation) = bytes.split_at(16);
         let id = u128::from_be_bytes(id.try_into().expect("16 bytes"));
         (NodeId(id), u64::from_be_bytes(incarnation.try_into().expect("8 bytes")))
     };
-    let attested = Some(u64::from_be_bytes(*attested)).filter(|life| *life != 0);
-    Some((attested, lives.iter().map(life).collect()))
+    let attested = Some(u64::from_be_bytes(*attested)).filter(|incarnation| *incarnation != 0);
+    Some((attested, incarnations.iter().map(entry).collect()))
 }

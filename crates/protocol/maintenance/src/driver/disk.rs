@@ -29,7 +29,7 @@ pub struct Start {
 impl Start {
     /// The incarnation for new versions. The disk's own is used only while it is known that no other disk uses it.
     pub fn minting_incarnation(&self, maintenance: &Maintenance) -> u64 {
-        if maintenance.mints() { self.started.life } else { self.temporary_incarnation }
+        if maintenance.mints() { self.started.incarnation } else { self.temporary_incarnation }
     }
 }
 
@@ -39,7 +39,7 @@ pub struct OnDisk {
     kept: Kept,
     starts: Option<Bytes>,
     clear: Option<Bytes>,
-    lots: Option<Bytes>,
+    nonces: Option<Bytes>,
 }
 
 impl OnDisk {
@@ -56,10 +56,11 @@ impl OnDisk {
             Outcome::Meta(value) => Ok(value),
             _ => unreachable!("meta is answered with meta"),
         };
-        let [state, known, lives, whole, starts, clear, lots] = KEYS.map(get);
-        let register = registry::Kept { state: state?, known: known?, lives: lives? };
-        let kept = Kept { register, whole: whole?, fences: first.ring().partitions().iter().map(fence).collect() };
-        Ok(OnDisk { kept, starts: starts?, clear: clear?, lots: lots? })
+        let [state, known, incarnations, complete, starts, clear, nonces] = KEYS.map(get);
+        let register = registry::Kept { state: state?, known: known?, incarnations: incarnations? };
+        let kept =
+            Kept { register, complete: complete?, fences: first.ring().partitions().iter().map(fence).collect() };
+        Ok(OnDisk { kept, starts: starts?, clear: clear?, nonces: nonces? })
     }
 
     /// The part that [`Maintenance::new`] takes.
@@ -80,9 +81,9 @@ impl OnDisk {
         (now, random): (u64, u64),
     ) -> Result<Maintenance, String> {
         let Start { started, born, empty, .. } = *start;
-        let mut maintenance = Maintenance::new(me, started.life, first, &self.kept, settings, (now, random))?;
-        let (starts, clear, lots) = (self.starts.as_ref(), self.clear.as_ref(), self.lots.as_ref());
-        maintenance.started(started, Found { born, empty, starts, clear, lots }, now)?;
+        let mut maintenance = Maintenance::new(me, started.incarnation, first, &self.kept, settings, (now, random))?;
+        let (starts, clear, nonces) = (self.starts.as_ref(), self.clear.as_ref(), self.nonces.as_ref());
+        maintenance.started(started, Found { born, empty, starts, clear, nonces }, now)?;
         Ok(maintenance)
     }
 }
@@ -106,7 +107,7 @@ impl Verdict {
         match maintenance.superseded() {
             Some(superseded) => Verdict::Superseded(*superseded),
             None if maintenance.is_to_be_emptied() => Verdict::Outlived,
-            None if maintenance.is_known() => Verdict::Verified,
+            None if maintenance.is_verified() => Verdict::Verified,
             None => Verdict::Pending,
         }
     }

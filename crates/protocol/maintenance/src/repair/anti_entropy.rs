@@ -36,7 +36,7 @@ impl AntiEntropy {
     }
 
     pub(crate) fn compare_homes(&mut self, node: &NodeView, at: &Situation<'_>) -> ScheduleEffects {
-        if node.in_doubt {
+        if node.quarantined {
             return ScheduleEffects::new();
         }
         let mut out = ScheduleEffects::new();

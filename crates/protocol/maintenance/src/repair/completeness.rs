@@ -19,11 +19,11 @@ use crate::{
 };
 
 /// The key under which the store keeps which partitions are complete at this node.
-pub const WHOLE_KEY: &str = "whole";
+pub const COMPLETE_KEY: &str = "whole";
 
 /// The complete partitions, and the refills of the others.
 pub(crate) struct Completeness {
-    whole: Vec<bool>,
+    complete: Vec<bool>,
     /// What the node says instead while it is not known whether its disk is an old copy.
     none: Vec<bool>,
     refills: BTreeMap<u16, Fill>,
@@ -32,13 +32,13 @@ pub(crate) struct Completeness {
 impl Completeness {
     pub(crate) fn new(kept: Option<&[u8]>, incarnation: u64, partitions: usize) -> Self {
         let none = vec![false; partitions];
-        let whole = kept.and_then(|bytes| decode_whole(bytes, incarnation, partitions));
-        Self { whole: whole.unwrap_or_else(|| none.clone()), none, refills: BTreeMap::new() }
+        let complete = kept.and_then(|bytes| decode_complete(bytes, incarnation, partitions));
+        Self { complete: complete.unwrap_or_else(|| none.clone()), none, refills: BTreeMap::new() }
     }
 
     /// By partition: whether it is complete. None is, unless the disk is `verified` to be no old copy.
     pub(crate) fn flags(&self, verified: bool) -> &[bool] {
-        if verified { &self.whole } else { &self.none }
+        if verified { &self.complete } else { &self.none }
     }
 
     pub(crate) fn has(&self, node: &NodeView, partition: u16) -> bool {
@@ -61,16 +61,16 @@ impl Completeness {
     ) {
         let ring_config = &node.ring_config;
         let ring = ring_config.ring();
-        let old = self.whole.clone();
+        let old = self.complete.clone();
         for partition in ring.partitions().iter() {
             let at = usize::from(partition.0);
             let home = ring.is_home(partition, node.me);
             let was = before.is_home(partition, node.me);
 
-            self.whole[at] = home && if was { old[at] } else { filled(partition.0) };
+            self.complete[at] = home && if was { old[at] } else { filled(partition.0) };
         }
-        if self.whole != old {
-            self.keep_whole(node, out);
+        if self.complete != old {
+            self.store_flags(node, out);
         }
         self.refills.clear();
     }
@@ -80,7 +80,7 @@ impl Completeness {
         let (me, ring) = (node.me, node.ring_config.ring());
         let mut refills = BTreeMap::new();
         for partition in ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)) {
-            if !self.whole[usize::from(partition.0)] {
+            if !self.complete[usize::from(partition.0)] {
                 let others = ring.preference_list(partition).into_iter().filter(|id| *id != me);
                 let kept = self.refills.remove(&partition.0);
                 refills.insert(partition.0, kept.unwrap_or_else(|| Fill::new(partition.0, others)));
@@ -113,56 +113,56 @@ impl Completeness {
     ) {
         let Some(fill) = self.refills.get_mut(&job.partition) else { return };
         fill.ended(job.peer, ended, at.now);
-        self.look_at_refill(node, peers, job.partition, out);
+        self.finish_refill(node, peers, job.partition, out);
     }
 
-    fn look_at_refill(&mut self, node: &NodeView, peers: &Peers, partition: u16, out: &mut Outbox) {
+    fn finish_refill(&mut self, node: &NodeView, peers: &Peers, partition: u16, out: &mut Outbox) {
         let Some(fill) = self.refills.get(&partition) else { return };
         if fill.is_refilled(peers.needed()) {
             self.refills.remove(&partition);
-            self.whole[usize::from(partition)] = true;
-            self.keep_whole(node, out);
+            self.complete[usize::from(partition)] = true;
+            self.store_flags(node, out);
         }
     }
 
     /// Partitions that have no other home are complete.
-    pub(crate) fn look_at_lonely(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
-        let lonely: Vec<u16> =
+    pub(crate) fn complete_unreplicated(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
+        let unreplicated: Vec<u16> =
             self.refills.values().filter(|fill| fill.sources() == 0).map(|fill| fill.partition).collect();
-        lonely.into_iter().for_each(|partition| self.look_at_refill(node, peers, partition, out));
+        unreplicated.into_iter().for_each(|partition| self.finish_refill(node, peers, partition, out));
     }
 
     /// A record is about to be removed. Its partition is incomplete until it is refilled from `others`.
     pub(crate) fn on_loss(&mut self, node: &NodeView, partition: u16, others: Vec<NodeId>, out: &mut Outbox) {
-        if std::mem::take(&mut self.whole[usize::from(partition)]) {
-            self.keep_whole(node, out);
+        if std::mem::take(&mut self.complete[usize::from(partition)]) {
+            self.store_flags(node, out);
         }
         self.refills.insert(partition, Fill::new(partition, others));
     }
 
     /// Tells the driver which partitions are complete.
     pub(crate) fn publish(&self, verified: bool, out: &mut Outbox) {
-        out.push(Effect::Whole(Arc::new(self.flags(verified).to_vec())));
+        out.push(Effect::Complete(Arc::new(self.flags(verified).to_vec())));
     }
 
-    fn keep_whole(&self, node: &NodeView, out: &mut Outbox) {
+    fn store_flags(&self, node: &NodeView, out: &mut Outbox) {
         self.publish(node.verified, out);
-        let value = encode_whole(node.incarnation, &self.whole);
-        out.store(Ticket::Whole, StoreAsk::Put { key: WHOLE_KEY, value });
+        let value = encode_complete(node.incarnation, &self.complete);
+        out.store(Ticket::Complete, StoreAsk::Put { key: COMPLETE_KEY, value });
     }
 }
 
 /// `incarnation u64 | a bit for each partition`.
-fn encode_whole(incarnation: u64, whole: &[bool]) -> Bytes {
+fn encode_complete(incarnation: u64, complete: &[bool]) -> Bytes {
     let mut out = incarnation.to_be_bytes().to_vec();
-    out.extend(whole.chunks(8).map(|bits| bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit))));
+    out.extend(complete.chunks(8).map(|bits| bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit))));
     out.into()
 }
 
 /// None if the bytes belong to another incarnation, or make no sense. Then no partition is complete.
-fn decode_whole(bytes: &[u8], incarnation: u64, partitions: usize) -> Option<Vec<bool>> {
-    let (life, bits) = bytes.split_first_chunk::<8>()?;
-    if u64::from_be_bytes(*life) != incarnation || bits.len() != partitions.div_ceil(8) {
+fn decode_complete(bytes: &[u8], incarnation: u64, partitions: usize) -> Option<Vec<bool>> {
+    let (stored, bits) = bytes.split_first_chunk::<8>()?;
+    if u64::from_be_bytes(*stored) != incarnation || bits.len() != partitions.div_ceil(8) {
         return None;
     }
     Some((0..partitions).map(|at| bits[at / 8] >> (at % 8) & 1 == 1).collect())

@@ -29,8 +29,9 @@ struct Source {
     node: NodeId,
     caught_up: bool,
     /// Whether the source was complete itself at that time.
-    whole: bool,
     complete: bool,
+    /// Whether this node has everything that the source applied before it sealed.
+    drained: bool,
     busy: bool,
     not_before: u64,
 }
@@ -52,7 +53,7 @@ impl Fill {
     /// A partition that has not been compared yet. Sources are asked in the order given.
     pub fn new(partition: u16, sources: impl IntoIterator<Item = NodeId>) -> Fill {
         let source =
-            |node| Source { node, caught_up: false, whole: false, complete: false, busy: false, not_before: 0 };
+            |node| Source { node, caught_up: false, complete: false, drained: false, busy: false, not_before: 0 };
         Fill {
             partition,
             sources: sources.into_iter().map(source).collect(),
@@ -71,7 +72,7 @@ impl Fill {
                 .sources
                 .iter()
                 .filter(ready)
-                .filter(|source| !source.complete)
+                .filter(|source| !source.drained)
                 .map(|source| source.node)
                 .collect();
         }
@@ -100,10 +101,10 @@ impl Fill {
         let again_us = if self.sealing { SEALING_US } else { REFRESH_US };
         let Some(source) = self.source(node) else { return };
         source.busy = false;
-        if let Ended::Complete { sealed, whole, .. } = ended {
+        if let Ended::Complete { sealed, whole: complete, .. } = ended {
             source.caught_up = true;
-            source.whole |= whole;
-            source.complete |= sealed;
+            source.complete |= complete;
+            source.drained |= sealed;
             source.not_before = if sealed { 0 } else { now.saturating_add(again_us) };
             (self.trouble, self.failures) = (None, 0);
         } else {
@@ -129,13 +130,13 @@ impl Fill {
     /// that had lost nothing themselves, because each such write reached one of them. It is also so if it copied from
     /// all other homes, complete or not: no node has more.
     pub fn is_refilled(&self, needed: usize) -> bool {
-        let whole = self.sources.iter().filter(|source| source.caught_up && source.whole).count();
-        whole >= needed || self.sources.iter().all(|source| source.caught_up)
+        let complete = self.sources.iter().filter(|source| source.caught_up && source.complete).count();
+        complete >= needed || self.sources.iter().all(|source| source.caught_up)
     }
 
     /// The sources from which this node has everything that they ever applied.
-    pub fn complete(&self) -> Vec<NodeId> {
-        self.sources.iter().filter(|source| source.complete).map(|source| source.node).collect()
+    pub fn drained(&self) -> Vec<NodeId> {
+        self.sources.iter().filter(|source| source.drained).map(|source| source.node).collect()
     }
 
     /// How many sources there are.

@@ -33,7 +33,7 @@ pub enum Why {
     /// This node's disk was emptied.
     Refill,
     /// The partition is surrendered: this node is no home of it any more.
-    Leftover,
+    Surrendered,
     /// Homes compare all the time.
     AntiEntropy,
 }
@@ -80,7 +80,7 @@ pub enum Owner {
     Answering(Kind, u32),
 }
 
-/// What the keeper has to do for the comparisons.
+/// What maintenance has to do for the comparisons.
 #[derive(Debug, Clone, PartialEq)]
 pub enum JobEffect {
     /// Ask the peer. The answer belongs to comparison `job`.
@@ -245,7 +245,7 @@ impl Jobs {
         node: &NodeView,
         incoming: Incoming,
         sealed: bool,
-        whole: bool,
+        complete: bool,
         trees: &dyn Trees,
     ) -> Vec<JobEffect> {
         let Incoming { from, call, question } = incoming;
@@ -256,7 +256,7 @@ impl Jobs {
         let brings = matches!(question.ask, Ask::Push(_));
         let taken = !brings || node.ring_config.takes_from(from);
         let home = known && taken && ring.is_home(Partition(partition), node.me);
-        let view = PartitionView { epoch: ring.epoch(), sealed, whole, tree: None };
+        let view = PartitionView { epoch: ring.epoch(), sealed, whole: complete, tree: None };
         let mut out = Vec::new();
         if home {
             with_tree(trees, partition, |tree| {
@@ -278,11 +278,11 @@ impl Jobs {
         effects: &mut Vec<JobEffect>,
     ) {
         let mut out = AnsweringEffects::new();
-        let (epoch, sealed, whole, asked) = (view.epoch, view.sealed, view.whole, question.call);
+        let (epoch, sealed, complete, asked) = (view.epoch, view.sealed, view.whole, question.call);
         if self.answering.on_question(from, call, question, view, &mut out).is_err() {
             // The question makes no sense, so nothing is done. The asking side gives up the comparison.
             let reply = dynamo_transfer::Reply::Refused(dynamo_transfer::Refused::Failed);
-            let answer = dynamo_transfer::Answer { call: asked, epoch, sealed, whole, reply };
+            let answer = dynamo_transfer::Answer { call: asked, epoch, sealed, whole: complete, reply };
             effects.push(JobEffect::Answer { call, answer });
         }
         answered(out, effects);

@@ -43,7 +43,7 @@ impl Scrub {
     }
 
     /// Reads the next page, if the share allows it.
-    pub(crate) fn scrub_on(&mut self, slices: &mut Slices, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn read_next_page(&mut self, slices: &mut Slices, at: &Situation<'_>, out: &mut Outbox) {
         if self.reading || at.now < self.not_before {
             return;
         }

@@ -37,12 +37,12 @@ impl Maintenance {
         }
         let due = self.anti_entropy.compare_homes(&self.view(), at);
         self.scheduled(due, at);
-        self.scrub.scrub_on(&mut self.slices, at, &mut self.outbox);
-        self.leftovers.scan(&self.view(), &self.handover, at);
-        self.completeness.look_at_lonely(&self.view(), &self.peers, &mut self.outbox);
+        self.scrub.read_next_page(&mut self.slices, at, &mut self.outbox);
+        self.surrendered.scan(&self.view(), &self.handover, at);
+        self.completeness.complete_unreplicated(&self.view(), &self.peers, &mut self.outbox);
         let admission = self.admission.proposal(&self.view(), &self.registry, self.refilling() == 0, at.now);
         self.propose_own(admission, at);
-        self.release.ask_to_be_released(&self.view(), &self.leftovers, at, &mut self.outbox);
+        self.release.ask_to_be_released(&self.view(), &self.surrendered, at, &mut self.outbox);
         let renewal = self.adoption.recover_fenced_ring(&self.view(), at.now);
         self.propose_own(renewal, at);
         self.advance(at);
@@ -62,15 +62,15 @@ impl Maintenance {
         match question {
             // An old copy must not answer these questions, and this disk may be one. It does answer questions that help
             // other nodes to learn about themselves.
-            Question::Vote(_) | Question::Attest { .. } | Question::Seal { .. } if !self.recall.known() => {
+            Question::Vote(_) | Question::Attest { .. } | Question::Seal { .. } if !self.rollback.is_verified() => {
                 self.outbox.push(Effect::Answer { call, answer: Answer::Unable });
             }
             // The records of this disk may be older than what was collected since, and no node must get such records
             // from it.
-            Question::Compare(_) | Question::Round(_) if self.in_doubt() => {
+            Question::Compare(_) | Question::Round(_) if self.is_quarantined() => {
                 self.outbox.push(Effect::Answer { call, answer: Answer::Unable });
             }
-            Question::Recall(started) => self.recall.recalled(from, call, started, &mut self.outbox),
+            Question::Boot(started) => self.rollback.on_peer_boot(from, call, started, &mut self.outbox),
             Question::Vote(request) => self.registry.on_vote(call, request, &mut out),
             Question::Attest { incarnation } => self.registry.on_attest(from, call, incarnation, &mut out),
             Question::Pull { version } => {
@@ -148,16 +148,16 @@ impl Maintenance {
             (Asked::Attest, Some(Answer::Attested { incarnation })) => {
                 self.registry.on_attested(from, incarnation, &mut out);
             }
-            (Asked::Recall, Some(Answer::Recalled { mark, newest_life })) => {
-                let others = self.doubt.other_members(&self.view());
-                if self.recall.on_recalled(from, mark, newest_life, at.now, &others) {
+            (Asked::Boot, Some(Answer::BootNoted { mark, newest_incarnation })) => {
+                let others = self.quarantine.other_members(&self.view());
+                if self.rollback.on_boot_noted(from, mark, newest_incarnation, at.now, &others) {
                     self.verdict_changed();
                 }
             }
             (Asked::Newer, Some(Answer::Newer(Some(value)))) => self.registry.on_chosen(value, &mut out),
             (Asked::Report, Some(Answer::Report(report))) => {
                 self.peers.set_version(from, report.version);
-                self.doubt.heard(from, report.version);
+                self.quarantine.heard(from, report.version);
                 self.change_driver.on_report(from, report);
             }
             (Asked::Round, Some(Answer::Round(reply))) => self.rounds.round_replied(from, reply, at),
@@ -195,18 +195,18 @@ impl Maintenance {
                 }
             }
             // After a failure this is stored again with its next change.
-            Ticket::Whole | Ticket::Fenced => {}
-            Ticket::Marks => self.recall.marks_kept(kept, &mut self.outbox),
-            Ticket::Clear => self.doubt.clear_kept(kept),
-            Ticket::Lots => self.recall.lots_kept(kept),
+            Ticket::Complete | Ticket::Fenced => {}
+            Ticket::Marks => self.rollback.marks_kept(kept, &mut self.outbox),
+            Ticket::Clear => self.quarantine.clear_kept(kept),
+            Ticket::Nonces => self.rollback.nonces_kept(kept),
             Ticket::Job(owner) => {
                 let mut out = Vec::new();
                 self.jobs.on_stored(owner, done, at.trees, at.now, &mut out);
                 self.job_effects(out, at);
             }
-            Ticket::Forgot(partition) => self.leftovers.forgot(&self.view(), &self.handover, partition, done, at),
+            Ticket::Forgot(partition) => self.surrendered.forgot(&self.view(), &self.handover, partition, done, at),
             Ticket::Round(ticket) => self.round_stored(ticket, done, at),
-            Ticket::Release => self.propose_own(release::proposal(&self.view(), &self.leftovers, &done, at), at),
+            Ticket::Release => self.propose_own(release::proposal(&self.view(), &self.surrendered, &done, at), at),
             Ticket::Scrubbed => {
                 for key in self.scrub.scrubbed(&self.view(), &mut self.slices, done, at) {
                     self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
@@ -229,14 +229,14 @@ impl Maintenance {
             RoundTicket::Held { call, version, partition, digests } => {
                 listing::held_here(node, call, (version, partition, digests), done, &mut self.outbox);
             }
-            RoundTicket::Promise(round) => self.participant.promised(node, &self.leftovers, round, done, at),
-            RoundTicket::Passed(round) => self.participant.passed(node, &self.leftovers, round, done, at),
+            RoundTicket::Promise(round) => self.participant.promised(node, &self.surrendered, round, done, at),
+            RoundTicket::Passed(round) => self.participant.passed(node, &self.surrendered, round, done, at),
             RoundTicket::Removed(call) => self.removal.removed(node, call, done, &mut self.outbox),
         }
     }
 
-    /// Asks for a change: `ring_config` is to be the register's value after version `expected`. [`Effect::Done`] tells the
-    /// result.
+    /// Asks for a change: `ring_config` is to be the register's value after version `expected`. [`Effect::Done`] tells
+    /// the result.
     pub fn change(
         &mut self,
         request: u64,
@@ -249,11 +249,11 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    /// Asks whether the ring by which this node goes is the newest. [`Effect::Looked`] tells the result within some two
-    /// seconds.
-    pub fn look(&mut self, request: u64, at: &Situation<'_>, effects: &mut Effects) {
+    /// Asks whether the ring by which this node goes is the newest. [`Effect::QuorumRead`] tells the result within some
+    /// two seconds.
+    pub fn quorum_read(&mut self, request: u64, at: &Situation<'_>, effects: &mut Effects) {
         let mut out = Vec::new();
-        self.registry.look(request, at.now, &mut out);
+        self.registry.quorum_read(request, at.now, &mut out);
         self.registered(out, at);
         self.outbox.flush(effects);
     }
@@ -307,7 +307,7 @@ impl Maintenance {
 
     /// This much is durable on this node's disk by now.
     pub fn on_durable(&mut self, durable: u64) {
-        self.recall.on_durable(durable);
+        self.rollback.on_durable(durable);
     }
 
     /// Reports how the foreground fares (§6.5): its 99th percentile latency since the last call, in microseconds. None

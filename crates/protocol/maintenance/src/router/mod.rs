@@ -24,23 +24,23 @@ use crate::{
     repair::{anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::Waiting},
     settings::Settings,
     stale_disk::{
-        quarantine::Doubt,
-        rollback::{Found, Recall, Started, Superseded},
+        quarantine::Quarantine,
+        rollback::{Found, RollbackDetector, Started, Superseded},
     },
     tombstones::{CollectStatus, caller::Rounds, participant::Participant, removal::Removal},
     topology::{
         handover::Handover, join_leave::ChangeDriver, release::Release, report::Report, step_tracker::StepProgress,
-        surrendered::Leftovers,
+        surrendered::SurrenderedPartitions,
     },
 };
 
-/// What the disk holds for the keeper.
+/// What the disk holds for maintenance.
 #[derive(Debug, Clone, Default)]
 pub struct Kept {
     /// For the register.
     pub register: registry::Kept,
-    /// The value under [`WHOLE_KEY`].
-    pub whole: Option<Bytes>,
+    /// The value under [`COMPLETE_KEY`].
+    pub complete: Option<Bytes>,
     /// By partition: the oldest epoch that the store accepts.
     pub fences: Vec<u64>,
 }
@@ -63,7 +63,7 @@ pub struct Maintenance {
     // Topology.
     change_driver: ChangeDriver,
     handover: Handover,
-    leftovers: Leftovers,
+    surrendered: SurrenderedPartitions,
     release: Release,
 
     // Repair.
@@ -79,12 +79,12 @@ pub struct Maintenance {
     removal: Removal,
 
     // Stale disks.
-    recall: Recall,
-    doubt: Doubt,
+    rollback: RollbackDetector,
+    quarantine: Quarantine,
 }
 
 impl Maintenance {
-    /// A keeper with what the disk holds. `first` is the ring configuration that the configuration file makes.
+    /// Maintenance with what the disk holds. `first` is the ring configuration that the configuration file makes.
     ///
     /// # Errors
     /// The disk holds something that can't be used. The text says what.
@@ -111,18 +111,18 @@ impl Maintenance {
             admission: Admission::default(),
             change_driver: ChangeDriver::new(&settings),
             handover: Handover::new(&kept.fences, ring.epoch()),
-            leftovers: Leftovers::new(settings.forget_max),
+            surrendered: SurrenderedPartitions::new(settings.forget_max),
             release: Release::default(),
             anti_entropy: AntiEntropy::new(me, settings.schedule, now, random),
-            completeness: Completeness::new(kept.whole.as_deref(), incarnation, ring.partitions().get() as usize),
+            completeness: Completeness::new(kept.complete.as_deref(), incarnation, ring.partitions().get() as usize),
             jobs: Jobs::new(&settings, random as u32),
             waiting: Waiting::default(),
             scrub: Scrub::default(),
             rounds: Rounds::new(&settings, now),
             participant: Participant::new(random),
             removal: Removal::default(),
-            recall: Recall::default(),
-            doubt: Doubt::default(),
+            rollback: RollbackDetector::default(),
+            quarantine: Quarantine::default(),
         };
         maintenance.begin_step();
         maintenance.anti_entropy.schedule_ring(&maintenance.view(), now);
@@ -134,8 +134,8 @@ impl Maintenance {
     /// # Errors
     /// What the disk holds is damaged. The text says so.
     pub fn started(&mut self, started: Started, found: Found<'_>, now: u64) -> Result<(), String> {
-        self.recall = Recall::new(started, found, now)?;
-        self.doubt = Doubt::of(started.life, found.empty, found.clear, now);
+        self.rollback = RollbackDetector::new(started, found, now)?;
+        self.quarantine = Quarantine::of(started.incarnation, found.empty, found.clear, now);
         self.update_vote();
         Ok(())
     }
@@ -149,8 +149,8 @@ impl Maintenance {
             ring_config: self.ring_config().clone(),
             adopting: self.adoption.is_busy(),
             proposing: self.registry.is_changing(),
-            verified: self.recall.known(),
-            in_doubt: self.in_doubt(),
+            verified: self.rollback.is_verified(),
+            quarantined: self.is_quarantined(),
         }
     }
 
@@ -175,18 +175,18 @@ impl Maintenance {
     }
 
     /// Surrendered partitions: this node has records of them and is no home of them.
-    pub fn leftovers(&self) -> usize {
-        self.leftovers.len()
+    pub fn surrendered(&self) -> usize {
+        self.surrendered.len()
     }
 
     /// By partition: whether this node is complete and knows it. Complete means that it has everything that it
     /// acknowledged in any incarnation.
-    pub fn whole(&self) -> &[bool] {
-        self.completeness.flags(self.recall.known())
+    pub fn complete(&self) -> &[bool] {
+        self.completeness.flags(self.rollback.is_verified())
     }
 
     /// The same, as the disk says. It may not yet be known whether the disk is an old copy of itself.
-    pub fn whole_if_newest(&self) -> &[bool] {
+    pub fn complete_if_newest(&self) -> &[bool] {
         self.completeness.flags(true)
     }
 
@@ -202,13 +202,13 @@ impl Maintenance {
 
     /// This node's part in the present step.
     pub fn report(&self) -> Report {
-        self.handover.report(&self.view(), &self.leftovers, &self.completeness)
+        self.handover.report(&self.view(), &self.surrendered, &self.completeness)
     }
 
-    /// Whether there is something to do. Then the keeper has to be told the time more often.
+    /// Whether there is something to do. Then maintenance has to be told the time more often.
     pub fn is_busy(&self) -> bool {
-        let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.leftovers.is_empty();
-        let deciding = self.registry.is_changing() || self.registry.is_looked_at() || self.adoption.is_busy();
+        let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.surrendered.is_empty();
+        let deciding = self.registry.is_changing() || self.registry.is_reading() || self.adoption.is_busy();
         let collecting = self.rounds.is_calling() || self.participant.is_listing() || !self.removal.is_done();
         filling || deciding || collecting || !self.jobs.is_empty() || !self.waiting.is_empty()
     }
@@ -239,29 +239,29 @@ impl Maintenance {
     }
 
     /// Whether it is known that this node's disk is no old copy, as far as the members that answer remember.
-    pub fn is_known(&self) -> bool {
-        self.recall.known()
+    pub fn is_verified(&self) -> bool {
+        self.rollback.is_verified()
     }
 
     /// Whether versions may be named after this node's incarnation.
     pub fn mints(&self) -> bool {
-        self.recall.mints()
+        self.rollback.mints()
     }
 
     /// Set if this node's disk is an old copy. Then it has to begin a new incarnation.
     pub fn superseded(&self) -> Option<&Superseded> {
-        self.recall.superseded()
+        self.rollback.superseded()
     }
 
     /// Whether this disk's records may be older than what was collected since. Until it is known that they are not,
     /// this node serves no request of a newer epoch than its own, and hands on no hints.
-    pub fn in_doubt(&self) -> bool {
-        !self.recall.known() || self.doubt.is_suspect()
+    pub fn is_quarantined(&self) -> bool {
+        !self.rollback.is_verified() || self.quarantine.is_suspect()
     }
 
     /// Whether something was collected since this disk was written. Then it has to be emptied, and to begin a new
     /// incarnation.
     pub fn is_to_be_emptied(&self) -> bool {
-        self.doubt.is_to_be_emptied()
+        self.quarantine.is_to_be_emptied()
     }
 }

@@ -17,11 +17,11 @@ use crate::{
     topology::step_tracker::Decision,
 };
 
-/// The number of the keeper's own requests. Administrators' requests have others.
+/// The number of maintenance's own requests. Administrators' requests have others.
 const OWN_REQUEST: u64 = u64::MAX;
 
 /// The number of the quarantine's own request to the register.
-const DOUBT_REQUEST: u64 = u64::MAX - 1;
+const QUARANTINE_REQUEST: u64 = u64::MAX - 1;
 
 /// The number under which this node asks itself for its vote, because a node has no link to itself.
 const OWN_CALL: u64 = u64::MAX;
@@ -31,7 +31,7 @@ impl Maintenance {
     pub(super) fn advance(&mut self, at: &Situation<'_>) {
         self.drive_step(at);
         self.begin_jobs(at);
-        let deleting = self.leftovers.delete_next(&self.view(), &self.peers, &mut self.slices, at, &mut self.outbox);
+        let deleting = self.surrendered.delete_next(&self.view(), &self.peers, &mut self.slices, at, &mut self.outbox);
         if let Some(partition) = deleting {
             self.participant.forgets(partition);
         }
@@ -50,7 +50,7 @@ impl Maintenance {
 
     pub(super) fn propose(&mut self, request: u64, expected: u64, ring_config: RingConfig, at: &Situation<'_>) {
         let begins = ring_config.change().is_some_and(|change| change.id > expected);
-        let ring_config = match ring_config.clone().with_lives(|id| self.recall.newest_life(id)) {
+        let ring_config = match ring_config.clone().with_incarnations(|id| self.rollback.newest_incarnation(id)) {
             Ok(ring_config) => ring_config,
             Err(error) if begins => {
                 let result = Err(ChangeError::Refused(error.to_string()));
@@ -90,13 +90,15 @@ impl Maintenance {
                 RegistryEffect::Put { write, key, value } => {
                     self.outbox.store(Ticket::Registry(write), StoreAsk::Put { key, value });
                 }
-                RegistryEffect::Looked { request, result } => self.outbox.push(Effect::Looked { request, result }),
+                RegistryEffect::QuorumRead { request, result } => {
+                    self.outbox.push(Effect::QuorumRead { request, result })
+                }
                 RegistryEffect::Learnt(value) => self.learn(value, at),
                 RegistryEffect::Done { request, result } => {
                     self.spread.on_proposed(result.is_ok());
                     match (request, result) {
-                        (OWN_REQUEST, _) | (DOUBT_REQUEST, Err(_)) => {}
-                        (DOUBT_REQUEST, Ok(version)) => self.doubt.is_newest(version),
+                        (OWN_REQUEST, _) | (QUARANTINE_REQUEST, Err(_)) => {}
+                        (QUARANTINE_REQUEST, Ok(version)) => self.quarantine.is_newest(version),
                         (request, result) => self.outbox.push(Effect::Done { request, result }),
                     }
                 }
@@ -107,7 +109,7 @@ impl Maintenance {
     /// A value is chosen. Its adoption begins if the quarantine allows it.
     pub(super) fn learn(&mut self, value: Value, at: &Situation<'_>) {
         let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), at.now) else { return };
-        if self.doubt.may_go_by(&self.view(), &value, &ring_config) {
+        if self.quarantine.may_adopt(&self.view(), &value, &ring_config) {
             self.adoption.begin(&self.view(), value, &ring_config, &mut self.outbox);
         } else {
             self.update_vote();
@@ -128,9 +130,9 @@ impl Maintenance {
 
     fn adopted(&mut self, before: &Ring, at: &Situation<'_>) {
         let epoch = self.ring_config().ring().epoch();
-        let turned = epoch != before.epoch();
+        let switched = epoch != before.epoch();
         self.outbox.push(Effect::Adopt { version: self.version(), ring_config: self.ring_config().clone() });
-        if turned {
+        if switched {
             self.handover.on_epoch_switch();
             let filled = |partition| self.handover.has_filled(partition, self.peers.needed());
             self.completeness.switch_epoch(&self.view(), before, filled, &mut self.outbox);
@@ -138,9 +140,9 @@ impl Maintenance {
             self.jobs.on_epoch(epoch, &mut out);
             self.job_effects(out, at);
         }
-        self.leftovers.on_new_ring();
+        self.surrendered.on_new_ring();
         self.begin_step();
-        if turned {
+        if switched {
             self.anti_entropy.schedule_ring(&self.view(), at.now);
         }
         self.spread.tell(&mut self.peers, self.registry.known(), &mut self.outbox);
@@ -176,7 +178,7 @@ impl Maintenance {
         }
         let mut jobs = self.handover.due(&self.peers, at.now);
         jobs.extend(self.completeness.due(&self.peers, at.now));
-        jobs.extend(self.leftovers.due_pushes(&self.view(), &self.peers, at.now));
+        jobs.extend(self.surrendered.due_pushes(&self.view(), &self.peers, at.now));
         for job in jobs {
             self.begin(job, at);
         }
@@ -184,13 +186,13 @@ impl Maintenance {
 
     /// Begins a comparison. Returns whether it did.
     fn begin(&mut self, job: Job, at: &Situation<'_>) -> bool {
-        if !self.jobs.has_room(job, self.handover.is_sealing()) || self.leftovers.is_deleting(job.partition) {
+        if !self.jobs.has_room(job, self.handover.is_sealing()) || self.surrendered.is_deleting(job.partition) {
             return false;
         }
         match job.why {
             Why::Fill => self.handover.on_begun(job),
             Why::Refill => self.completeness.on_begun(job),
-            Why::Leftover | Why::AntiEntropy => {}
+            Why::Surrendered | Why::AntiEntropy => {}
         }
         let epoch = self.ring_config().ring().epoch();
         let mut out = Vec::new();
@@ -211,7 +213,7 @@ impl Maintenance {
             Why::Refill => {
                 self.completeness.refilled(&self.view(), &self.peers, job, outcome.ended, at, &mut self.outbox)
             }
-            Why::Leftover => self.leftovers.handed_over(job, outcome.ended, at.now),
+            Why::Surrendered => self.surrendered.handed_over(job, outcome.ended, at.now),
             Why::AntiEntropy => self.homes_compared(job, outcome.ended, at),
         }
     }
@@ -268,10 +270,10 @@ impl Maintenance {
 
     pub(super) fn answer_comparison(&mut self, incoming: Incoming, at: &Situation<'_>) {
         let node = &self.view();
-        let whole = self.completeness.has(node, incoming.partition());
-        let sealed = self.handover.gives_all(node, incoming.partition(), whole);
+        let complete = self.completeness.has(node, incoming.partition());
+        let sealed = self.handover.gives_all(node, incoming.partition(), complete);
         throttle::charge_push(&mut self.slices, &self.handover, &incoming, at.now);
-        let out = self.jobs.serve(node, incoming, sealed, whole, at.trees);
+        let out = self.jobs.serve(node, incoming, sealed, complete, at.trees);
         self.job_effects(out, at);
     }
 
@@ -287,40 +289,40 @@ impl Maintenance {
         self.propose_own(barrier, at);
         let node = &self.view();
         if let Some(listing) = self.participant.listing() {
-            listing.list_on(node, &mut self.slices, at, &mut self.outbox);
+            listing.read_next_page(node, &mut self.slices, at, &mut self.outbox);
         }
-        self.removal.sweep_on(node, at, &mut self.outbox);
+        self.removal.advance(node, at, &mut self.outbox);
     }
 
     pub(super) fn detect_rollback(&mut self, at: &Situation<'_>) {
-        self.recall.flush_marks(at, &mut self.outbox);
-        let others = self.doubt.other_members(&self.view());
-        if self.recall.verify(&others, at.now) {
+        self.rollback.flush_marks(at, &mut self.outbox);
+        let others = self.quarantine.other_members(&self.view());
+        if self.rollback.verify(&others, at.now) {
             self.verdict_changed();
         }
-        self.recall.announce(&others, at, &mut self.outbox);
+        self.rollback.announce(&others, at, &mut self.outbox);
     }
 
     pub(super) fn review_quarantine(&mut self, at: &Situation<'_>) {
-        if !self.recall.known() || self.doubt.is_to_be_emptied() {
+        if !self.rollback.is_verified() || self.quarantine.is_to_be_emptied() {
             return;
         }
-        if let Some(value) = self.doubt.take_withheld() {
+        if let Some(value) = self.quarantine.take_withheld() {
             self.learn(value, at);
         }
-        if let Some(same) = self.doubt.doubt_on(&self.view(), &self.peers, at, &mut self.outbox) {
-            self.propose(DOUBT_REQUEST, self.version(), same, at);
+        if let Some(same) = self.quarantine.review(&self.view(), &self.peers, at, &mut self.outbox) {
+            self.propose(QUARANTINE_REQUEST, self.version(), same, at);
         }
     }
 
     /// Rollback detection has verified the disk, or has found that it is an old copy.
     pub(super) fn verdict_changed(&mut self) {
         self.update_vote();
-        self.completeness.publish(self.recall.known(), &mut self.outbox);
+        self.completeness.publish(self.rollback.is_verified(), &mut self.outbox);
     }
 
     /// Only a verified disk that may keep its records votes.
     pub(super) fn update_vote(&mut self) {
-        self.registry.hold(!self.recall.known() || self.doubt.is_to_be_emptied());
+        self.registry.hold(!self.rollback.is_verified() || self.quarantine.is_to_be_emptied());
     }
 }

@@ -1,19 +1,19 @@
 //! Stale-disk quarantine: limits a node whose records may be older than what was collected since (docs/PROTOCOL.md). An
-//! older state of a key that was deleted and collected would bring the key back. A disk is *in doubt* if a new
+//! older state of a key that was deleted and collected would bring the key back. A disk is *quarantined* if a new
 //! incarnation began on it while it had records of an earlier one.
 //!
 //! Such a disk is harmless as long as no *barrier* was passed since it was written, because everything that was
 //! collected before was collected at this disk as well. So the node adopts no ring configuration whose last barrier
 //! differs from the one that the disk knows.
 //! - If there is such a configuration, the disk has to be emptied first ([`crate::driver::Verdict::Outlived`]).
-//! - If there is none, the disk is beyond doubt from then on, and the node stores that. The proof is that a majority of
+//! - If there is none, the disk is cleared from then on, and the node stores that. The proof is that a majority of
 //!   the register, or every other member, knows no newer configuration. No round of collection can pass meanwhile,
 //!   because this node makes no promise.
 //!
-//! A disk is never emptied because of doubt alone. If a whole cluster is restored from copies, no copy knows a barrier
-//! that the others do not, and all data is kept.
+//! A disk is never emptied because of the quarantine alone. If a whole cluster is restored from copies, no copy knows a
+//! barrier that the others do not, and all data is kept.
 //!
-//! A node is also *in doubt* after a start until it knows whether its disk is an old copy. Until then it adopts no
+//! A node is also *quarantined* after a start until it knows whether its disk is an old copy. Until then it adopts no
 //! unknown barrier either. Otherwise, if the disk turned out to be an old copy, the node could not tell any more what
 //! that disk knew.
 
@@ -30,7 +30,7 @@ use crate::{
     outbox::{Asked, Outbox, Ticket},
 };
 
-/// The key under which the store keeps which incarnation of the disk is beyond doubt.
+/// The key under which the store keeps which incarnation of the disk is cleared.
 pub const CLEAR_KEY: &str = "clear";
 
 /// How often members are asked which version they go by, in microseconds.
@@ -41,11 +41,11 @@ const REGISTER_US: u64 = 2_000_000;
 
 /// What is known about the age of the disk.
 #[derive(Debug, Default)]
-pub(crate) struct Doubt {
+pub(crate) struct Quarantine {
     /// The incarnation began on a disk with records, and it is not yet known that no barrier was passed since these
     /// were written.
-    doubtful: bool,
-    /// Whether it still has to be stored that the disk is beyond doubt.
+    suspect: bool,
+    /// Whether it still has to be stored that the disk is cleared.
     unwritten: bool,
     /// A ring configuration beyond another barrier. It waits until it is known whether this disk is an old copy.
     withheld: Option<Value>,
@@ -58,16 +58,16 @@ pub(crate) struct Doubt {
     to_be_emptied: bool,
 }
 
-impl Doubt {
-    /// The state after a start under incarnation `life`. `empty` says that the disk had nothing. `kept` is the stored
-    /// incarnation that was beyond doubt.
-    pub(crate) fn of(life: u64, empty: bool, kept: Option<&Bytes>, now: u64) -> Doubt {
-        let clear = kept.is_some_and(|kept| kept[..] == life.to_be_bytes());
-        Doubt {
-            doubtful: !empty && !clear,
+impl Quarantine {
+    /// The state after a start under `incarnation`. `empty` says that the disk had nothing. `kept` is the stored
+    /// incarnation that was cleared.
+    pub(crate) fn of(incarnation: u64, empty: bool, kept: Option<&Bytes>, now: u64) -> Quarantine {
+        let clear = kept.is_some_and(|kept| kept[..] == incarnation.to_be_bytes());
+        Quarantine {
+            suspect: !empty && !clear,
             unwritten: empty && !clear,
             next_register: now.saturating_add(REGISTER_US),
-            ..Doubt::default()
+            ..Quarantine::default()
         }
     }
 
@@ -88,7 +88,7 @@ impl Doubt {
 
     /// Whether the incarnation began on old records that are not cleared yet.
     pub(crate) fn is_suspect(&self) -> bool {
-        self.doubtful
+        self.suspect
     }
 
     /// Gives up the withheld value. Call this once the disk is verified.
@@ -111,8 +111,8 @@ impl Doubt {
 
     /// Whether this node may adopt a ring configuration with what is on its disk. If not, the configuration is kept for
     /// later, or the disk has to be emptied.
-    pub(crate) fn may_go_by(&mut self, node: &NodeView, value: &Value, ring_config: &RingConfig) -> bool {
-        if ring_config.last_barrier() == node.ring_config.last_barrier() || !node.in_doubt {
+    pub(crate) fn may_adopt(&mut self, node: &NodeView, value: &Value, ring_config: &RingConfig) -> bool {
+        if ring_config.last_barrier() == node.ring_config.last_barrier() || !node.quarantined {
             return !self.to_be_emptied;
         }
         if !node.verified {
@@ -127,37 +127,37 @@ impl Doubt {
     }
 
     /// Tries to end the quarantine of a verified disk. Returns a ring configuration to propose for that.
-    pub(crate) fn doubt_on(
+    pub(crate) fn review(
         &mut self,
         node: &NodeView,
         peers: &Peers,
         at: &Situation<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
-        if self.doubtful && !self.to_be_emptied {
-            self.look_at_doubt(node);
+        if self.suspect && !self.to_be_emptied {
+            self.clear_if_current(node);
         }
         if std::mem::take(&mut self.unwritten) {
             let value = Bytes::copy_from_slice(&node.incarnation.to_be_bytes());
             out.store(Ticket::Clear, StoreAsk::Put { key: CLEAR_KEY, value });
         }
-        if self.doubtful && !self.to_be_emptied {
+        if self.suspect && !self.to_be_emptied {
             return self.ask_what_is_newest(node, peers, at, out);
         }
         None
     }
 
-    /// It could not be stored that this incarnation is beyond doubt.
+    /// It could not be stored that this incarnation is cleared.
     pub(crate) fn clear_kept(&mut self, kept: bool) {
         self.unwritten |= !kept;
     }
 
-    fn look_at_doubt(&mut self, node: &NodeView) {
+    fn clear_if_current(&mut self, node: &NodeView) {
         let version = node.version;
         let said = |id: &NodeId| self.heard.get(id).is_some_and(|said| *said <= version);
         let all = self.other_members(node).iter().all(said);
         if all || self.newest.is_some_and(|newest| newest <= version) {
-            (self.doubtful, self.unwritten) = (false, true);
+            (self.suspect, self.unwritten) = (false, true);
         }
     }
 

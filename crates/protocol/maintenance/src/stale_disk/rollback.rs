@@ -1,8 +1,8 @@
 //! Rollback detection: finds disks that are old copies of themselves, because they were rolled back to a snapshot, or
 //! were copied and started beside the original.
 //!
-//! Such a disk cannot tell by itself, but its peers can. Each start of an incarnation has a boot number (`generation`),
-//! which is raised durably before anything else, and a random start nonce (`lot`). The node also counts what is durable
+//! Such a disk cannot tell by itself, but its peers can. Each start of an incarnation has a boot number,
+//! which is raised durably before anything else, and a random start nonce. The node also counts what is durable
 //! on its disk. Every member durably remembers the newest start of each incarnation that it heard of, and the highest
 //! count.
 //!
@@ -29,7 +29,7 @@ use crate::{
     input::Situation,
     message::{Answer, Question},
     outbox::{Asked, Outbox, Ticket},
-    stale_disk::nonces::{LOTS_KEY, Lots},
+    stale_disk::nonces::{NONCES_KEY, Nonces},
 };
 
 /// The key under which the store keeps what this node remembers of others' starts.
@@ -44,7 +44,7 @@ const PATIENCE_US: u64 = 5_000_000;
 const FLUSH_US: u64 = 2_000_000;
 /// How many incarnations of one node are remembered: the latest ones. If a node has had more, other nodes' notes still
 /// tell it from its copies.
-const LIVES_MAX: usize = 8;
+const INCARNATIONS_MAX: usize = 8;
 /// How many incarnations are remembered in all. There are fewer nodes than this.
 const ALL_MAX: usize = 16_384;
 
@@ -52,11 +52,11 @@ const ALL_MAX: usize = 16_384;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Started {
     /// The incarnation of its disk.
-    pub life: u64,
+    pub incarnation: u64,
     /// The boot number: the number of this start within the incarnation, counted durably.
-    pub generation: u64,
+    pub boot: u64,
     /// The start nonce, a random number drawn at the start.
-    pub lot: u64,
+    pub nonce: u64,
     /// How much was durable when the node started. `u64::MAX` if the node keeps nothing.
     pub found: u64,
     /// How much is durable now.
@@ -74,17 +74,17 @@ pub struct Found<'a> {
     pub starts: Option<&'a Bytes>,
     /// The value under [`CLEAR_KEY`](crate::CLEAR_KEY).
     pub clear: Option<&'a Bytes>,
-    /// The value under [`LOTS_KEY`].
-    pub lots: Option<&'a Bytes>,
+    /// The value under [`NONCES_KEY`].
+    pub nonces: Option<&'a Bytes>,
 }
 
 /// What a node remembers of another node's incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Mark {
     /// The boot number of its newest start.
-    pub generation: u64,
+    pub boot: u64,
     /// The nonce of that start.
-    pub lot: u64,
+    pub nonce: u64,
     /// The most that was ever durable.
     pub durable: u64,
 }
@@ -92,8 +92,8 @@ pub struct Mark {
 impl Mark {
     /// Whether the node that reports `started` is neither what this remembers, nor what followed from it.
     fn supersedes(&self, started: &Started) -> bool {
-        let another = self.lot != started.lot || self.generation != started.generation;
-        another && (self.generation >= started.generation || self.durable > started.found)
+        let another = self.nonce != started.nonce || self.boot != started.boot;
+        another && (self.boot >= started.boot || self.durable > started.found)
     }
 }
 
@@ -107,20 +107,20 @@ pub struct Superseded {
     /// What that member remembers of the same incarnation. Empty if it remembers only a later one.
     pub mark: Mark,
     /// The highest incarnation of this node that any member remembers.
-    pub newest_life: u64,
+    pub newest_incarnation: u64,
 }
 
 impl std::fmt::Display for Superseded {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { started, mark, newest_life, .. } = self;
-        if *newest_life > started.life {
+        let Self { started, mark, newest_incarnation, .. } = self;
+        if *newest_incarnation > started.incarnation {
             write!(
                 f,
-                "this disk is an old copy: it is in its life {}, and life {newest_life} has been seen",
-                started.life
+                "this disk is an old copy: it is in its life {}, and life {newest_incarnation} has been seen",
+                started.incarnation
             )
-        } else if mark.generation >= started.generation {
-            let (theirs, ours) = (mark.generation, started.generation);
+        } else if mark.boot >= started.boot {
+            let (theirs, ours) = (mark.boot, started.boot);
             write!(f, "this disk is an old copy: it was started {theirs} times already, and here it is start {ours}")
         } else {
             let (theirs, ours) = (mark.durable, started.found);
@@ -131,19 +131,19 @@ impl std::fmt::Display for Superseded {
 
 /// This node's own start, and what it remembers of other nodes' starts.
 #[derive(Debug, Default)]
-pub(crate) struct Recall {
+pub(crate) struct RollbackDetector {
     own: Option<Started>,
     /// Whether this node may do what an old copy must not do.
-    known: bool,
+    verified: bool,
     /// Whether a majority has confirmed that, or no confirmation is needed.
     sure: bool,
     since: u64,
-    lots: Lots,
+    nonces: Nonces,
     /// Whether the own nonce is durable. Other nodes hear of it only then. None means that it is not being written.
-    lot_kept: Option<bool>,
+    nonce_kept: Option<bool>,
     noted_by: BTreeSet<NodeId>,
     superseded: Option<Superseded>,
-    newest_life: u64,
+    newest_incarnation: u64,
     next_ask: u64,
     /// The durable amount that was last reported.
     told: u64,
@@ -154,32 +154,32 @@ pub(crate) struct Recall {
     next_flush: u64,
 }
 
-impl Recall {
+impl RollbackDetector {
     /// Whether this node may do what only the newest copy of its disk may do. A driver that reports no start has no
     /// disk that could be copied.
-    pub fn known(&self) -> bool {
-        self.own.is_none() || self.known
+    pub fn is_verified(&self) -> bool {
+        self.own.is_none() || self.verified
     }
 
     /// The newest incarnation of a node that is remembered. 0 means none.
-    pub(crate) fn newest_life(&self, node: NodeId) -> u64 {
-        self.marks.range((node, 0)..=(node, u64::MAX)).next_back().map_or(0, |((_, life), _)| *life)
+    pub(crate) fn newest_incarnation(&self, node: NodeId) -> u64 {
+        self.marks.range((node, 0)..=(node, u64::MAX)).next_back().map_or(0, |((_, incarnation), _)| *incarnation)
     }
 
     /// What is remembered of this incarnation, and the newest incarnation of the node.
-    fn of(&self, node: NodeId, life: u64) -> (Option<Mark>, u64) {
-        (self.marks.get(&(node, life)).copied(), self.newest_life(node))
+    fn of(&self, node: NodeId, incarnation: u64) -> (Option<Mark>, u64) {
+        (self.marks.get(&(node, incarnation)).copied(), self.newest_incarnation(node))
     }
 
     /// Notes a start that a node reports. Returns whether this is news that has to be durable before the node gets its
     /// answer. None if too much is remembered already.
     fn note(&mut self, node: NodeId, started: &Started) -> Option<bool> {
         let durable = if started.found == u64::MAX { 0 } else { started.durable };
-        let mark = Mark { generation: started.generation, lot: started.lot, durable };
+        let mark = Mark { boot: started.boot, nonce: started.nonce, durable };
         let full = self.marks.len() >= ALL_MAX;
-        match self.marks.get_mut(&(node, started.life)) {
+        match self.marks.get_mut(&(node, started.incarnation)) {
             Some(known) if known.supersedes(started) => return Some(false),
-            Some(known) if known.lot == mark.lot && known.generation == mark.generation => {
+            Some(known) if known.nonce == mark.nonce && known.boot == mark.boot => {
                 self.unwritten |= mark.durable > known.durable;
                 known.durable = known.durable.max(mark.durable);
                 return Some(false);
@@ -187,10 +187,10 @@ impl Recall {
             Some(known) => *known = Mark { durable: known.durable.max(mark.durable), ..mark },
             None if full => return None,
             None => {
-                self.marks.insert((node, started.life), mark);
-                let lives = self.marks.range((node, 0)..=(node, u64::MAX));
-                let oldest = *lives.clone().next().expect("one was added").0;
-                if lives.count() > LIVES_MAX {
+                self.marks.insert((node, started.incarnation), mark);
+                let incarnations = self.marks.range((node, 0)..=(node, u64::MAX));
+                let oldest = *incarnations.clone().next().expect("one was added").0;
+                if incarnations.count() > INCARNATIONS_MAX {
                     self.marks.remove(&oldest);
                 }
             }
@@ -203,7 +203,7 @@ impl Recall {
     /// # Errors
     /// What the disk holds is damaged. The text says so.
     pub(crate) fn new(started: Started, found: Found<'_>, now: u64) -> Result<Self, String> {
-        let Found { born, starts, lots, .. } = found;
+        let Found { born, starts, nonces, .. } = found;
         let marks = match starts {
             Some(bytes) => decode_marks(bytes).ok_or(
                 "what this disk remembers of other nodes can't be read: nothing was changed; move the data directory away and let the node be rebuilt from its replicas",
@@ -211,16 +211,16 @@ impl Recall {
             None => BTreeMap::new(),
         };
         let told = started.durable;
-        Ok(Recall {
+        Ok(RollbackDetector {
             own: Some(started),
-            known: born,
+            verified: born,
             sure: born,
             since: now,
-            lots: Lots::of(&started, lots),
+            nonces: Nonces::of(&started, nonces),
             told,
             marks,
             next_ask: now,
-            ..Recall::default()
+            ..RollbackDetector::default()
         })
     }
 
@@ -244,16 +244,16 @@ impl Recall {
     }
 
     /// A node reports its start, and asks what this one remembers.
-    pub(crate) fn recalled(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
-        let (mark, newest_life) = self.of(from, started.life);
-        let answer = Answer::Recalled { mark, newest_life };
+    pub(crate) fn on_peer_boot(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
+        let (mark, newest_incarnation) = self.of(from, started.incarnation);
+        let answer = Answer::BootNoted { mark, newest_incarnation };
         match self.note(from, &started) {
             None => out.push(Effect::Answer { call, answer: Answer::Unable }),
             Some(false) if self.waiting.is_empty() => out.push(Effect::Answer { call, answer }),
             Some(news) => {
                 self.waiting.push((call, answer));
                 if news {
-                    self.keep_marks(out);
+                    self.store_marks(out);
                 }
             }
         }
@@ -269,29 +269,29 @@ impl Recall {
     }
 
     /// The own nonce is durable, or could not be written.
-    pub(crate) fn lots_kept(&mut self, kept: bool) {
-        self.lot_kept = kept.then_some(true);
+    pub(crate) fn nonces_kept(&mut self, kept: bool) {
+        self.nonce_kept = kept.then_some(true);
     }
 
     /// A member's answer: what it remembers. Returns whether the verdict on the disk has changed.
-    pub(crate) fn on_recalled(
+    pub(crate) fn on_boot_noted(
         &mut self,
         from: NodeId,
         mark: Option<Mark>,
-        newest_life: u64,
+        newest_incarnation: u64,
         now: u64,
         others: &[NodeId],
     ) -> bool {
         let Some(started) = self.own else { return false };
-        self.newest_life = self.newest_life.max(newest_life);
+        self.newest_incarnation = self.newest_incarnation.max(newest_incarnation);
         // An incarnation is over once another one followed it, however much of it there is.
-        let over = (newest_life > started.life).then(|| mark.unwrap_or_default());
-        let another = |mark: &Mark| mark.supersedes(&started) || self.lots.lack(mark);
+        let over = (newest_incarnation > started.incarnation).then(|| mark.unwrap_or_default());
+        let another = |mark: &Mark| mark.supersedes(&started) || self.nonces.lack(mark);
         if let Some(mark) = mark.filter(another).or(over) {
-            let newest_life = self.newest_life;
-            self.superseded = Some(Superseded { by: from, started, mark, newest_life });
+            let newest_incarnation = self.newest_incarnation;
+            self.superseded = Some(Superseded { by: from, started, mark, newest_incarnation });
             // The node does nothing more under this incarnation, whatever was known before.
-            (self.known, self.sure) = (false, false);
+            (self.verified, self.sure) = (false, false);
             return true;
         }
         self.noted_by.insert(from);
@@ -302,7 +302,7 @@ impl Recall {
     pub(crate) fn flush_marks(&mut self, at: &Situation<'_>, out: &mut Outbox) {
         if self.unwritten && at.now >= self.next_flush {
             self.next_flush = at.now.saturating_add(FLUSH_US);
-            self.keep_marks(out);
+            self.store_marks(out);
         }
     }
 
@@ -310,12 +310,12 @@ impl Recall {
     pub(crate) fn announce(&mut self, others: &[NodeId], at: &Situation<'_>, out: &mut Outbox) {
         let Some(own) = self.own.filter(|_| self.superseded.is_none()) else { return };
 
-        if self.lot_kept.is_none() {
-            self.lot_kept = Some(false);
-            let value = self.lots.encode();
-            out.store(Ticket::Lots, StoreAsk::Put { key: LOTS_KEY, value });
+        if self.nonce_kept.is_none() {
+            self.nonce_kept = Some(false);
+            let value = self.nonces.encode();
+            out.store(Ticket::Nonces, StoreAsk::Put { key: NONCES_KEY, value });
         }
-        if at.now < self.next_ask || self.lot_kept != Some(true) {
+        if at.now < self.next_ask || self.nonce_kept != Some(true) {
             return;
         }
         self.next_ask = at.now.saturating_add(ASK_US);
@@ -323,8 +323,8 @@ impl Recall {
         self.told = own.durable;
         for &id in others {
             let ask = grown || !self.noted_by.contains(&id);
-            if ask && !out.is_asked(id, Asked::Recall) {
-                out.ask(id, Asked::Recall, Question::Recall(own));
+            if ask && !out.is_asked(id, Asked::Boot) {
+                out.ask(id, Asked::Boot, Question::Boot(own));
             }
         }
     }
@@ -338,26 +338,26 @@ impl Recall {
         let noted = others.iter().filter(|id| self.noted_by.contains(id)).count();
         let late = now >= self.since.saturating_add(PATIENCE_US);
         self.sure = others.is_empty() || noted > others.len() / 2;
-        if !self.known && (self.sure || (late && noted > 0)) {
-            self.known = true;
+        if !self.verified && (self.sure || (late && noted > 0)) {
+            self.verified = true;
             return true;
         }
         false
     }
 
-    fn keep_marks(&mut self, out: &mut Outbox) {
+    fn store_marks(&mut self, out: &mut Outbox) {
         self.unwritten = false;
         let value = encode_marks(&self.marks);
         out.store(Ticket::Marks, StoreAsk::Put { key: STARTS_KEY, value });
     }
 }
 
-/// `(id 16 | life u64 | generation u64 | lot u64 | durable u64)*`, big-endian.
+/// `(id 16 | incarnation u64 | boot u64 | nonce u64 | durable u64)*`, big-endian.
 fn encode_marks(marks: &BTreeMap<(NodeId, u64), Mark>) -> Bytes {
     let mut out = Vec::with_capacity(marks.len() * 48);
-    for ((id, life), mark) in marks {
+    for ((id, incarnation), mark) in marks {
         out.extend_from_slice(&id.0.to_be_bytes());
-        for number in [*life, mark.generation, mark.lot, mark.durable] {
+        for number in [*incarnation, mark.boot, mark.nonce, mark.durable] {
             out.extend_from_slice(&number.to_be_bytes());
         }
     }
@@ -371,8 +371,8 @@ fn decode_marks(bytes: &[u8]) -> Option<BTreeMap<(NodeId, u64), Mark>> {
         let mut numbers = numbers.as_chunks::<8>().0.iter().map(|number| u64::from_be_bytes(*number));
         let mut next = || numbers.next().expect("four numbers");
         let id = NodeId(u128::from_be_bytes(*id));
-        let (life, generation, lot, durable) = (next(), next(), next(), next());
-        ((id, life), Mark { generation, lot, durable })
+        let (incarnation, boot, nonce, durable) = (next(), next(), next(), next());
+        ((id, incarnation), Mark { boot, nonce, durable })
     };
     Some(marks.iter().map(mark).collect())
 }

@@ -1,4 +1,4 @@
-//! Translates the store's outcomes into what the keeper is told.
+//! Translates the store's outcomes into what maintenance is told.
 
 use bytes::Bytes;
 use dynamo_merkle::Entry;

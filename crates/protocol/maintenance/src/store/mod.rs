@@ -24,14 +24,14 @@ const PAGE_MAX: usize = 4096;
 pub(crate) const KEYS: [&str; 7] = [
     registry::STATE_KEY,
     registry::KNOWN_KEY,
-    registry::LIVES_KEY,
-    crate::WHOLE_KEY,
+    registry::INCARNATIONS_KEY,
+    crate::COMPLETE_KEY,
     crate::STARTS_KEY,
     crate::CLEAR_KEY,
-    crate::LOTS_KEY,
+    crate::NONCES_KEY,
 ];
 
-/// The key under which the store keeps a value of the keeper.
+/// The key under which the store keeps a value of maintenance.
 pub fn meta_key(key: &str) -> Bytes {
     Bytes::from(format!("keeper/{key}"))
 }
@@ -46,7 +46,7 @@ pub enum Asked {
     Read(Read),
 }
 
-/// One thing that the keeper asked for. It may take several operations of the store.
+/// One thing that maintenance asked for. It may take several operations of the store.
 #[derive(Debug)]
 pub struct Task {
     what: What,
@@ -74,7 +74,7 @@ impl Task {
     /// number of tombstones in the store.
     ///
     /// # Errors
-    /// There is nothing to submit. Tell the keeper this result.
+    /// There is nothing to submit. Tell maintenance this result.
     pub fn begin(
         ask: StoreAsk,
         tombstones: u64,
@@ -121,7 +121,7 @@ impl Task {
         Task { what, left, refused: 0, stopped: None, gone: 0, pruned: 0 }
     }
 
-    /// The store has finished one of the operations. After the last one this returns what to tell the keeper.
+    /// The store has finished one of the operations. After the last one this returns what to tell maintenance.
     pub fn done(&mut self, result: Result<Outcome, StoreError>) -> Option<StoreDone> {
         match &self.what {
             What::Merge => match result.map_err(|error| answers::refusal(&error)) {

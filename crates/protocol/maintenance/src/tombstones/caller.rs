@@ -18,7 +18,7 @@ use crate::{
 /// How long a member may be silent, or the register undecided, before a round is given up, in microseconds.
 const PATIENCE_US: u64 = 15_000_000;
 /// How often the node looks again whether all members are there, in microseconds.
-const LOOK_US: u64 = 5_000_000;
+const CHECK_US: u64 = 5_000_000;
 /// How soon the next round may follow one that had no room for everything, in microseconds.
 const MORE_US: u64 = 60_000_000;
 
@@ -29,7 +29,7 @@ struct Caller {
     version: u64,
     stage: Stage,
     /// Whether the register has been asked to switch the epoch.
-    turning: bool,
+    switching: bool,
     replies: BTreeMap<NodeId, RoundReply>,
     boots: BTreeMap<NodeId, u64>,
     next_ask: u64,
@@ -46,7 +46,7 @@ struct Caller {
 enum Next {
     Ask,
     Stage(Stage),
-    Turn,
+    SwitchEpoch,
     /// The round ends: nothing was found, or everything is done.
     End,
     /// The round is given up because of these nodes.
@@ -59,7 +59,7 @@ impl Caller {
             round,
             version,
             stage: Stage::Open,
-            turning: false,
+            switching: false,
             replies: BTreeMap::new(),
             boots: BTreeMap::new(),
             next_ask: 0,
@@ -74,7 +74,7 @@ impl Caller {
         match self.stage {
             Stage::Open => "asking who is there",
             Stage::List => "finding what all homes have alike",
-            Stage::Promise if self.turning => "turning the epoch",
+            Stage::Promise if self.switching => "turning the epoch",
             Stage::Promise => "asking for hints",
             Stage::Passed => "asking for hints again",
             Stage::Collect => "removing",
@@ -135,7 +135,7 @@ impl Caller {
                     return Next::GiveUp(holders.collect());
                 }
                 self.partitions = common;
-                if self.stage == Stage::Promise { Next::Turn } else { Next::Stage(Stage::Collect) }
+                if self.stage == Stage::Promise { Next::SwitchEpoch } else { Next::Stage(Stage::Collect) }
             }
             Stage::Collect => Next::End,
         }
@@ -209,12 +209,12 @@ impl Rounds {
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         let Some(mut caller) = self.caller.take() else {
-            self.look_for_round(node, peers, at);
+            self.begin_round_if_due(node, peers, at);
             return None;
         };
         let members: Vec<NodeId> = node.ring_config.ring().members().iter().map(|member| member.id).collect();
-        if caller.turning {
-            self.wait_for_turn(node, caller, at);
+        if caller.switching {
+            self.wait_for_switch(node, caller, at);
             return None;
         }
         if caller.stage != Stage::Collect && (node.version != caller.version || node.adopting) {
@@ -229,12 +229,12 @@ impl Rounds {
                 caller.begin(stage, at.now);
                 self.ask_members(node, peers, &mut caller, &members, at, out);
             }
-            Next::Turn => {
+            Next::SwitchEpoch => {
                 let Some(ring_config) = node.ring_config.raise_barrier(caller.round).filter(|_| !node.proposing) else {
                     self.give_up_round(&caller, BTreeSet::new(), at.now);
                     return None;
                 };
-                (caller.turning, caller.since) = (true, at.now);
+                (caller.switching, caller.since) = (true, at.now);
                 self.caller = Some(caller);
                 return Some(ring_config);
             }
@@ -255,9 +255,9 @@ impl Rounds {
         None
     }
 
-    fn look_for_round(&mut self, node: &NodeView, peers: &Peers, at: &Situation<'_>) {
+    fn begin_round_if_due(&mut self, node: &NodeView, peers: &Peers, at: &Situation<'_>) {
         let due = self.collect_every_us > 0 && at.now >= self.not_before;
-        if !due || !peers.leads(node) || node.in_doubt {
+        if !due || !peers.leads(node) || node.quarantined {
             return;
         }
         let ring_config = &node.ring_config;
@@ -270,20 +270,20 @@ impl Rounds {
         if self.waiting_for.is_empty() {
             self.caller = Some(Caller::new(at.random, node.version, at.now));
         } else {
-            self.not_before = at.now.saturating_add(LOOK_US.min(self.collect_every_us));
+            self.not_before = at.now.saturating_add(CHECK_US.min(self.collect_every_us));
         }
     }
 
     /// Waits for the epoch switch. The barrier is up once the register has this round's own switch: then all members
     /// had agreed before any node went by it.
-    fn wait_for_turn(&mut self, node: &NodeView, mut caller: Caller, at: &Situation<'_>) {
+    fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, at: &Situation<'_>) {
         let version = node.version;
         if version == caller.version {
             if at.now.saturating_sub(caller.since) > PATIENCE_US {
                 return self.give_up_round(&caller, BTreeSet::new(), at.now);
             }
         } else if version == caller.version + 1 && node.ring_config.last_barrier().round == caller.round {
-            (caller.version, caller.turning) = (version, false);
+            (caller.version, caller.switching) = (version, false);
             caller.begin(Stage::Passed, at.now);
         } else {
             return self.give_up_round(&caller, BTreeSet::new(), at.now);

@@ -86,7 +86,13 @@ impl Listing {
     }
 
     /// Reads the next page, unless the node waits for an answer or its share is used up.
-    pub(crate) fn list_on(&mut self, node: &NodeView, slices: &mut Slices, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn read_next_page(
+        &mut self,
+        node: &NodeView,
+        slices: &mut Slices,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) {
         if self.version != node.version {
             // The round has ended. What would be found now is for the next one.
             self.todo.clear();
@@ -195,7 +201,7 @@ fn may_vouch_for(node: &NodeView, version: u64, partition: u16) -> bool {
     let ring = node.ring_config.ring();
     version == node.version
         && !node.adopting
-        && !node.in_doubt
+        && !node.quarantined
         && u32::from(partition) < ring.partitions().get()
         && ring.is_home(Partition(partition), node.me)
 }

@@ -72,9 +72,9 @@ pub struct CollectStatus {
 
 /// Incarnations of disks that never write again.
 fn retired(ring_config: &RingConfig) -> Arc<[(u128, u64)]> {
-    let lives = ring_config
+    let incarnations = ring_config
         .gone()
         .iter()
         .filter(|gone| ring_config.voter(gone.id).is_none_or(|voter| voter.incarnation != gone.incarnation));
-    lives.map(|gone| (gone.id.0, gone.incarnation)).collect()
+    incarnations.map(|gone| (gone.id.0, gone.incarnation)).collect()
 }

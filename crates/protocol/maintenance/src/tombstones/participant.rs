@@ -10,7 +10,7 @@ use crate::{
     input::{Situation, with_tree},
     outbox::{Outbox, Ticket},
     tombstones::{RoundAsk, RoundReply, RoundTicket, Stage, listing::Listing, removal::Removal},
-    topology::surrendered::Leftovers,
+    topology::surrendered::SurrenderedPartitions,
 };
 
 /// This node as a member in rounds of collection.
@@ -174,12 +174,12 @@ impl Participant {
     pub(crate) fn promised(
         &mut self,
         node: &NodeView,
-        leftovers: &Leftovers,
+        surrendered: &SurrenderedPartitions,
         round: u64,
         done: StoreDone,
         at: &Situation<'_>,
     ) {
-        let mut clear = empty_handed(node, leftovers, at);
+        let mut clear = empty_handed(node, surrendered, at);
         let version = node.version;
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         part.promise = match done {
@@ -195,12 +195,12 @@ impl Participant {
     pub(crate) fn passed(
         &mut self,
         node: &NodeView,
-        leftovers: &Leftovers,
+        surrendered: &SurrenderedPartitions,
         round: u64,
         done: StoreDone,
         at: &Situation<'_>,
     ) {
-        let mut still = empty_handed(node, leftovers, at);
+        let mut still = empty_handed(node, surrendered, at);
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         part.passed = match (done, &part.promise) {
             (StoreDone::Hinted { kept, .. }, Promise::Given { clear, kept: before }) => {
@@ -213,11 +213,11 @@ impl Participant {
 }
 
 /// The partitions of which this node has nothing except what it has as a home.
-fn empty_handed(node: &NodeView, leftovers: &Leftovers, at: &Situation<'_>) -> BTreeSet<u16> {
+fn empty_handed(node: &NodeView, surrendered: &SurrenderedPartitions, at: &Situation<'_>) -> BTreeSet<u16> {
     let ring = node.ring_config.ring();
     let free = |partition: &Partition| {
         let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);
-        !leftovers.contains(partition.0) && (ring.is_home(*partition, node.me) || empty())
+        !surrendered.contains(partition.0) && (ring.is_home(*partition, node.me) || empty())
     };
     ring.partitions().iter().filter(free).map(|partition| partition.0).collect()
 }

@@ -63,7 +63,7 @@ impl Removal {
 
     /// Continues the removal page by page, until a pass finds nothing to remove. More than one pass may be needed: a
     /// home that compared with one that still had a tombstone has it again.
-    pub(crate) fn sweep_on(&mut self, node: &NodeView, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn advance(&mut self, node: &NodeView, at: &Situation<'_>, out: &mut Outbox) {
         let Some(sweep) = &mut self.sweep else { return };
         if sweep.done || !sweep.waiting.is_empty() || at.now < sweep.not_before {
             return;

@@ -17,7 +17,7 @@ use crate::{
     topology::{
         report::{FillReport, Report},
         step::{Affected, Step},
-        surrendered::Leftovers,
+        surrendered::SurrenderedPartitions,
         trouble,
     },
 };
@@ -65,7 +65,7 @@ impl Handover {
             self.step.iter().flat_map(|step| &step.affected).find(|affected| affected.partition == partition);
         affected
             .zip(self.fills.get(&partition))
-            .is_some_and(|(affected, fill)| fill.complete().len() >= affected.needed(needed))
+            .is_some_and(|(affected, fill)| fill.drained().len() >= affected.needed(needed))
     }
 
     /// Works out what the ring configuration means for this node.
@@ -111,10 +111,10 @@ impl Handover {
     /// Whether a reader gets everything that this node ever applied to a partition as a home of the settled epoch, in
     /// any incarnation. That is so if the partition is sealed and complete. A damaged record makes the partition
     /// incomplete before it is removed.
-    pub(crate) fn gives_all(&self, node: &NodeView, partition: u16, whole: bool) -> bool {
+    pub(crate) fn gives_all(&self, node: &NodeView, partition: u16, complete: bool) -> bool {
         let loss = node.ring_config.change().is_some_and(|change| change.accept_loss);
 
-        node.verified && self.sealed.contains(&partition) && (loss || whole)
+        node.verified && self.sealed.contains(&partition) && (loss || complete)
     }
 
     /// A seal is durable.
@@ -149,11 +149,16 @@ impl Handover {
     }
 
     /// This node's part in the present step.
-    pub(crate) fn report(&self, node: &NodeView, leftovers: &Leftovers, completeness: &Completeness) -> Report {
+    pub(crate) fn report(
+        &self,
+        node: &NodeView,
+        surrendered: &SurrenderedPartitions,
+        completeness: &Completeness,
+    ) -> Report {
         let fill = |fill: &Fill| FillReport {
             partition: fill.partition,
             caught_up: fill.caught_up(),
-            complete: fill.complete(),
+            drained: fill.drained(),
         };
         let homes = || self.step.iter().flat_map(|step| step.of_home(node.me));
         let mut mine = homes().peekable();
@@ -167,7 +172,7 @@ impl Handover {
             lacking: homes().map(|affected| affected.partition).filter(lacks).collect(),
             fills: self.fills.values().map(fill).collect(),
             bytes: self.fetched,
-            leftovers: leftovers.len() as u32,
+            surrendered: surrendered.len() as u32,
             refilling: completeness.refilling() as u32,
             blocked: self.trouble(node),
         }

@@ -13,14 +13,14 @@ use crate::{
     topology::{
         handover::Handover,
         report::Report,
-        step_tracker::{Decision, StepProgress, Steward},
+        step_tracker::{Decision, StepProgress, StepTracker},
     },
 };
 
 /// The ring-change driver of one node.
 #[derive(Default)]
 pub(crate) struct ChangeDriver {
-    tracker: Steward,
+    tracker: StepTracker,
     ask_us: u64,
     ask_sealed_us: u64,
     next_ask: u64,
@@ -79,7 +79,7 @@ impl ChangeDriver {
             self.next_ask = 0;
         }
         let next = match decision {
-            Decision::Turn => node.ring_config.turn(),
+            Decision::SwitchEpoch => node.ring_config.switch_epoch(),
             Decision::Unseal => node.ring_config.unseal(),
             Decision::Wait | Decision::Seal => None,
         };
@@ -103,7 +103,7 @@ impl ChangeDriver {
         for id in step.involved() {
             if id != node.me && peers.reachable().contains(&id) && !out.is_asked(id, Asked::Report) {
                 let question = match decision {
-                    Decision::Seal | Decision::Turn => Question::Seal { version },
+                    Decision::Seal | Decision::SwitchEpoch => Question::Seal { version },
                     Decision::Wait | Decision::Unseal => Question::Report { version },
                 };
                 out.ask(id, Asked::Report, question);

@@ -12,7 +12,7 @@ pub struct FillReport {
     /// Old homes from which it has had everything once.
     pub caught_up: Vec<NodeId>,
     /// Old homes from which it has everything that they ever applied, because they had sealed.
-    pub complete: Vec<NodeId>,
+    pub drained: Vec<NodeId>,
 }
 
 /// A node's part in the present step.
@@ -32,7 +32,7 @@ pub struct Report {
     /// Bytes that it received for this step.
     pub bytes: u64,
     /// Surrendered partitions: it has records of them and is no home of them.
-    pub leftovers: u32,
+    pub surrendered: u32,
     /// Partitions of which it is a home and that are not filled yet.
     pub refilling: u32,
     /// Why it makes no progress, in a sentence. Empty if it does.
@@ -46,7 +46,7 @@ impl Report {
         for number in [self.version, self.incarnation, self.bytes] {
             out.extend_from_slice(&number.to_be_bytes());
         }
-        for number in [self.leftovers, self.refilling] {
+        for number in [self.surrendered, self.refilling] {
             out.extend_from_slice(&number.to_be_bytes());
         }
         out.push(self.sealed.into());
@@ -56,9 +56,9 @@ impl Report {
         out.extend_from_slice(&(self.lacking.len() as u32).to_be_bytes());
         self.lacking.iter().for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
         out.extend_from_slice(&(self.fills.len() as u32).to_be_bytes());
-        for FillReport { partition, caught_up, complete } in &self.fills {
+        for FillReport { partition, caught_up, drained } in &self.fills {
             out.extend_from_slice(&partition.to_be_bytes());
-            for nodes in [caught_up, complete] {
+            for nodes in [caught_up, drained] {
                 out.push(nodes.len() as u8);
                 nodes.iter().for_each(|node| out.extend_from_slice(&node.0.to_be_bytes()));
             }
@@ -73,7 +73,7 @@ impl Report {
     pub fn decode(bytes: &[u8]) -> Result<Report, Malformed> {
         let mut input = Input(bytes);
         let [version, incarnation, bytes] = [input.u64()?, input.u64()?, input.u64()?];
-        let [leftovers, refilling] = [input.u32()?, input.u32()?];
+        let [surrendered, refilling] = [input.u32()?, input.u32()?];
         let sealed = match input.take()? {
             [0] => false,
             [1] => true,
@@ -90,12 +90,12 @@ impl Report {
         let mut fills = Vec::new();
         for _ in 0..input.u32()? {
             let partition = u16::from_be_bytes(input.take()?);
-            fills.push(FillReport { partition, caught_up: input.nodes()?, complete: input.nodes()? });
+            fills.push(FillReport { partition, caught_up: input.nodes()?, drained: input.nodes()? });
         }
         if !input.0.is_empty() {
             return Err(Malformed("bytes after a report's end".into()));
         }
-        Ok(Report { version, incarnation, sealed, lacking, fills, bytes, leftovers, refilling, blocked })
+        Ok(Report { version, incarnation, sealed, lacking, fills, bytes, surrendered, refilling, blocked })
     }
 }
 

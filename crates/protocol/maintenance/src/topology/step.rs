@@ -92,7 +92,7 @@ pub fn sources_needed(needed: usize, homes: usize, lost: usize) -> usize {
 /// How many copies of partitions the remaining steps of a configuration's change make.
 pub fn copies(ring_config: &RingConfig) -> usize {
     let (mut ring_config, mut copies) = (ring_config.clone(), 0);
-    while let (Some(step), Some(next)) = (Step::of(0, &ring_config), ring_config.turn()) {
+    while let (Some(step), Some(next)) = (Step::of(0, &ring_config), ring_config.switch_epoch()) {
         copies += step.copies();
         ring_config = next;
     }

@@ -37,7 +37,7 @@ pub enum Decision {
     /// All gaining nodes have caught up, so the old homes have to seal.
     Seal,
     /// The step is done, so the epoch switches.
-    Turn,
+    SwitchEpoch,
     /// The step can't be done now, so the old homes serve again.
     Unseal,
 }
@@ -59,7 +59,7 @@ pub struct StepProgress {
 
 /// The reports on a step, and its deadlines.
 #[derive(Debug, Default)]
-pub struct Steward {
+pub struct StepTracker {
     version: u64,
     began: u64,
     /// Whether reports on the step are overdue.
@@ -70,7 +70,7 @@ pub struct Steward {
     pause_until: u64,
 }
 
-impl Steward {
+impl StepTracker {
     /// A node's report.
     pub fn on_report(&mut self, from: NodeId, report: Report) {
         self.reports.insert(from, report);
@@ -103,12 +103,12 @@ impl Steward {
         }
         let done = |all| step.affected.iter().all(|affected| self.is_done(step, affected, needed, all, alive));
         if done(true) {
-            return Decision::Turn;
+            return Decision::SwitchEpoch;
         }
         if done(false) {
             let enough = *self.enough_since.get_or_insert(now);
             if now.saturating_sub(enough) >= GRACE_US {
-                return Decision::Turn;
+                return Decision::SwitchEpoch;
             }
         }
         let caught_up = step.affected.iter().all(|affected| self.has_caught_up(step, affected, needed, alive));
@@ -162,7 +162,7 @@ impl Steward {
 
     /// Whether an old home is complete, so that copying everything from it gives everything that it ever acknowledged.
     /// A node that has not said so does not count.
-    fn is_whole(&self, step: &Step, affected: &Affected, id: NodeId) -> bool {
+    fn is_complete(&self, step: &Step, affected: &Affected, id: NodeId) -> bool {
         let says = |report: &Report| !report.lacking.contains(&affected.partition);
         affected.accept_loss || self.of(step, id).is_some_and(says)
     }
@@ -178,15 +178,15 @@ impl Steward {
         let (mut refilled, mut lost, mut gone) = (BTreeSet::new(), false, None);
         for affected in step.affected.iter().filter(|affected| !affected.gained.is_empty()) {
             let enough = affected.needed(needed);
-            let whole = |id: &&NodeId| self.is_whole(step, affected, **id);
-            if affected.sources.iter().filter(whole).count() >= enough {
+            let complete = |id: &&NodeId| self.is_complete(step, affected, **id);
+            if affected.sources.iter().filter(complete).count() >= enough {
                 continue;
             }
             let left = affected.sources.len();
             if left < enough {
                 gone.get_or_insert((affected.partition, left, enough));
             }
-            let says = |id: &&NodeId| alive.contains(id) && self.of(step, **id).is_some() && !whole(id);
+            let says = |id: &&NodeId| alive.contains(id) && self.of(step, **id).is_some() && !complete(id);
             refilled.extend(affected.sources.iter().filter(says));
             lost |= left < affected.old.len();
         }
@@ -203,8 +203,9 @@ impl Steward {
 
     fn has_caught_up(&self, step: &Step, affected: &Affected, needed: usize, alive: &BTreeSet<NodeId>) -> bool {
         let from = |id: &NodeId| alive.contains(id);
-        let whole = |id: &&NodeId| from(id) && (affected.gained.is_empty() || self.is_whole(step, affected, **id));
-        affected.sources.iter().filter(whole).count() >= affected.needed(needed)
+        let complete =
+            |id: &&NodeId| from(id) && (affected.gained.is_empty() || self.is_complete(step, affected, **id));
+        affected.sources.iter().filter(complete).count() >= affected.needed(needed)
             && affected.gained.iter().all(|gained| {
                 self.fill(step, *gained, affected.partition).is_some_and(|fill| {
                     affected.sources.iter().filter(|id| from(id)).all(|id| fill.caught_up.contains(id))
@@ -221,11 +222,11 @@ impl Steward {
         };
         let sealed = |id: &NodeId| self.of(step, *id).is_some_and(|report| report.sealed);
         // A home that is incomplete never gives everything.
-        let whole = |id: &NodeId| self.is_whole(step, affected, *id);
+        let complete = |id: &NodeId| self.is_complete(step, affected, *id);
         has(&sealed, &|_| true)
             && affected.gained.iter().all(|gained| {
                 self.fill(step, *gained, affected.partition)
-                    .is_some_and(|fill| has(&|id: &NodeId| fill.complete.contains(id), &whole))
+                    .is_some_and(|fill| has(&|id: &NodeId| fill.drained.contains(id), &complete))
             })
     }
 }

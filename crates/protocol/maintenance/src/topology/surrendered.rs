@@ -24,7 +24,7 @@ const RETRY_US: u64 = 500_000;
 
 /// How often the node looks for surrendered partitions, in microseconds. It also does so after each newer ring
 /// configuration.
-const LOOK_US: u64 = 2_000_000;
+const CHECK_US: u64 = 2_000_000;
 
 /// How many bytes the deletion of a record counts for. The record is read, and its deletion is written to the journal,
 /// the tree and a table.
@@ -32,7 +32,7 @@ const FORGET_BYTES: u64 = 1024;
 
 /// One surrendered partition.
 #[derive(Debug)]
-struct Leftover {
+struct Surrendered {
     /// Homes that may not have everything yet.
     lacking: BTreeSet<NodeId>,
     not_before: u64,
@@ -41,7 +41,7 @@ struct Leftover {
     fenced: u64,
 }
 
-impl Leftover {
+impl Surrendered {
     /// Whether a deletion is under way. What is compared meanwhile may be gone the next moment.
     fn is_forgetting(&self) -> bool {
         self.forgetting
@@ -49,15 +49,15 @@ impl Leftover {
 }
 
 /// The surrendered partitions of this node.
-pub(crate) struct Leftovers {
-    partitions: BTreeMap<u16, Leftover>,
-    next_look: u64,
+pub(crate) struct SurrenderedPartitions {
+    partitions: BTreeMap<u16, Surrendered>,
+    next_scan: u64,
     forget_max: usize,
 }
 
-impl Leftovers {
+impl SurrenderedPartitions {
     pub(crate) fn new(forget_max: usize) -> Self {
-        Self { partitions: BTreeMap::new(), next_look: 0, forget_max }
+        Self { partitions: BTreeMap::new(), next_scan: 0, forget_max }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -73,21 +73,21 @@ impl Leftovers {
     }
 
     pub(crate) fn is_deleting(&self, partition: u16) -> bool {
-        self.partitions.get(&partition).is_some_and(Leftover::is_forgetting)
+        self.partitions.get(&partition).is_some_and(Surrendered::is_forgetting)
     }
 
     /// The homes may have changed, so the handing over begins again. A deletion that is under way goes on.
     pub(crate) fn on_new_ring(&mut self) {
-        self.next_look = 0;
-        self.partitions.retain(|_, leftover| leftover.is_forgetting());
+        self.next_scan = 0;
+        self.partitions.retain(|_, entry| entry.is_forgetting());
     }
 
     /// Looks for surrendered partitions.
     pub(crate) fn scan(&mut self, node: &NodeView, handover: &Handover, at: &Situation<'_>) {
-        if at.now < self.next_look {
+        if at.now < self.next_scan {
             return;
         }
-        self.next_look = at.now.saturating_add(LOOK_US);
+        self.next_scan = at.now.saturating_add(CHECK_US);
         let ring_config = &node.ring_config;
         if !ring_config.takes_from(node.me) {
             // No node accepts these records any more, because they may be older than what was collected since.
@@ -101,29 +101,29 @@ impl Leftovers {
             }
             if with_tree(at.trees, partition.0, |tree| tree.root() != 0) {
                 let lacking = ring.preference_list(partition).into_iter().collect();
-                self.partitions.insert(partition.0, Leftover { lacking, not_before: 0, forgetting: false, fenced: 0 });
+                self.partitions
+                    .insert(partition.0, Surrendered { lacking, not_before: 0, forgetting: false, fenced: 0 });
             }
         }
     }
 
     pub(crate) fn due_pushes(&self, node: &NodeView, peers: &Peers, now: u64) -> Vec<Job> {
-        let ready = |leftover: &Leftover| leftover.not_before <= now && !leftover.forgetting;
-        // The records of a disk in doubt may be older than what was collected since.
-        let sure = !node.in_doubt;
-        let jobs =
-            self.partitions.iter().filter(|(_, leftover)| sure && ready(leftover)).flat_map(|(partition, leftover)| {
-                let homes = leftover.lacking.iter().filter(|id| peers.reachable().contains(id));
-                homes.map(|peer| Job { partition: *partition, peer: *peer, purpose: Purpose::Push, why: Why::Leftover })
-            });
+        let ready = |entry: &Surrendered| entry.not_before <= now && !entry.forgetting;
+        // The records of a quarantined disk may be older than what was collected since.
+        let sure = !node.quarantined;
+        let jobs = self.partitions.iter().filter(|(_, entry)| sure && ready(entry)).flat_map(|(partition, entry)| {
+            let homes = entry.lacking.iter().filter(|id| peers.reachable().contains(id));
+            homes.map(|peer| Job { partition: *partition, peer: *peer, purpose: Purpose::Push, why: Why::Surrendered })
+        });
         jobs.collect()
     }
 
     pub(crate) fn handed_over(&mut self, job: Job, ended: Ended, now: u64) {
-        let Some(leftover) = self.partitions.get_mut(&job.partition) else { return };
+        let Some(entry) = self.partitions.get_mut(&job.partition) else { return };
         if matches!(ended, Ended::Complete { .. }) {
-            leftover.lacking.remove(&job.peer);
+            entry.lacking.remove(&job.peer);
         } else {
-            leftover.not_before = now.saturating_add(RETRY_US);
+            entry.not_before = now.saturating_add(RETRY_US);
         }
     }
 
@@ -135,12 +135,12 @@ impl Leftovers {
         done: StoreDone,
         at: &Situation<'_>,
     ) {
-        let Some(leftover) = self.partitions.get_mut(&partition) else { return };
-        leftover.forgetting = false;
+        let Some(entry) = self.partitions.get_mut(&partition) else { return };
+        entry.forgetting = false;
         match done {
             StoreDone::Forgot { left: false } => drop(self.partitions.remove(&partition)),
             StoreDone::Forgot { left: true } => {}
-            _ => (leftover.not_before, leftover.fenced) = (at.now.saturating_add(RETRY_US), 0),
+            _ => (entry.not_before, entry.fenced) = (at.now.saturating_add(RETRY_US), 0),
         }
         // The partition is being filled again, or was given back to this node. The records that are left stay.
         let home = node.ring_config.ring().is_home(Partition(partition), node.me);
@@ -165,19 +165,19 @@ impl Leftovers {
         if node.adopting || !ring_config.ring().members().iter().all(|member| known(&member.id)) {
             return None;
         }
-        if self.partitions.values().any(Leftover::is_forgetting) {
+        if self.partitions.values().any(Surrendered::is_forgetting) {
             return None;
         }
-        let ready = |leftover: &Leftover| leftover.lacking.is_empty() && leftover.not_before <= at.now;
-        let next = self.partitions.iter().find(|(_, leftover)| ready(leftover)).map(|(partition, _)| *partition);
+        let ready = |entry: &Surrendered| entry.lacking.is_empty() && entry.not_before <= at.now;
+        let next = self.partitions.iter().find(|(_, entry)| ready(entry)).map(|(partition, _)| *partition);
         let (epoch, limit) = (ring_config.ring().epoch(), self.forget_max);
         let partition = next?;
         if !slices.take(Class::Forget, limit as u64 * FORGET_BYTES, at.now) {
             return None;
         }
-        let leftover = self.partitions.get_mut(&partition).expect("just seen");
-        leftover.forgetting = true;
-        let fenced = std::mem::replace(&mut leftover.fenced, epoch) == epoch;
+        let entry = self.partitions.get_mut(&partition).expect("just seen");
+        entry.forgetting = true;
+        let fenced = std::mem::replace(&mut entry.fenced, epoch) == epoch;
 
         if !fenced {
             out.store(Ticket::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, floor: 0 });

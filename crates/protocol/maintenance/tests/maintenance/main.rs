@@ -3,14 +3,14 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
 mod admin;
-mod doubt;
-mod looking;
 mod messages;
-mod old_copies;
+mod quarantine;
+mod quorum_read;
 mod registry;
 mod ring_changes;
-mod steward;
+mod rollback;
+mod step_tracker;
 mod store;
+mod throttle;
 mod tombstones;
 mod world;
-mod yielding;

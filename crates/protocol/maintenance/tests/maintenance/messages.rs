@@ -1,4 +1,4 @@
-//! Messages between keepers can be read back, and anything else is refused without harm.
+//! The messages of maintenance can be read back, and anything else is refused without harm.
 
 use bytes::Bytes;
 use dynamo_maintenance::tombstones::{Item, Items, RoundAsk, RoundReply, Stage};
@@ -12,15 +12,15 @@ fn voter(id: u128) -> Voter {
 }
 
 fn value() -> Value {
-    Value::first(vec![voter(1), voter(2)], b"charter".to_vec()).unwrap().next(vec![voter(1)], vec![]).unwrap()
+    Value::first(vec![voter(1), voter(2)], b"payload".to_vec()).unwrap().next(vec![voter(1)], vec![]).unwrap()
 }
 
 fn report() -> Report {
-    let fill = FillReport { partition: 9, caught_up: vec![NodeId(1), NodeId(2)], complete: vec![NodeId(2)] };
-    let fills = vec![fill.clone(), FillReport { partition: 10, complete: vec![], ..fill }];
+    let fill = FillReport { partition: 9, caught_up: vec![NodeId(1), NodeId(2)], drained: vec![NodeId(2)] };
+    let fills = vec![fill.clone(), FillReport { partition: 10, drained: vec![], ..fill }];
     let blocked = "the disk is full".to_owned();
     let lacking = vec![9, 300];
-    Report { version: 3, incarnation: 4, sealed: true, lacking, fills, bytes: 5, leftovers: 6, refilling: 7, blocked }
+    Report { version: 3, incarnation: 4, sealed: true, lacking, fills, bytes: 5, surrendered: 6, refilling: 7, blocked }
 }
 
 fn items() -> Items {
@@ -39,9 +39,9 @@ fn questions() -> Vec<Question> {
     vec![
         vote(register::Ask::Prepare),
         vote(register::Ask::Accept(value())),
-        vote(register::Ask::Look { newer_than: u64::MAX }),
+        vote(register::Ask::QuorumRead { newer_than: u64::MAX }),
         Question::Attest { incarnation: u64::MAX },
-        Question::Recall(Started { life: 1, generation: u64::MAX, lot: 3, found: 4, durable: 5 }),
+        Question::Boot(Started { incarnation: 1, boot: u64::MAX, nonce: 3, found: 4, durable: 5 }),
         Question::Pull { version: 9 },
         Question::Tell(value()),
         Question::Report { version: 1 },
@@ -72,8 +72,8 @@ fn answers() -> Vec<Answer> {
         Answer::Report(report()),
         Answer::Report(Report::default()),
         Answer::Roots(RootsReply::Digest { round: 1, epoch: 2, same: true }),
-        Answer::Recalled { mark: None, newest_life: 4 },
-        Answer::Recalled { mark: Some(Mark { generation: 1, lot: 2, durable: 3 }), newest_life: 4 },
+        Answer::BootNoted { mark: None, newest_incarnation: 4 },
+        Answer::BootNoted { mark: Some(Mark { boot: 1, nonce: 2, durable: 3 }), newest_incarnation: 4 },
         Answer::Round(reply()),
         Answer::Round(RoundReply { done: false, more: true, partitions: [].into(), ..reply() }),
         Answer::Collected { changed: 9 },
@@ -82,7 +82,7 @@ fn answers() -> Vec<Answer> {
 }
 
 #[test]
-fn what_is_written_can_be_read() {
+fn messages_round_trip() {
     for question in questions() {
         assert_eq!(Question::decode(&question.encode().into()), Ok(question));
     }
@@ -92,7 +92,7 @@ fn what_is_written_can_be_read() {
 }
 
 #[test]
-fn what_is_cut_short_or_goes_on_is_refused() {
+fn truncated_and_overlong_messages_are_refused() {
     let questions = questions().into_iter().map(|question| question.encode());
     for bytes in questions {
         for length in 0..bytes.len() {
@@ -114,7 +114,7 @@ fn what_is_cut_short_or_goes_on_is_refused() {
 /// The message has as many answers as its list is long. If it is cut at the end it is a shorter list, which the asking
 /// node refuses.
 #[test]
-fn what_a_home_has_can_be_read() {
+fn held_answers_round_trip() {
     let held = Answer::Held { version: 5, same: vec![true, false, true] };
     let bytes = held.encode();
     assert_eq!(Answer::decode(&bytes.clone().into()), Ok(held));

@@ -1,7 +1,7 @@
 //! Which nodes may vote as first members, and what a failing disk does to votes and changes.
 
 use dynamo_maintenance::ChangeError;
-use dynamo_maintenance::consensus::registry::{Kept, LIVES_KEY, Registry, RegistryEffect, STATE_KEY, Write};
+use dynamo_maintenance::consensus::registry::{INCARNATIONS_KEY, Kept, Registry, RegistryEffect, STATE_KEY, Write};
 use dynamo_ring::register::{Answer, Ask, Ballot, Request, Voter};
 use dynamo_ring::ring_config::RingConfig;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
@@ -55,54 +55,55 @@ fn a_first_member_votes_once_a_majority_of_the_others_noted_its_disk_first() {
     let told = effects(|effects| registry.on_attested(NodeId(4), 70, effects));
     assert!(registry.votes());
     // The node finds this on its disk after a restart.
-    let lives = put(&told, LIVES_KEY).map(|(_, value)| value);
-    let again = self::registry(5, &Kept { lives, ..Kept::default() });
+    let incarnations = put(&told, INCARNATIONS_KEY).map(|(_, value)| value);
+    let again = self::registry(5, &Kept { incarnations, ..Kept::default() });
     assert!(again.votes() && again.to_admit().is_none());
 }
 
 #[test]
-fn a_new_life_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_one() {
+fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_one() {
     let mut old = registry(3, &Kept::default());
     effects(|effects| old.on_attested(NodeId(2), 70, effects));
-    let lives = put(&effects(|effects| old.on_attested(NodeId(3), 70, effects)), LIVES_KEY).map(|(_, value)| value);
+    let incarnations =
+        put(&effects(|effects| old.on_attested(NodeId(3), 70, effects)), INCARNATIONS_KEY).map(|(_, value)| value);
     let state =
         put(&effects(|effects| old.on_vote(1, prepare(FOUNDER, 9), effects)), STATE_KEY).map(|(_, value)| value);
-    let kept = Kept { lives, state, ..Kept::default() };
+    let kept = Kept { incarnations, state, ..Kept::default() };
     assert!(registry(3, &kept).votes());
     let mut new = Registry::new(NodeId(1), 71, &first(3), &kept).unwrap();
     assert!(!new.votes());
     // The nodes that noted the old incarnation say so, and the new one has to be admitted.
     effects(|effects| new.on_attested(NodeId(2), 70, effects));
-    assert_eq!((new.first_life(), new.to_admit()), (Some(70), Some(71)));
+    assert_eq!((new.first_incarnation(), new.to_admit()), (Some(70), Some(71)));
     let told = effects(|effects| new.on_vote(5, prepare(FOUNDER, 3), effects));
     let [RegistryEffect::Voted { reply, .. }] = &told[..] else { panic!("{told:?}") };
     assert!(matches!(reply.answer, Answer::Elsewhere { me } if me.incarnation == 71));
     // What the node noted about others is valid for each incarnation of its own disk.
     let noted = effects(|effects| old.on_attest(NodeId(2), 8, 41, effects));
-    let kept = Kept { lives: put(&noted, LIVES_KEY).map(|(_, value)| value), ..Kept::default() };
+    let kept = Kept { incarnations: put(&noted, INCARNATIONS_KEY).map(|(_, value)| value), ..Kept::default() };
     let mut new = Registry::new(NodeId(1), 71, &first(3), &kept).unwrap();
     let told = effects(|effects| new.on_attest(NodeId(2), 3, 42, effects));
     assert_eq!(told, [RegistryEffect::Attested { call: 3, incarnation: 41 }]);
 }
 
 #[test]
-fn a_later_life_never_votes_as_the_first_and_asks_to_be_admitted() {
+fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
     let mut registry = registry(3, &Kept::default());
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
     effects(|effects| registry.on_attested(NodeId(3), 69, effects));
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
     assert!(!registry.votes());
-    assert_eq!((registry.to_admit(), registry.first_life()), (Some(70), Some(69)));
+    assert_eq!((registry.to_admit(), registry.first_incarnation()), (Some(70), Some(69)));
     let told = effects(|effects| registry.on_vote(5, prepare(FOUNDER, 3), effects));
     let [RegistryEffect::Voted { call: 5, reply }] = &told[..] else { panic!("{told:?}") };
     assert!(matches!(reply.answer, Answer::Elsewhere { .. }));
 }
 
 #[test]
-fn a_node_notes_one_life_of_another_and_says_so_once_its_disk_does() {
+fn a_node_notes_one_incarnation_of_another_and_says_so_once_its_disk_does() {
     let mut registry = registry(3, &Kept::default());
     let told = effects(|effects| registry.on_attest(NodeId(2), 8, 41, effects));
-    let (write, lives) = put(&told, LIVES_KEY).unwrap();
+    let (write, incarnations) = put(&told, INCARNATIONS_KEY).unwrap();
     assert_eq!(told.len(), 1);
     // The next incarnation of that disk asks meanwhile.
     assert!(effects(|effects| registry.on_attest(NodeId(2), 9, 42, effects)).is_empty());
@@ -110,19 +111,19 @@ fn a_node_notes_one_life_of_another_and_says_so_once_its_disk_does() {
     let attested = |call| RegistryEffect::Attested { call, incarnation: 41 };
     assert_eq!(told, [attested(8), attested(9)]);
     // This holds after a restart, too.
-    let mut again = self::registry(3, &Kept { lives: Some(lives), ..Kept::default() });
+    let mut again = self::registry(3, &Kept { incarnations: Some(incarnations), ..Kept::default() });
     assert_eq!(effects(|effects| again.on_attest(NodeId(2), 1, 43, effects)), [attested(1)]);
 }
 
 #[test]
-fn a_node_alone_needs_nobody() {
+fn a_single_node_needs_no_attestation() {
     let mut registry = registry(1, &Kept::default());
     effects(|effects| registry.on_time(S, 1, effects));
     assert!(registry.votes());
 }
 
 #[test]
-fn a_promise_is_told_when_it_is_on_disk_and_not_at_all_when_that_fails() {
+fn a_promise_is_sent_only_once_it_is_durable() {
     let mut registry = registry(1, &Kept::default());
     effects(|effects| registry.on_time(S, 1, effects));
     let told = effects(|effects| registry.on_vote(1, prepare(FOUNDER, 5), effects));
@@ -166,12 +167,12 @@ fn a_change_ends_with_a_reason_when_the_disk_or_the_others_fail() {
 }
 
 #[test]
-fn damaged_values_on_the_disk_are_told_and_nothing_is_voted_on() {
+fn damaged_values_on_the_disk_are_reported_and_nothing_is_voted_on() {
     let damage = Some(bytes::Bytes::from_static(b"rubbish"));
     for kept in [
         Kept { state: damage.clone(), ..Kept::default() },
         Kept { known: damage.clone(), ..Kept::default() },
-        Kept { lives: damage.clone(), ..Kept::default() },
+        Kept { incarnations: damage.clone(), ..Kept::default() },
     ] {
         let error = Registry::new(NodeId(1), 70, &first(3), &kept).err().expect("it is damaged");
         assert!(error.contains("nothing was changed"), "{error}");

@@ -9,9 +9,9 @@ fn stays(except: &[u128], of: u128) -> Vec<dynamo_ring::Member> {
 }
 
 #[test]
-fn a_founded_cluster_votes_and_is_whole() {
+fn a_founded_cluster_votes_and_is_complete() {
     let mut world = World::new(1, 3);
-    world.run_until(10 * S, "all vote and are whole", |world| {
+    world.run_until(10 * S, "all vote and are complete", |world| {
         (1..=3).all(|number| {
             world.maintenance(number).is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
         })
@@ -21,7 +21,7 @@ fn a_founded_cluster_votes_and_is_whole() {
 }
 
 #[test]
-fn a_node_joins_in_steps_and_the_others_let_go_of_what_it_got() {
+fn a_node_joins_in_steps_and_the_old_homes_delete_what_they_surrendered() {
     let mut world = World::new(2, 4);
     world.run_for(2 * S);
     world.add(5);
@@ -38,7 +38,7 @@ fn a_node_joins_in_steps_and_the_others_let_go_of_what_it_got() {
 }
 
 #[test]
-fn a_step_does_not_turn_while_the_gaining_node_is_cut_off_from_what_was_sealed() {
+fn the_epoch_does_not_switch_while_the_gaining_node_is_cut_off_from_sealed_homes() {
     let mut world = World::new(9, 4);
     world.run_for(3 * S);
     world.add(5);
@@ -49,7 +49,7 @@ fn a_step_does_not_turn_while_the_gaining_node_is_cut_off_from_what_was_sealed()
     };
     let end = world.now + 30 * S;
     while !sealed(&world) {
-        assert!(world.now < end, "nobody sealed\n{}", world.describe());
+        assert!(world.now < end, "no node sealed\n{}", world.describe());
         world.run_for(200);
     }
     assert_eq!(world.newest().ring().epoch(), 1);
@@ -80,7 +80,7 @@ fn a_node_leaves_and_holds_nothing_then() {
 }
 
 #[test]
-fn a_change_is_taken_back_half_way() {
+fn a_change_is_cancelled_half_way() {
     let mut world = World::new(4, 4);
     world.run_for(2 * S);
     let before = world.newest().ring().clone();
@@ -128,12 +128,12 @@ fn one_dead_and_one_empty(seed: u64) -> World {
 }
 
 #[test]
-fn a_home_that_is_not_whole_is_no_source_and_the_change_says_that_it_waits_for_it() {
+fn a_home_that_is_not_complete_is_no_source_and_the_change_says_that_it_waits_for_it() {
     for seed in 0..4 {
         let mut world = one_dead_and_one_empty(200 + seed);
         world.propose(1, 7, stays(&[4], 5), vec![id(4)], 1);
         world.run_for(10 * S);
-        assert_eq!(world.newest().ring().epoch(), 1, "it turned: {}", world.describe());
+        assert_eq!(world.newest().ring().epoch(), 1, "the epoch switched: {}", world.describe());
         let why = waits_for(&world);
         assert!(why.contains("waiting for n2, which is being refilled") && why.contains("--accept-loss"), "{why}");
         let sealed =
@@ -205,7 +205,7 @@ fn a_disk_that_takes_no_fence_is_left_alone_for_a_while() {
 
 /// The node refuses all requests of the present epoch, and no other node knows of a newer one.
 #[test]
-fn a_node_that_crashed_between_fencing_and_keeping_serves_again() {
+fn a_node_that_crashed_between_fencing_and_storing_serves_again() {
     let mut world = World::new(12, 3);
     world.run_for(3 * S);
     assert_eq!(world.newest().ring().epoch(), 1);
@@ -219,7 +219,7 @@ fn a_node_that_crashed_between_fencing_and_keeping_serves_again() {
 
 /// Two old homes are left of what moves, and the step needs both. The one that drives the step counts, too.
 #[test]
-fn who_drives_a_step_counts_as_sealed_itself() {
+fn the_driver_of_a_step_counts_its_own_seal() {
     let mut world = World::new(10, 5);
     world.add(6);
     world.run_for(3_000_000);
@@ -239,13 +239,13 @@ fn who_drives_a_step_counts_as_sealed_itself() {
 }
 
 #[test]
-fn an_emptied_disk_is_filled_and_votes_again_under_its_new_life() {
+fn an_emptied_disk_is_filled_and_votes_again_under_its_new_incarnation() {
     let mut world = World::new(6, 3);
     world.run_for(3 * S);
     world.wipe(2, S);
     world.run_for(S + S / 400);
     assert!(world.maintenance(2).is_some_and(|maintenance| !maintenance.votes() && maintenance.refilling() > 0));
-    world.run_until(60 * S, "it is whole and votes", |world| {
+    world.run_until(60 * S, "it is complete and votes", |world| {
         world.settled()
             && world.maintenance(2).is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
     });
@@ -255,12 +255,12 @@ fn an_emptied_disk_is_filled_and_votes_again_under_its_new_life() {
 }
 
 #[test]
-fn a_damaged_record_is_had_again_and_strict_reads_are_refused_meanwhile() {
+fn a_damaged_record_is_fetched_again_and_strict_reads_are_refused_meanwhile() {
     let mut world = World::new(8, 3);
     world.run_for(3 * S);
     assert!(world.damage(2));
     assert_eq!(world.maintenance(2).map(dynamo_maintenance::Maintenance::refilling), Some(1));
-    world.run_until(20 * S, "it is whole again", World::settled);
+    world.run_until(20 * S, "it is complete again", World::settled);
     world.clients = false;
     world.run_until(20 * S, "all homes are equal", World::equal);
     world.check_nothing_lost();
@@ -292,8 +292,8 @@ fn setting(name: &str, default: u64) -> u64 {
 
 /// Joins, leaves, removals, cancellations, crashes, wiped disks and cuts, at random moments.
 #[test]
-fn whatever_happens_no_acknowledged_write_is_lost_and_strict_reads_see_them() {
-    let (seeds, from) = (setting("KEEPER_SEEDS", 10), setting("KEEPER_FROM", 0));
+fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them() {
+    let (seeds, from) = (setting("MAINTENANCE_SEEDS", 10), setting("MAINTENANCE_FROM", 0));
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = World::new(1000 + seed, 4);

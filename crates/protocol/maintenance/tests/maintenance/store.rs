@@ -1,4 +1,4 @@
-//! What is asked of the store, and what the keeper is told about it: several operations as one, and nonsense of peers.
+//! What is asked of the store, and what maintenance is told about it: several operations as one, and nonsense of peers.
 
 use bytes::Bytes;
 use dynamo_maintenance::store::{Asked, Task};
@@ -45,7 +45,7 @@ fn a_merge_is_one_operation_a_record_and_ends_with_the_last() {
 }
 
 #[test]
-fn what_a_peer_sends_that_is_no_record_of_the_partition_is_counted_as_refused() {
+fn a_record_outside_the_partition_counts_as_refused() {
     let nonsense = Record { key: b"x".to_vec().into(), set: Bytes::new(), digest: 0 };
     let elsewhere = record(&key(4, b"a"));
     let (mut task, asked) = merge(vec![nonsense.clone(), record(&key(3, b"a")), elsewhere]).unwrap();
@@ -58,7 +58,7 @@ fn what_a_peer_sends_that_is_no_record_of_the_partition_is_counted_as_refused() 
 }
 
 #[test]
-fn what_stops_a_merge_is_told_before_what_was_refused() {
+fn a_fatal_merge_error_takes_priority_over_refused_records() {
     let two = || merge(vec![record(&key(3, b"a")), record(&key(3, b"b"))]).unwrap().0;
     for (error, refusal) in
         [(StoreError::DiskFull, MergeRefusal::DiskFull), (StoreError::Overloaded, MergeRefusal::Failed)]
@@ -70,7 +70,7 @@ fn what_stops_a_merge_is_told_before_what_was_refused() {
 }
 
 #[test]
-fn a_collection_counts_what_went_and_fails_as_a_whole() {
+fn a_collection_counts_removals_and_fails_if_one_operation_fails() {
     let item = |name: &[u8]| Item { key: key(3, name).as_bytes().clone(), digest: 5 };
     let begin = |items| Task::begin(StoreAsk::Collect { partition: 3, items, retired: [].into() }, 0, mode);
     let (mut task, asked) = begin(vec![item(b"a"), item(b"b")]).unwrap();

@@ -25,7 +25,7 @@ fn ends_clean(world: &mut World, what: &str) {
 }
 
 #[test]
-fn tombstones_go_while_writes_go_on_and_an_idle_cluster_turns_no_epoch() {
+fn tombstones_go_while_writes_go_on_and_an_idle_cluster_switches_no_epoch() {
     let mut world = opened(1, 4, 200);
     world.run_until(60 * S, "something is collected under load", |world| world.deletes.collected > 100);
     ends_clean(&mut world, "after load");
@@ -48,7 +48,7 @@ fn a_member_that_does_not_answer_is_waited_for_and_named() {
     world.run_for(20 * S);
     let before = world.deletes.collected;
     world.run_for(40 * S);
-    assert_eq!(world.deletes.collected, before, "it may have what nobody else has");
+    assert_eq!(world.deletes.collected, before, "it may have what no other node has");
     assert!(world.maintenance(1).unwrap().collecting().waiting_for.contains(&id(down)));
     world.revive(down);
     ends_clean(&mut world, "it is back");
@@ -83,30 +83,30 @@ fn a_node_that_was_removed_and_returns_after_all_was_collected_brings_nothing_ba
         world.revive(4);
         world.run_for(60 * S);
         assert_eq!(world.version(4), world.version(1), "it has heard of the ring");
-        assert!(world.hints(4) > 0, "nobody took them");
+        assert!(world.hints(4) > 0, "no node took them");
         assert_eq!(world.tombstones().0, 0);
         assert!(world.equal());
     }
 }
 
 #[test]
-fn who_leaves_is_waited_for_until_it_holds_nothing_and_its_names_go_from_the_records() {
+fn a_node_that_leaves_is_waited_for_until_it_holds_nothing_and_its_names_go_from_the_records() {
     let mut world = opened(5, 5, 100);
     world.run_for(6 * S);
-    let life = world.life_of(5);
-    assert!(world.names_of(5, life) > 0);
+    let incarnation = world.incarnation_of(5);
+    assert!(world.names_of(5, incarnation) > 0);
     world.propose(1, 7, (1..=4).map(member).collect(), vec![], 2);
     world.run_until(60 * S, "it has left", |world| world.newest().ring().member(id(5)).is_none());
     world.run_until(60 * S, "it is released", |world| world.newest().leavers().is_empty());
     assert_eq!((world.records(5), world.hints(5)), (0, 0));
     world.kill(5);
     ends_clean(&mut world, "after the leave");
-    world.run_until(60 * S, "its names are gone", |world| world.names_of(5, life) == 0);
+    world.run_until(60 * S, "its names are gone", |world| world.names_of(5, incarnation) == 0);
     assert!(world.deletes.pruned > 0);
 }
 
 #[test]
-fn a_join_that_was_taken_back_is_waited_for_until_its_copies_are_gone() {
+fn a_join_that_was_cancelled_is_waited_for_until_its_copies_are_gone() {
     let mut world = opened(6, 4, 100);
     world.run_for(3 * S);
     world.add(5);
@@ -123,7 +123,7 @@ fn a_join_that_was_taken_back_is_waited_for_until_its_copies_are_gone() {
 }
 
 /// Runs until all members have promised and the register is asked to switch the epoch.
-fn at_the_turn(seed: u64) -> World {
+fn at_the_switch(seed: u64) -> World {
     let mut world = opened(seed, 4, 100);
     let end = world.now + 60 * S;
     while world.maintenance(1).unwrap().collecting().stage != "turning the epoch" {
@@ -143,17 +143,17 @@ fn removes_nothing(world: &mut World) {
 
 /// The hint's second copy may be on its way under the new epoch.
 #[test]
-fn a_hint_that_came_and_went_while_the_epoch_turned_takes_the_promise_back() {
-    let mut world = at_the_turn(8);
+fn a_hint_that_came_and_went_while_the_epoch_switched_takes_the_promise_back() {
+    let mut world = at_the_switch(8);
     world.hints_come_and_go(3);
     removes_nothing(&mut world);
-    assert_eq!(world.newest().ring().epoch(), 2, "the epoch was turned in vain");
+    assert_eq!(world.newest().ring().epoch(), 2, "the epoch was switched in vain");
     ends_clean(&mut world, "the next round");
 }
 
 #[test]
-fn what_a_member_said_before_it_was_started_again_is_void() {
-    let mut world = at_the_turn(9);
+fn a_restart_voids_a_members_replies() {
+    let mut world = at_the_switch(9);
     world.crash(3, 1000);
     removes_nothing(&mut world);
     ends_clean(&mut world, "the next round");
@@ -168,8 +168,8 @@ fn setting(name: &str, default: u64) -> u64 {
 /// Crashes, cuts, joins, leaves, lost and stuck messages, and a wiped disk, while rounds follow each other as fast as
 /// they can.
 #[test]
-fn whatever_happens_tombstones_go_and_nothing_deleted_returns() {
-    let (seeds, from) = (setting("KEEPER_SEEDS", 6), setting("KEEPER_FROM", 0));
+fn under_random_faults_tombstones_go_and_nothing_deleted_returns() {
+    let (seeds, from) = (setting("MAINTENANCE_SEEDS", 6), setting("MAINTENANCE_FROM", 0));
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = opened(7000 + seed, 5, 60 + 20 * (seed % 5));

@@ -78,15 +78,15 @@ impl Acceptor {
             return effects.push(AcceptorEffect::Reply { call, reply });
         }
         let furthest = self.state.promised.counter.saturating_add(RAISE_MAX);
-        let looks = matches!(ask, Ask::Look { .. });
-        let credible = looks || (1..=furthest).contains(&ballot.counter);
+        let quorum_reads = matches!(ask, Ask::QuorumRead { .. });
+        let credible = quorum_reads || (1..=furthest).contains(&ballot.counter);
         if !credible || self.waiting.len() >= Self::WAITING_MAX {
             return;
         }
         let answer = match ask {
             // A read writes nothing. But what it reports may count as accepted, so that has to be on disk, like any
             // answer.
-            Ask::Look { newer_than } => {
+            Ask::QuorumRead { newer_than } => {
                 let newer = |accepted: &Accepted| accepted.value.version() > newer_than;
                 Answer::Seen { accepted: self.state.accepted.clone().filter(newer) }
             }

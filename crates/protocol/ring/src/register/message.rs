@@ -34,7 +34,7 @@ pub enum Ask {
     Accept(Value),
     /// Report what was accepted last, if that is newer. The voter promises nothing, and the ballot only names the
     /// question.
-    Look {
+    QuorumRead {
         /// Newer than this version.
         newer_than: u64,
     },
@@ -66,7 +66,7 @@ pub enum Answer {
         /// That later attempt.
         promised: Ballot,
     },
-    /// The answer to [`Ask::Look`].
+    /// The answer to [`Ask::QuorumRead`].
     Seen {
         /// What the voter accepted last, if that is newer than the version that the question named.
         accepted: Option<Accepted>,

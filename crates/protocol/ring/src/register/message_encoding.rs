@@ -28,7 +28,7 @@ impl Request {
                 out.push(1);
                 put_bytes(&mut out, &value.encode());
             }
-            Ask::Look { newer_than } => {
+            Ask::QuorumRead { newer_than } => {
                 out.push(2);
                 out.extend_from_slice(&newer_than.to_be_bytes());
             }
@@ -46,7 +46,7 @@ impl Request {
         let ask = match input.take()? {
             [0] => Ask::Prepare,
             [1] => Ask::Accept(Value::decode(input.bytes()?)?),
-            [2] => Ask::Look { newer_than: input.number()? },
+            [2] => Ask::QuorumRead { newer_than: input.number()? },
             _ => return Err(RegisterError::Malformed("an unknown question")),
         };
         input.end()?;

@@ -98,6 +98,6 @@ pub use error::RegisterError;
 pub use message::{Accepted, Answer, Ask, Reply, Request};
 pub use outcome::Outcome;
 pub use proposer::{Change, Proposer, ProposerEffect};
-pub use reading::{Glimpse, Reading};
+pub use reading::{ReadOutcome, Reading};
 pub use state::State;
 pub use value::{PAYLOAD_BYTES_MAX, Value};

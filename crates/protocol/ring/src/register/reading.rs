@@ -20,7 +20,7 @@ use super::{
 
 /// What the answers so far say.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Glimpse {
+pub enum ReadOutcome {
     /// The known value was the register's at some moment since the read began, and no newer value was chosen before
     /// that.
     Newest,
@@ -78,7 +78,7 @@ impl Reading {
     }
 
     fn question(&self, to: Voter, known: &Value) -> Request {
-        Request { to, ballot: self.name, ask: Ask::Look { newer_than: known.version() } }
+        Request { to, ballot: self.name, ask: Ask::QuorumRead { newer_than: known.version() } }
     }
 
     /// A voter's answer. Returns false if it belongs to another question or does not count.
@@ -96,16 +96,16 @@ impl Reading {
 
     /// What the answers say about the value that is known now. It may have become newer since the voters were asked. A
     /// voter that had nothing newer than an older value has nothing newer than this one.
-    pub fn look(&self, known: &Value) -> Glimpse {
+    pub fn outcome(&self, known: &Value) -> ReadOutcome {
         let lacks = |voter: &&Voter| self.said.get(voter).is_some_and(|said| !is_newer(said.as_ref(), known));
         let (lacking, needed) = (known.voters().iter().filter(lacks).count(), majority(known.voters().len()));
         if lacking >= needed {
-            return Glimpse::Newest;
+            return ReadOutcome::Newest;
         }
         match self.found(known) {
-            Some(found) if self.is_chosen(found) => Glimpse::Chosen(found.value.clone()),
-            Some(_) => Glimpse::HalfDone,
-            None => Glimpse::Waiting { answered: lacking, needed, of: known.voters().len() },
+            Some(found) if self.is_chosen(found) => ReadOutcome::Chosen(found.value.clone()),
+            Some(_) => ReadOutcome::HalfDone,
+            None => ReadOutcome::Waiting { answered: lacking, needed, of: known.voters().len() },
         }
     }
 

@@ -1,6 +1,6 @@
 //! The encoding of a ring configuration ([`RingConfig`]): the payload of the register.
 //!
-//! `'C' | format u8 | ring | lives | gone | 0 or (1 | change) | barrier | leavers | check 8`. A ring is its own
+//! `'C' | format u8 | ring | incarnations | gone | 0 or (1 | change) | barrier | leavers | check 8`. A ring is its own
 //! encoding with a length u32 before it. Lists have a count before them, and numbers are big-endian. The check is the
 //! first half of the MD5 of everything before it. Decoding never panics, and never allocates memory because of a count
 //! alone.
@@ -43,7 +43,7 @@ impl RingConfig {
         let ring = self.ring.encode();
         out.extend_from_slice(&(ring.len() as u32).to_be_bytes());
         out.extend_from_slice(&ring);
-        put_lives(&mut out, &self.lives);
+        put_incarnations(&mut out, &self.incarnations);
         out.extend_from_slice(&(self.gone.len() as u32).to_be_bytes());
         for Gone { id, incarnation } in &self.gone {
             out.extend_from_slice(&id.0.to_be_bytes());
@@ -85,7 +85,7 @@ impl RingConfig {
         let (ring, rest) = input.0.split_at_checked(length).ok_or(RingConfigError::Malformed("it ends too early"))?;
         input.0 = rest;
         let ring = Ring::decode(ring)?;
-        let lives = lives(&mut input)?;
+        let incarnations = incarnations(&mut input)?;
         let mut gone = BTreeSet::new();
         for _ in 0..u32::from_be_bytes(take(&mut input)?) {
             gone.insert(Gone { id: id(&mut input)?, incarnation: u64::from_be_bytes(take(&mut input)?) });
@@ -110,13 +110,13 @@ impl RingConfig {
         if !input.0.is_empty() {
             return Err(RingConfigError::Malformed("bytes after its end"));
         }
-        let ring_config = RingConfig { ring, lives, gone, change, barrier, leavers };
+        let ring_config = RingConfig { ring, incarnations, gone, change, barrier, leavers };
         // Later code relies on every step making a ring, so all steps are checked here.
         let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {
             let moves = change.steps.first().ok_or(RingConfigError::Malformed("a change without steps"))?;
             walker.after(change, moves, change.steps.len() == 1)?;
-            walker = walker.turn().expect("there is a change");
+            walker = walker.switch_epoch().expect("there is a change");
         }
         Ok(ring_config)
     }
@@ -143,7 +143,7 @@ fn put_change(out: &mut Vec<u8>, change: &RingChange) {
     }
     out.extend_from_slice(&(change.lost.len() as u16).to_be_bytes());
     change.lost.iter().for_each(|id| out.extend_from_slice(&id.0.to_be_bytes()));
-    put_lives(out, &change.lives);
+    put_incarnations(out, &change.incarnations);
     out.push(change.cancelled.into());
 }
 
@@ -156,26 +156,26 @@ fn change(input: &mut Input<'_>) -> Result<RingChange, RingConfigError> {
     let (members, origin) = (members(input)?, members(input)?);
     let (steps, undo) = (steps(input)?, steps(input)?);
     let lost = (0..u16::from_be_bytes(take(input)?)).map(|_| id(input)).collect::<Result<_, _>>()?;
-    let lives = lives(input)?;
+    let incarnations = incarnations(input)?;
     let cancelled = match take(input)? {
         [0] => false,
         [1] => true,
         _ => return Err(RingConfigError::Malformed("neither taken back nor not")),
     };
-    Ok(RingChange { id: number, what, members, steps, undo, origin, lost, accept_loss: false, lives, cancelled })
+    Ok(RingChange { id: number, what, members, steps, undo, origin, lost, accept_loss: false, incarnations, cancelled })
 }
 
-fn put_lives(out: &mut Vec<u8>, lives: &BTreeMap<NodeId, u64>) {
-    out.extend_from_slice(&(lives.len() as u16).to_be_bytes());
-    for (id, life) in lives {
+fn put_incarnations(out: &mut Vec<u8>, incarnations: &BTreeMap<NodeId, u64>) {
+    out.extend_from_slice(&(incarnations.len() as u16).to_be_bytes());
+    for (id, incarnation) in incarnations {
         out.extend_from_slice(&id.0.to_be_bytes());
-        out.extend_from_slice(&life.to_be_bytes());
+        out.extend_from_slice(&incarnation.to_be_bytes());
     }
 }
 
-fn lives(input: &mut Input<'_>) -> Result<BTreeMap<NodeId, u64>, RingConfigError> {
-    let life = |input: &mut Input<'_>| Ok((id(input)?, u64::from_be_bytes(take(input)?)));
-    (0..u16::from_be_bytes(take(input)?)).map(|_| life(input)).collect()
+fn incarnations(input: &mut Input<'_>) -> Result<BTreeMap<NodeId, u64>, RingConfigError> {
+    let incarnation = |input: &mut Input<'_>| Ok((id(input)?, u64::from_be_bytes(take(input)?)));
+    (0..u16::from_be_bytes(take(input)?)).map(|_| incarnation(input)).collect()
 }
 
 fn members(input: &mut Input<'_>) -> Result<Vec<Member>, RingConfigError> {

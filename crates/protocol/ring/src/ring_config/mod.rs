@@ -66,7 +66,7 @@ pub struct Proposed {
     /// An administrator has accepted the loss of writes that only those members, or incomplete homes, had.
     pub accept_loss: bool,
     /// The incarnation of each node that joins or leaves.
-    pub lives: BTreeMap<NodeId, u64>,
+    pub incarnations: BTreeMap<NodeId, u64>,
 }
 
 /// A change under way.
@@ -89,7 +89,7 @@ pub struct RingChange {
     /// An administrator has accepted the loss of writes that only those members, or incomplete homes, had.
     pub accept_loss: bool,
     /// The incarnation of each node that joins or leaves.
-    pub lives: BTreeMap<NodeId, u64>,
+    pub incarnations: BTreeMap<NodeId, u64>,
     /// Whether the change is being taken back.
     pub cancelled: bool,
 }
@@ -100,7 +100,7 @@ pub struct RingConfig {
     ring: Ring,
     /// The incarnation of each member's disk. Missing are the members that the configuration file named and whose first
     /// disk is not known to be lost. They vote under incarnation 0.
-    lives: BTreeMap<NodeId, u64>,
+    incarnations: BTreeMap<NodeId, u64>,
     gone: BTreeSet<Gone>,
     change: Option<RingChange>,
     barrier: Barrier,
@@ -110,8 +110,8 @@ pub struct RingConfig {
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
-        let (lives, gone, barrier, leavers) = Default::default();
-        RingConfig { ring, lives, gone, change: None, barrier, leavers }
+        let (incarnations, gone, barrier, leavers) = Default::default();
+        RingConfig { ring, incarnations, gone, change: None, barrier, leavers }
     }
 
     /// The settled ring.
@@ -168,7 +168,7 @@ impl RingConfig {
 
     /// The incarnation under which a node votes, if it is a member.
     pub fn voter(&self, id: NodeId) -> Option<Voter> {
-        self.ring.member(id).map(|_| Voter { id, incarnation: self.lives.get(&id).copied().unwrap_or(0) })
+        self.ring.member(id).map(|_| Voter { id, incarnation: self.incarnations.get(&id).copied().unwrap_or(0) })
     }
 
     /// The voters on the next version: the members of the settled ring.
@@ -190,27 +190,27 @@ impl RingConfig {
         if let Some(change) = &self.change {
             return Err(RingConfigError::UnderWay { id: change.id, what: change.what.clone() });
         }
-        let Proposed { what, mut members, steps, lost, accept_loss, lives } = proposed;
+        let Proposed { what, mut members, steps, lost, accept_loss, incarnations } = proposed;
         members.sort_by_key(|member| member.id);
         if steps.is_empty() {
             return Err(RingConfigError::Nothing);
         }
         for member in &members {
-            let life = lives.get(&member.id).copied();
-            if life.is_some_and(|incarnation| self.gone.contains(&Gone { id: member.id, incarnation })) {
+            let incarnation = incarnations.get(&member.id).copied();
+            if incarnation.is_some_and(|incarnation| self.gone.contains(&Gone { id: member.id, incarnation })) {
                 return Err(RingConfigError::Returned(member.name.clone()));
             }
         }
         let origin = self.ring.members().to_vec();
         let (undo, cancelled) = (Vec::new(), false);
         let change =
-            RingChange { id: version, what, members, steps, undo, origin, lost, accept_loss, lives, cancelled };
+            RingChange { id: version, what, members, steps, undo, origin, lost, accept_loss, incarnations, cancelled };
         let begun = RingConfig { change: Some(change), ..self.clone() };
         // Each step's ring is computed now, so that no step can fail to make a ring later.
         let mut walker = begun.clone();
         while let Some(change) = &walker.change {
             walker.after(change, &change.steps[0], change.steps.len() == 1)?;
-            walker = walker.turn().expect("there is a change");
+            walker = walker.switch_epoch().expect("there is a change");
         }
         Ok(begun)
     }
@@ -221,18 +221,18 @@ impl RingConfig {
     ///
     /// # Errors
     /// The incarnation of a node that joins or leaves is still not known, or that of a node that joins must not return.
-    pub fn with_lives(mut self, newest: impl Fn(NodeId) -> u64) -> Result<RingConfig, RingConfigError> {
+    pub fn with_incarnations(mut self, newest: impl Fn(NodeId) -> u64) -> Result<RingConfig, RingConfigError> {
         let Some(change) = &mut self.change else { return Ok(self) };
-        for (id, life) in &mut change.lives {
+        for (id, incarnation) in &mut change.incarnations {
             let member = change.members.iter().chain(&change.origin).find(|member| member.id == *id);
             let name = || member.map_or_else(|| id.to_string(), |member| member.name.clone());
-            *life = if *life == 0 { newest(*id) } else { *life };
+            *incarnation = if *incarnation == 0 { newest(*id) } else { *incarnation };
             let stays = change.members.iter().any(|member| member.id == *id);
-            if stays && self.gone.contains(&Gone { id: *id, incarnation: *life }) {
+            if stays && self.gone.contains(&Gone { id: *id, incarnation: *incarnation }) {
                 return Err(RingConfigError::Returned(name()));
             }
             // A node that is down for good may never have started at all.
-            if *life == 0 && !change.lost.contains(id) {
+            if *incarnation == 0 && !change.lost.contains(id) {
                 return Err(RingConfigError::Unheard(name()));
             }
         }
@@ -240,7 +240,7 @@ impl RingConfig {
     }
 
     /// The step is done: its ring becomes the settled one. None without a change.
-    pub fn turn(&self) -> Option<RingConfig> {
+    pub fn switch_epoch(&self) -> Option<RingConfig> {
         let mut change = self.change.clone()?;
         let ring = self.next_ring()?;
         let moves = change.steps.remove(0);
@@ -253,20 +253,20 @@ impl RingConfig {
             let before = if change.cancelled { &change.members } else { &change.origin };
             !change.steps.is_empty() && before.iter().any(|member| member.id == *id)
         };
-        next.lives.retain(|id, _| next.ring.member(*id).is_some() || may_return(id));
+        next.incarnations.retain(|id, _| next.ring.member(*id).is_some() || may_return(id));
         for member in next.ring.members() {
             if !change.cancelled
                 && self.ring.member(member.id).is_none()
-                && let Some(life) = change.lives.get(&member.id)
+                && let Some(incarnation) = change.incarnations.get(&member.id)
             {
-                next.lives.insert(member.id, *life);
+                next.incarnations.insert(member.id, *incarnation);
             }
         }
         if change.steps.is_empty() {
             for member in &change.origin {
                 let stays = change.members.iter().any(|after| after.id == member.id);
-                let life = change.lives.get(&member.id).or(self.lives.get(&member.id));
-                if let Some(&incarnation) = life.filter(|_| !stays) {
+                let incarnation = change.incarnations.get(&member.id).or(self.incarnations.get(&member.id));
+                if let Some(&incarnation) = incarnation.filter(|_| !stays) {
                     next.gone.insert(Gone { id: member.id, incarnation });
                 }
                 if !stays && !change.lost.contains(&member.id) {
@@ -326,21 +326,21 @@ impl RingConfig {
     ///
     /// # Errors
     /// The node is no member, or its new incarnation must not return.
-    pub fn admit(&self, id: NodeId, old: Option<u64>, life: u64) -> Result<RingConfig, RingConfigError> {
+    pub fn admit(&self, id: NodeId, old: Option<u64>, incarnation: u64) -> Result<RingConfig, RingConfigError> {
         let member = self.ring.member(id).ok_or(RingConfigError::NoMember(id))?;
-        if self.gone.contains(&Gone { id, incarnation: life }) {
+        if self.gone.contains(&Gone { id, incarnation }) {
             return Err(RingConfigError::Returned(member.name.clone()));
         }
         let mut next = self.clone();
-        let before = next.lives.insert(id, life);
-        let before = before.or(old).filter(|before| *before != life);
+        let before = next.incarnations.insert(id, incarnation);
+        let before = before.or(old).filter(|before| *before != incarnation);
         next.gone.extend(before.map(|incarnation| Gone { id, incarnation }));
         Ok(next)
     }
 
     fn same_owners(&self) -> Ring {
         let ring = &self.ring;
-        ring.turned(ring.members().to_vec(), |partition| ring.owner(partition).id).expect("the same ring as before")
+        ring.next_epoch(ring.members().to_vec(), |partition| ring.owner(partition).id).expect("the same ring as before")
     }
 
     /// The ring after a step. Its members are the nodes that own a token by then. After the last step they are all
@@ -361,6 +361,6 @@ impl RingConfig {
             members.retain(|id, _| owning.contains(id));
         }
         let members = members.into_values().cloned().collect();
-        self.ring.turned(members, owner).map_err(RingConfigError::Ring)
+        self.ring.next_epoch(members, owner).map_err(RingConfigError::Ring)
     }
 }

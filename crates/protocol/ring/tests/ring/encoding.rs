@@ -26,7 +26,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn rings_come_back(cluster in clusters()) {
+    fn rings_round_trip(cluster in clusters()) {
         let ring = cluster.ring();
         let decoded = Ring::decode(&ring.encode()).expect("its own encoding");
         prop_assert_eq!(&decoded, &ring);
@@ -86,7 +86,7 @@ fn arbitrary_bytes_never_panic() {
 }
 
 #[test]
-fn a_newer_format_is_told_as_such() {
+fn a_newer_format_is_reported_as_such() {
     let mut bytes = even(3, 8, 1, 3).ring().encode();
     bytes[0] = FORMAT + 1;
     assert_eq!(Ring::decode(&bytes), Err(RingError::NewerFormat { found: FORMAT + 1, known: FORMAT }));

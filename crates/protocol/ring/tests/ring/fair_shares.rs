@@ -73,7 +73,7 @@ fn equal_nodes_are_off_by_the_rounding_of_their_tokens_and_the_seam() {
 
 /// With fewer zones than replicas the second node of a zone is taken in turn, too. So no node holds twice its share.
 #[test]
-fn fewer_zones_than_replicas_load_nobody_more() {
+fn fewer_zones_than_replicas_overload_no_node() {
     let ring = even(3, 1024, 2, 2).ring();
     assert_eq!(skipping(&ring), 0);
     assert!(replicas(&ring).values().all(|held| *held == 768));

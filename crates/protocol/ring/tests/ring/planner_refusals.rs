@@ -25,7 +25,7 @@ fn members_that_make_no_ring_are_refused() {
 }
 
 #[test]
-fn who_weighs_nothing_holds_nothing() {
+fn a_node_that_weighs_nothing_holds_nothing() {
     let mut members: Vec<_> = (0..6).map(|index| member(index, index % 3, 1)).collect();
     let current = ring(3, 64, &members);
     members[4].weight = 0;

@@ -17,7 +17,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn steps_keep_lists_whole_and_move_no_replica_twice(
+    fn steps_keep_lists_complete_and_move_no_replica_twice(
         (kind, members) in clusters(kinds(40, 2..=3)),
         events in events(1..=3),
         tokens_max in 1..=40_usize,

@@ -40,7 +40,7 @@ fn only_persist(effects: Vec<AcceptorEffect>) -> (u64, State) {
 }
 
 #[test]
-fn nothing_is_said_before_the_disk_has_it() {
+fn a_voter_replies_only_after_its_state_is_durable() {
     let mut voter = Acceptor::new(ME, None);
     let (first, _) = only_persist(ask(&mut voter, 1, Ask::Prepare));
     let (second, state) = only_persist(ask(&mut voter, 1, Ask::Accept(value("a"))));
@@ -67,7 +67,7 @@ fn a_later_write_stands_for_the_earlier_ones() {
 }
 
 #[test]
-fn what_was_told_survives_a_crash() {
+fn a_sent_reply_survives_a_crash() {
     let mut voter = Acceptor::new(ME, None);
     ask(&mut voter, 4, Ask::Accept(value("a")));
     let (_, state) = only_persist(ask(&mut voter, 6, Ask::Prepare));
@@ -93,7 +93,7 @@ fn an_accepted_attempt_is_promised_too() {
 }
 
 #[test]
-fn another_life_of_the_disk_does_not_answer_for_this_one() {
+fn another_incarnation_of_the_disk_does_not_answer_for_this_one() {
     let mut voter = Acceptor::new(ME, None);
     for to in [Voter { incarnation: 4, ..ME }, Voter { id: NodeId(3), ..ME }] {
         let mut effects = Vec::new();
@@ -105,7 +105,7 @@ fn another_life_of_the_disk_does_not_answer_for_this_one() {
 }
 
 #[test]
-fn the_state_of_another_life_is_not_taken_over() {
+fn the_state_of_another_incarnation_is_not_taken_over() {
     let mut before = Acceptor::new(ME, None);
     let (_, state) = only_persist(ask(&mut before, 4, Ask::Accept(value("a"))));
     let now = Voter { incarnation: 6, ..ME };
@@ -114,7 +114,7 @@ fn the_state_of_another_life_is_not_taken_over() {
 }
 
 #[test]
-fn ballots_are_told_once_they_are_on_the_disk_and_never_come_twice() {
+fn ballots_are_reported_once_they_are_on_the_disk_and_never_come_twice() {
     let mut voter = Acceptor::new(ME, None);
     let mut effects = Vec::new();
     voter.mint(None, &mut effects).expect("a ballot");

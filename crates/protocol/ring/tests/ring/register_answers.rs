@@ -93,7 +93,7 @@ fn of_several_that_outbid_an_attempt_it_names_the_last() {
 }
 
 #[test]
-fn an_attempt_waits_for_those_who_may_know_newer_voters() {
+fn an_attempt_waits_for_voters_that_may_know_newer_voters() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     let second = chosen(cluster.run(change(ballot(1, 1), &first, [3, 4, 5], "second")));
     let third = chosen(cluster.run(change(ballot(2, 1), &second, [3, 4, 5], "third")));
@@ -129,7 +129,7 @@ fn answers_that_make_no_sense_do_nothing() {
     }
     assert_eq!(effects, []);
     proposer.resend(&mut effects);
-    assert_eq!(effects.len(), 3, "nobody answered");
+    assert_eq!(effects.len(), 3, "no node answered");
 }
 
 /// Such a report is impossible. A voter that promised after the known value was chosen reports that value or a later
@@ -147,7 +147,7 @@ fn a_report_against_what_is_chosen_is_not_built_upon() {
 
 /// A request that came twice is refused the second time if another attempt came in between.
 #[test]
-fn who_accepted_does_not_take_it_back() {
+fn a_voter_does_not_retract_an_acceptance() {
     let (me, first) = (ballot(1, 1), first(1..=3));
     let (mut effects, mut mine) = (Vec::new(), change(me, &first, 1..=3, "mine"));
     mine.start(&mut effects);
@@ -167,7 +167,7 @@ fn who_accepted_does_not_take_it_back() {
 }
 
 #[test]
-fn what_was_sent_to_be_accepted_and_then_outbid_is_unknown() {
+fn a_proposal_that_is_outbid_while_being_accepted_has_an_unknown_outcome() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     let (mut effects, mut mine) = (Vec::new(), change(ballot(1, 1), &first, 1..=3, "mine"));
     mine.start(&mut effects);

@@ -68,5 +68,5 @@ fn a_ballot_that_is_used_again_after_a_crash_is_noticed() {
 
 #[test]
 fn a_value_that_one_voter_has_accepted_taken_for_chosen_is_noticed() {
-    noticed(Broken::LooksAtOneVoter, told);
+    noticed(Broken::ReadsOneVoter, told);
 }

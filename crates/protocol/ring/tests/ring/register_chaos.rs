@@ -22,7 +22,7 @@ fn weathered(seed: u64, steps: usize) -> World {
 /// Chosen values are one chain, each a change of the one before. A value that was reported as chosen is in the chain,
 /// and was the register's value at that time. A value that was reported as never chosen is not in it.
 fn all_is_right(world: &mut World) {
-    world.judge.look_at_disks();
+    world.judge.check_disks();
     assert_eq!((&world.judge.wrong, &world.judge.wrong_inside), (&Vec::new(), &Vec::new()));
 }
 
@@ -30,7 +30,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn chosen_values_are_one_chain_and_what_is_told_is_true(seed: u64) {
+    fn chosen_values_are_one_chain_and_what_is_reported_is_true(seed: u64) {
         let mut world = weathered(seed, STEPS);
         all_is_right(&mut world);
         world.ask_around();
@@ -39,16 +39,16 @@ proptest! {
 }
 
 #[test]
-fn who_only_looks_sees_the_newest_in_all_weathers_and_nothing_is_written_for_it() {
-    let looked: usize = (0..40).map(|seed| weathered(seed, STEPS)).map(|world| world.looked).sum();
-    assert!(looked > 400, "{looked} looks came to an end");
+fn a_quorum_read_sees_the_newest_value_under_faults_and_writes_nothing() {
+    let read_results: usize = (0..40).map(|seed| weathered(seed, STEPS)).map(|world| world.read_results).sum();
+    assert!(read_results > 400, "{read_results} looks came to an end");
     let mut world = World::new(7, Broken::Nothing);
     world.calm_down();
     let before = world.disks_written();
     for _ in 0..50 {
-        world.look_once(0);
+        world.read_once(0);
     }
-    assert_eq!((world.looked, world.disks_written()), (50, before));
+    assert_eq!((world.read_results, world.disks_written()), (50, before));
 }
 
 proptest! {

@@ -81,12 +81,12 @@ fn takes_only_its_own(bytes: &[u8]) {
 
 proptest! {
     #[test]
-    fn values_come_back(value in value()) {
+    fn values_round_trip(value in value()) {
         prop_assert_eq!(Value::decode(&value.encode()), Ok(value));
     }
 
     #[test]
-    fn states_come_back(state in state()) {
+    fn states_round_trip(state in state()) {
         prop_assert_eq!(State::decode(&state.encode()), Ok(state));
     }
 
@@ -136,7 +136,7 @@ fn arbitrary_bytes_never_panic() {
 }
 
 #[test]
-fn a_newer_format_is_told_as_such() {
+fn a_newer_format_is_reported_as_such() {
     let newer = RegisterError::NewerFormat { found: REGISTER_FORMAT + 1, known: REGISTER_FORMAT };
     let mut value = sample_value().encode();
     value[1] += 1;
@@ -147,7 +147,7 @@ fn a_newer_format_is_told_as_such() {
 }
 
 #[test]
-fn what_makes_no_value_is_refused() {
+fn an_invalid_value_is_refused() {
     let voter = |id, incarnation| Voter { id: NodeId(id), incarnation };
     assert_eq!(Value::first(vec![], vec![]), Err(RegisterError::NoVoters));
     let twice = vec![voter(1, 1), voter(2, 1), voter(1, 2)];

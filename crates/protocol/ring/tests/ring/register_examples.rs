@@ -80,7 +80,7 @@ fn of_two_half_accepted_values_the_later_is_finished() {
 }
 
 #[test]
-fn a_change_tried_again_after_its_value_was_made_is_told_so() {
+fn a_change_tried_again_after_its_value_was_made_is_reported_so() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     cluster.forget(2..=3);
     cluster.run(change(ballot(1, 1), &first, 1..=3, "mine"));
@@ -127,7 +127,7 @@ fn one_voter_alone_can_be_replaced() {
 
 /// The voter accepted what the previous voters chose, and not yet what came after.
 #[test]
-fn a_voter_that_is_behind_leads_nobody_back() {
+fn a_lagging_voter_sets_no_proposer_back() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=4, "second")));
     cluster.forget([4]);

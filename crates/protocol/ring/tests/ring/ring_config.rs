@@ -25,8 +25,8 @@ fn join(ring_config: &RingConfig, tokens: &[u16], at_once: usize) -> Proposed {
     members.push(newcomer.clone());
     let moves: Vec<Move> = tokens.iter().map(|at| Move { partition: Partition(*at), to: newcomer.id }).collect();
     let steps = moves.chunks(at_once).map(<[Move]>::to_vec).collect();
-    let lives = BTreeMap::from([(newcomer.id, 70)]);
-    Proposed { what: "node-99 joins".into(), members, steps, lost: vec![], accept_loss: false, lives }
+    let incarnations = BTreeMap::from([(newcomer.id, 70)]);
+    Proposed { what: "node-99 joins".into(), members, steps, lost: vec![], accept_loss: false, incarnations }
 }
 
 fn owners(ring_config: &RingConfig) -> Vec<NodeId> {
@@ -38,49 +38,55 @@ fn kept(ring_config: &RingConfig) -> RingConfig {
 }
 
 #[test]
-fn a_join_turns_step_by_step_and_the_newcomer_votes_once_it_owns_a_token() {
+fn a_join_switches_step_by_step_and_the_newcomer_votes_once_it_owns_a_token() {
     let begun = first(4).begin(2, join(&first(4), &[3, 9, 20], 2)).unwrap();
     assert_eq!(begun.ring().epoch(), 1);
     assert!(begun.voter(NodeId(99)).is_none());
-    let turned = kept(&begun).turn().unwrap();
-    assert_eq!(turned.ring(), &begun.next_ring().unwrap());
-    assert_eq!((turned.ring().epoch(), turned.ring().owner(Partition(9)).id), (2, NodeId(99)));
-    assert_eq!(turned.voter(NodeId(99)), Some(Voter { id: NodeId(99), incarnation: 70 }));
-    assert_eq!(turned.voter(NodeId(1)), Some(Voter { id: NodeId(1), incarnation: 0 }));
-    let done = kept(&turned).turn().unwrap();
+    let switched = kept(&begun).switch_epoch().unwrap();
+    assert_eq!(switched.ring(), &begun.next_ring().unwrap());
+    assert_eq!((switched.ring().epoch(), switched.ring().owner(Partition(9)).id), (2, NodeId(99)));
+    assert_eq!(switched.voter(NodeId(99)), Some(Voter { id: NodeId(99), incarnation: 70 }));
+    assert_eq!(switched.voter(NodeId(1)), Some(Voter { id: NodeId(1), incarnation: 0 }));
+    let done = kept(&switched).switch_epoch().unwrap();
     assert!(done.change().is_none() && done.gone().is_empty());
     assert_eq!((done.ring().epoch(), done.ring().members().len()), (3, 5));
 }
 
 #[test]
-fn a_leave_ends_with_the_life_of_the_node_among_those_gone_and_it_may_not_return_with_it() {
+fn a_leave_ends_with_the_incarnation_of_the_node_among_those_gone_and_it_may_not_return_with_it() {
     let ring_config = first(4);
     let leaves = NodeId(4);
     let members: Vec<Member> = (1..=3).map(member).collect();
     let moves = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id == leaves);
     let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
-    let lives = BTreeMap::from([(leaves, 44)]);
-    let proposed =
-        Proposed { what: "node-4 leaves".into(), members, steps: vec![moves], lost: vec![], accept_loss: false, lives };
-    let gone = ring_config.begin(2, proposed).unwrap().turn().unwrap();
+    let incarnations = BTreeMap::from([(leaves, 44)]);
+    let proposed = Proposed {
+        what: "node-4 leaves".into(),
+        members,
+        steps: vec![moves],
+        lost: vec![],
+        accept_loss: false,
+        incarnations,
+    };
+    let gone = ring_config.begin(2, proposed).unwrap().switch_epoch().unwrap();
     assert!(gone.gone().contains(&Gone { id: leaves, incarnation: 44 }) && gone.voter(leaves).is_none());
     let mut back = join(&gone, &[1], 1);
     back.members.pop();
     back.members.push(member(4));
     back.steps[0][0].to = leaves;
-    back.lives = BTreeMap::from([(leaves, 44)]);
+    back.incarnations = BTreeMap::from([(leaves, 44)]);
     assert_eq!(gone.begin(4, back.clone()), Err(RingConfigError::Returned("node-4".into())));
-    back.lives = BTreeMap::from([(leaves, 45)]);
-    assert_eq!(gone.begin(4, back).unwrap().turn().unwrap().voter(leaves).unwrap().incarnation, 45);
+    back.incarnations = BTreeMap::from([(leaves, 45)]);
+    assert_eq!(gone.begin(4, back).unwrap().switch_epoch().unwrap().voter(leaves).unwrap().incarnation, 45);
 }
 
 /// A leaving node owns nothing after one step of two, and is no member then. Its disk still votes under the incarnation
 /// that it had. Another incarnation would take its vote away for good.
 #[test]
-fn who_owned_nothing_for_a_while_votes_under_its_old_life_when_its_leaving_is_taken_back() {
+fn a_node_that_owned_nothing_for_a_while_votes_under_its_old_incarnation_when_its_leaving_is_cancelled() {
     let founder = first(4);
     let refilled = founder.admit(NodeId(4), Some(40), 41).unwrap();
-    for (ring_config, life) in [(founder, 0), (refilled, 41)] {
+    for (ring_config, incarnation) in [(founder, 0), (refilled, 41)] {
         let leaves = NodeId(4);
         let owned = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id == leaves);
         let owned = owned.map(|partition| Move { partition, to: NodeId(1) }).collect();
@@ -88,21 +94,22 @@ fn who_owned_nothing_for_a_while_votes_under_its_old_life_when_its_leaving_is_ta
             ring_config.ring().partitions().iter().find(|at| ring_config.ring().owner(*at).id == NodeId(2)).unwrap();
         let steps = vec![owned, vec![Move { partition: others, to: NodeId(3) }]];
         let members: Vec<Member> = (1..=3).map(member).collect();
-        let lives = BTreeMap::from([(leaves, 44.max(life))]);
+        let incarnations = BTreeMap::from([(leaves, 44.max(incarnation))]);
         let what = "node-4 leaves".into();
-        let begun =
-            ring_config.begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, lives }).unwrap();
-        let between = kept(&begun.turn().unwrap());
+        let begun = ring_config
+            .begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations })
+            .unwrap();
+        let between = kept(&begun.switch_epoch().unwrap());
         assert!(between.change().is_some() && between.voter(leaves).is_none());
-        let back = kept(&between.cancel().unwrap().turn().unwrap());
-        assert_eq!((back.change(), back.voters()), (None, ring_config.voters()), "life {life}");
+        let back = kept(&between.cancel().unwrap().switch_epoch().unwrap());
+        assert_eq!((back.change(), back.voters()), (None, ring_config.voters()), "incarnation {incarnation}");
         assert_eq!(back.gone(), ring_config.gone());
     }
 }
 
 /// An incarnation that is admitted twice does not count as its own predecessor.
 #[test]
-fn who_is_admitted_again_under_the_same_life_is_not_gone() {
+fn a_node_that_is_admitted_again_under_the_same_incarnation_is_not_gone() {
     let admitted = first(3).admit(NodeId(2), Some(11), 12).unwrap();
     assert_eq!(admitted.admit(NodeId(2), Some(11), 12).unwrap(), admitted);
 }
@@ -110,29 +117,31 @@ fn who_is_admitted_again_under_the_same_life_is_not_gone() {
 /// The node that began the change may know a node by configuration only. An incarnation that is not recorded when its
 /// node goes could come back, with data that was collected since.
 #[test]
-fn lives_that_the_planner_does_not_know_are_filled_in_or_the_change_is_refused() {
+fn incarnations_that_the_planner_does_not_know_are_filled_in_or_the_change_is_refused() {
     let ring_config = first(4);
     let leaves = NodeId(4);
     let leave = |lost: Vec<NodeId>| {
         let moves = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id == leaves);
         let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
-        let (members, lives) = ((1..=3).map(member).collect(), BTreeMap::from([(leaves, 0)]));
+        let (members, incarnations) = ((1..=3).map(member).collect(), BTreeMap::from([(leaves, 0)]));
         let what = "node-4 leaves".into();
-        ring_config.begin(2, Proposed { what, members, steps: vec![moves], lost, accept_loss: false, lives }).unwrap()
+        ring_config
+            .begin(2, Proposed { what, members, steps: vec![moves], lost, accept_loss: false, incarnations })
+            .unwrap()
     };
-    assert_eq!(leave(vec![]).with_lives(|_| 0), Err(RingConfigError::Unheard("node-4".into())));
-    let gone = leave(vec![]).with_lives(|_| 44).unwrap().turn().unwrap();
+    assert_eq!(leave(vec![]).with_incarnations(|_| 0), Err(RingConfigError::Unheard("node-4".into())));
+    let gone = leave(vec![]).with_incarnations(|_| 44).unwrap().switch_epoch().unwrap();
     assert!(gone.gone().contains(&Gone { id: leaves, incarnation: 44 }));
     // The node is down for good, and no other node ever heard of its disk.
-    assert!(leave(vec![leaves]).with_lives(|_| 0).is_ok());
+    assert!(leave(vec![leaves]).with_incarnations(|_| 0).is_ok());
     let mut back = join(&gone, &[1], 1);
     back.members.pop();
     back.members.push(member(4));
     back.steps[0][0].to = leaves;
-    back.lives = BTreeMap::from([(leaves, 0)]);
+    back.incarnations = BTreeMap::from([(leaves, 0)]);
     let back = gone.begin(4, back).unwrap();
-    assert_eq!(back.clone().with_lives(|_| 44), Err(RingConfigError::Returned("node-4".into())));
-    assert_eq!(back.with_lives(|_| 45).unwrap().turn().unwrap().voter(leaves).unwrap().incarnation, 45);
+    assert_eq!(back.clone().with_incarnations(|_| 44), Err(RingConfigError::Returned("node-4".into())));
+    assert_eq!(back.with_incarnations(|_| 45).unwrap().switch_epoch().unwrap().voter(leaves).unwrap().incarnation, 45);
 }
 
 #[test]
@@ -152,7 +161,7 @@ fn one_change_at_a_time_and_each_must_make_rings() {
 }
 
 #[test]
-fn an_emptied_disk_votes_under_its_new_life_and_the_old_one_is_gone() {
+fn an_emptied_disk_votes_under_its_new_incarnation_and_the_old_one_is_gone() {
     let admitted = first(3).admit(NodeId(2), Some(11), 12).unwrap();
     assert_eq!(admitted.voter(NodeId(2)).unwrap().incarnation, 12);
     assert!(admitted.gone().contains(&Gone { id: NodeId(2), incarnation: 11 }));
@@ -163,42 +172,48 @@ fn an_emptied_disk_votes_under_its_new_life_and_the_old_one_is_gone() {
 }
 
 #[test]
-fn who_left_is_waited_for_until_it_is_released_and_nobody_else_outside_is_listened_to() {
+fn a_node_that_left_is_awaited_until_released_and_other_outsiders_are_refused() {
     let ring_config = first(5);
     let (leaves, dies) = (NodeId(4), NodeId(5));
     let members: Vec<Member> = (1..=3).map(member).collect();
     let moves = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id >= leaves);
     let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
-    let lives = BTreeMap::from([(leaves, 44), (dies, 55)]);
-    let proposed =
-        Proposed { what: "two go".into(), members, steps: vec![moves], lost: vec![dies], accept_loss: false, lives };
+    let incarnations = BTreeMap::from([(leaves, 44), (dies, 55)]);
+    let proposed = Proposed {
+        what: "two go".into(),
+        members,
+        steps: vec![moves],
+        lost: vec![dies],
+        accept_loss: false,
+        incarnations,
+    };
     let begun = ring_config.begin(2, proposed).unwrap();
     assert_eq!(begun.raise_barrier(7), None, "while something moves");
-    let left = kept(&begun.turn().unwrap());
+    let left = kept(&begun.switch_epoch().unwrap());
     assert!(left.leavers().contains(&leaves) && !left.leavers().contains(&dies));
     assert!(left.takes_from(leaves) && left.takes_from(NodeId(1)) && !left.takes_from(dies));
     assert_eq!((left.raise_barrier(7), left.release(&[dies])), (None, None));
     let released = kept(&left.release(&[leaves]).unwrap());
     assert!(!released.takes_from(leaves) && released.ring() == left.ring());
-    let turned = kept(&released.raise_barrier(7).unwrap());
-    assert_eq!(turned.last_barrier(), Barrier { epoch: released.ring().epoch() + 1, round: 7 });
-    assert_eq!((turned.ring().epoch(), owners(&turned)), (released.ring().epoch() + 1, owners(&released)));
+    let switched = kept(&released.raise_barrier(7).unwrap());
+    assert_eq!(switched.last_barrier(), Barrier { epoch: released.ring().epoch() + 1, round: 7 });
+    assert_eq!((switched.ring().epoch(), owners(&switched)), (released.ring().epoch() + 1, owners(&released)));
 }
 
 #[test]
-fn who_was_to_join_is_waited_for_when_its_join_is_taken_back() {
+fn a_node_that_was_to_join_is_waited_for_when_its_join_is_cancelled() {
     let ring_config = first(4);
     let begun = ring_config.begin(2, join(&ring_config, &[3], 1)).unwrap();
     assert!(begun.takes_from(NodeId(99)) && !ring_config.takes_from(NodeId(99)));
     let back = kept(&begun.cancel().unwrap());
     assert!(back.change().is_none() && back.leavers().contains(&NodeId(99)));
-    let again = back.begin(4, join(&back, &[3], 1)).unwrap().turn().unwrap();
+    let again = back.begin(4, join(&back, &[3], 1)).unwrap().switch_epoch().unwrap();
     assert!(again.leavers().is_empty(), "it is a member: {:?}", again.leavers());
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    Turn,
+    SwitchEpoch,
     Unseal,
     Cancel,
 }
@@ -212,16 +227,16 @@ proptest! {
     fn a_change_ends_where_it_is_to_or_where_it_began(
         tokens in proptest::collection::btree_set(0..Q as u16, 1..12),
         at_once in 1_usize..5,
-        steps in proptest::collection::vec(prop_oneof![4 => Just(Step::Turn), 1 => Just(Step::Unseal), 1 => Just(Step::Cancel)], 0..20),
+        steps in proptest::collection::vec(prop_oneof![4 => Just(Step::SwitchEpoch), 1 => Just(Step::Unseal), 1 => Just(Step::Cancel)], 0..20),
     ) {
         let start = first(5);
         let tokens: Vec<u16> = tokens.into_iter().collect();
         let mut ring_config = start.begin(2, join(&start, &tokens, at_once)).unwrap();
         let mut cancelled = false;
-        for step in steps.into_iter().chain(std::iter::repeat_n(Step::Turn, 40)) {
+        for step in steps.into_iter().chain(std::iter::repeat_n(Step::SwitchEpoch, 40)) {
             let before = ring_config.clone();
             let next = match step {
-                Step::Turn => ring_config.turn(),
+                Step::SwitchEpoch => ring_config.switch_epoch(),
                 Step::Unseal => ring_config.unseal(),
                 Step::Cancel => ring_config.cancel().ok(),
             };
@@ -230,7 +245,7 @@ proptest! {
             ring_config = kept(&next);
             prop_assert_eq!(&ring_config, &next);
             prop_assert_eq!(ring_config.ring().epoch(), before.ring().epoch() + 1);
-            if !matches!(step, Step::Turn) {
+            if !matches!(step, Step::SwitchEpoch) {
                 prop_assert_eq!(owners(&ring_config), owners(&before));
             }
         }
@@ -246,7 +261,7 @@ proptest! {
 
 /// Every node that drives the change goes by this, and a node that can't read it reports an error.
 #[test]
-fn that_a_loss_is_accepted_is_part_of_the_change_and_of_its_format() {
+fn accept_loss_is_part_of_the_change_and_of_its_format() {
     let ring_config = first(5);
     let begun = |accept_loss| {
         let proposed = Proposed { lost: vec![NodeId(2)], accept_loss, ..join(&ring_config, &[3, 9], 1) };
@@ -254,10 +269,10 @@ fn that_a_loss_is_accepted_is_part_of_the_change_and_of_its_format() {
     };
     let (plain, accepts) = (kept(&begun(false)), kept(&begun(true)));
     assert_eq!((plain.change().unwrap().accept_loss, accepts.change().unwrap().accept_loss), (false, true));
-    assert_eq!((plain.encode()[1], accepts.encode()[1]), (1, 3), "who accepts no loss writes what older nodes read");
-    let turned = kept(&accepts.turn().unwrap());
-    assert!(turned.change().unwrap().accept_loss, "for its other steps too");
-    assert_eq!(turned.turn().unwrap().encode()[1], 1, "it ends with the change");
+    assert_eq!((plain.encode()[1], accepts.encode()[1]), (1, 3), "a change without a loss is what older nodes read");
+    let switched = kept(&accepts.switch_epoch().unwrap());
+    assert!(switched.change().unwrap().accept_loss, "for its other steps too");
+    assert_eq!(switched.switch_epoch().unwrap().encode()[1], 1, "it ends with the change");
     let mut bytes = plain.encode();
     bytes[1] = 4;
     assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 4 }));
@@ -265,7 +280,7 @@ fn that_a_loss_is_accepted_is_part_of_the_change_and_of_its_format() {
 
 #[test]
 fn damaged_bytes_are_refused_and_never_a_panic() {
-    let ring_config = first(4).begin(2, join(&first(4), &[3, 9], 1)).unwrap().turn().unwrap();
+    let ring_config = first(4).begin(2, join(&first(4), &[3, 9], 1)).unwrap().switch_epoch().unwrap();
     let bytes = ring_config.cancel().unwrap().encode();
     for at in 0..bytes.len() {
         let mut damaged = bytes.clone();

@@ -26,7 +26,7 @@ impl Node {
     /// Asks for a change of the ring for an operator. The kernel gets the result.
     pub fn operator_changes(&mut self, request: u64, change: &Change, kernel: &mut Kernel) {
         let (version, ring_config) =
-            (self.keeping.maintenance.version(), self.keeping.maintenance.ring_config().clone());
+            (self.maintenance.machine.version(), self.maintenance.machine.ring_config().clone());
         let next = match change {
             Change::Cancel { id } => edits::cancelled(&ring_config, *id).map(|(ring_config, _)| Some(ring_config)),
             Change::Edits { version: planned, .. } if *planned != version => {
@@ -66,8 +66,8 @@ impl Node {
 
     /// Tells an operator the ring, after a quorum read has shown whether it is the newest.
     pub fn operator_looks(&mut self, request: u64, kernel: &mut Kernel) {
-        self.keeping.maintenance.watch(kernel.clock_us() + WATCH_US);
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.look(request, at, effects));
+        self.maintenance.machine.watch(kernel.clock_us() + WATCH_US);
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.quorum_read(request, at, effects));
     }
 
     /// The quorum read has ended.
@@ -80,7 +80,7 @@ impl Node {
     /// What this node still has to hand over.
     pub fn receipt(&self) -> Option<ReceiptView> {
         let known = self.known_nodes().into_iter().find(|known| known.info.id == self.id())?;
-        let receipt = Receipt::of(self.keeping.maintenance.ring_config(), self.keeping.maintenance.version(), &known);
+        let receipt = Receipt::of(self.maintenance.machine.ring_config(), self.maintenance.machine.version(), &known);
         let (complete, incarnation) = (receipt.is_complete(), receipt.incarnation);
         Some(ReceiptView { complete, incarnation, missing: receipt.missing })
     }
@@ -104,7 +104,7 @@ impl Node {
     }
 
     fn ring_view(&self, confirmed: bool, shape: &Shape) -> RingView {
-        let maintenance = &self.keeping.maintenance;
+        let maintenance = &self.maintenance.machine;
         let (ring_config, known) = (maintenance.ring_config(), self.known_nodes());
         let view = View { version: maintenance.version(), ring_config, known: &known };
         let pod = |id: NodeId| shape.pod(index_of(id));

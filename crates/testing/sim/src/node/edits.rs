@@ -25,7 +25,7 @@ impl Node {
     /// Asks for a change of the ring as this node knows it. The kernel gets the result.
     pub fn edit(&mut self, request: u64, edit: Edit, kernel: &mut Kernel) -> Result<(), String> {
         let (version, ring_config) =
-            (self.keeping.maintenance.version(), self.keeping.maintenance.ring_config().clone());
+            (self.maintenance.machine.version(), self.maintenance.machine.ring_config().clone());
         let next = match edit {
             Edit::Cancel => ring_config.cancel().map_err(|error| error.to_string())?,
             edit => {
@@ -42,15 +42,15 @@ impl Node {
 
     /// Starts a quorum read, to find out whether this node's ring is the newest. The kernel gets the result.
     pub fn look_at_the_register(&mut self, number: u64, kernel: &mut Kernel) {
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.look(number, at, effects));
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.quorum_read(number, at, effects));
     }
 
     fn proposed(&self, edit: Edit, ring_config: &RingConfig) -> Result<Proposed, String> {
         let ring = ring_config.ring();
         let mut members = ring.members().to_vec();
-        let (mut lost, mut lives) = (Vec::new(), BTreeMap::new());
+        let (mut lost, mut incarnations) = (Vec::new(), BTreeMap::new());
         let mut takes_part = |info: &NodeInfo| {
-            lives.insert(info.id, info.incarnation);
+            incarnations.insert(info.id, info.incarnation);
         };
         let steps = match edit {
             Edit::Join { node } => {
@@ -86,7 +86,7 @@ impl Node {
             }
             Edit::Cancel => unreachable!("it proposes nothing"),
         };
-        Ok(Proposed { what: format!("{edit:?}"), members, steps, lost, accept_loss: false, lives })
+        Ok(Proposed { what: format!("{edit:?}"), members, steps, lost, accept_loss: false, incarnations })
     }
 
     fn known(&self, node: u8) -> Result<(NodeInfo, PeerState), String> {

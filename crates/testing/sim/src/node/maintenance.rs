@@ -1,5 +1,5 @@
-//! Drives maintenance (`Maintenance`, §4.7, 4.9), as `node/src/keeping/` does in a real node. `maintenance_store` does what it
-//! asks of the store.
+//! Drives maintenance (`Maintenance`, §4.7, 4.9), as `node/src/maintenance/` does in a real node. `maintenance_store`
+//! does what it asks of the store.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -30,7 +30,7 @@ use crate::{
 
 /// The maintenance machine, and everything that is under way for it.
 pub struct MaintenanceTask {
-    pub(super) maintenance: Maintenance,
+    pub(super) machine: Maintenance,
     /// Peers' questions that are not answered yet: the stream, its generation, and the request's number.
     places: BTreeMap<u64, (Place, u64)>,
     next_place: u64,
@@ -77,13 +77,13 @@ impl MaintenanceTask {
         let settings = Settings::new(store.with_tree(Partition(0), Tree::shape), Limits::default(), collect_every_us);
         let opened = if known_bad == Some(KnownBad::IdentityReused) {
             // In this variant a node does not notice that its disk was emptied, so it tells no other node.
-            Maintenance::new(id_of(me), start.started.life, &first, disk.kept(), settings, time)
+            Maintenance::new(id_of(me), start.started.incarnation, &first, disk.kept(), settings, time)
         } else {
             disk.open(id_of(me), &first, &start, settings, time)
         };
-        let maintenance = opened.unwrap_or_else(|error| panic!("a simulated disk holds what no node wrote: {error}"));
+        let machine = opened.unwrap_or_else(|error| panic!("a simulated disk holds what no node wrote: {error}"));
         Ok(Self {
-            maintenance,
+            machine,
             places: BTreeMap::new(),
             next_place: 0,
             calls: OpenCalls::default(),
@@ -103,7 +103,7 @@ fn consent(question: &Question) -> Option<Answer> {
     let answer = match ask {
         Ask::Prepare => register::Answer::Promised { accepted: None },
         Ask::Accept(_) => register::Answer::Accepted,
-        Ask::Look { .. } => return None,
+        Ask::QuorumRead { .. } => return None,
     };
     Some(Answer::Vote(register::Reply { from: *to, ballot: *ballot, answer }))
 }
@@ -112,7 +112,7 @@ impl Node {
     /// Lets maintenance know the time.
     pub(super) fn maintenance_time(&mut self, kernel: &mut Kernel) {
         let now = kernel.clock_us();
-        for call in self.keeping.calls.late(now) {
+        for call in self.maintenance.calls.late(now) {
             cover!("keeper.answer_late");
             self.maintenance_answered(call, None, kernel);
         }
@@ -122,13 +122,13 @@ impl Node {
             maintenance.on_reachable(reachable, needed, at, effects);
             maintenance.on_time(at, effects);
         });
-        if self.keeping.sampler.take(now) {
-            self.keeping.maintenance.on_foreground(None, now);
+        if self.maintenance.sampler.take(now) {
+            self.maintenance.machine.on_foreground(None, now);
         }
-        let (leftovers, refilling) =
-            (self.keeping.maintenance.leftovers() as u32, self.keeping.maintenance.refilling() as u32);
-        self.gossip.set_self(|info| (info.leftovers, info.refilling) = (leftovers, refilling));
-        let after = driver::tick_us(&self.keeping.maintenance);
+        let (surrendered, refilling) =
+            (self.maintenance.machine.surrendered() as u32, self.maintenance.machine.refilling() as u32);
+        self.gossip.set_self(|info| (info.surrendered, info.refilling) = (surrendered, refilling));
+        let after = driver::tick_us(&self.maintenance.machine);
         kernel.node_after(after, self.me, self.life, NodeEvent::MaintenanceTick);
     }
 
@@ -140,9 +140,9 @@ impl Node {
     /// Takes a question from a peer.
     pub(super) fn maintenance_asked(&mut self, from: u8, place: (Place, u64), question: &Bytes, kernel: &mut Kernel) {
         let question = Question::decode(question).expect("a node has encoded it");
-        self.keeping.next_place += 1;
-        let call = self.keeping.next_place;
-        self.keeping.places.insert(call, place);
+        self.maintenance.next_place += 1;
+        let call = self.maintenance.next_place;
+        self.maintenance.places.insert(call, place);
         self.drive_maintenance(kernel, |maintenance, at, effects| {
             maintenance.on_question(id_of(from), call, question, at, effects)
         });
@@ -159,14 +159,14 @@ impl Node {
 
     /// This peer will not answer anything that was asked so far.
     pub(super) fn maintenance_lost(&mut self, peer: u8, kernel: &mut Kernel) {
-        for call in self.keeping.calls.to(id_of(peer)) {
+        for call in self.maintenance.calls.to(id_of(peer)) {
             self.maintenance_answered(call, None, kernel);
         }
     }
 
     fn maintenance_answered(&mut self, call: u64, answer: Option<Answer>, kernel: &mut Kernel) {
-        if self.keeping.calls.close(call) {
-            let answer = answer.or(self.keeping.silence.remove(&call));
+        if self.maintenance.calls.close(call) {
+            let answer = answer.or(self.maintenance.silence.remove(&call));
             self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
     }
@@ -192,8 +192,8 @@ impl Node {
         self.step_maintenance(kernel, &mut effects, step);
         self.carry_out_maintenance(effects, kernel);
         // Answers the questions for which there was no link. Each answer may lead to another question.
-        while let Some(call) = self.keeping.calls.close_unsent() {
-            let silence = self.keeping.silence.remove(&call);
+        while let Some(call) = self.maintenance.calls.close_unsent() {
+            let silence = self.maintenance.silence.remove(&call);
             let mut effects = Effects::new();
             self.step_maintenance(kernel, &mut effects, |maintenance, at, effects| {
                 maintenance.on_answer(call, silence, at, effects);
@@ -205,23 +205,23 @@ impl Node {
 
     /// Passes what is known about the disk to the store and the host.
     pub(super) fn apply_verdict(&mut self, kernel: &mut Kernel) {
-        let maintenance = &self.keeping.maintenance;
-        self.store.set_incarnation(self.keeping.start.minting_incarnation(maintenance));
+        let maintenance = &self.maintenance.machine;
+        self.store.set_incarnation(self.maintenance.start.minting_incarnation(maintenance));
         let outlived = match Verdict::of(maintenance) {
             Verdict::Superseded(superseded) => Outlived::Copy(superseded),
             Verdict::Outlived => Outlived::Collected,
             Verdict::Pending | Verdict::Verified => return,
         };
-        if self.keeping.outlived.replace(outlived).is_none() {
+        if self.maintenance.outlived.replace(outlived).is_none() {
             kernel.node_after(0, self.me, self.life, NodeEvent::Outlived);
         }
     }
 
     /// Notes that the disk is free of suspicion.
     pub(super) fn note_clear(&self, kernel: &mut Kernel) {
-        if !self.keeping.start.empty {
+        if !self.maintenance.start.empty {
             cover!("doubt.over");
-            say!(kernel, "node-{}'s disk is beyond doubt", self.me);
+            say!(kernel, "node-{}'s disk is out of quarantine", self.me);
         }
     }
 
@@ -233,7 +233,7 @@ impl Node {
     ) {
         let trees = LocalTrees { store: &self.store, known_bad: kernel.known_bad };
         let at = Situation { now: kernel.clock_us(), random: self.chance.next(), trees: &trees };
-        step(&mut self.keeping.maintenance, &at, effects);
+        step(&mut self.maintenance.machine, &at, effects);
     }
 
     fn carry_out_maintenance(&mut self, effects: Effects, kernel: &mut Kernel) {
@@ -244,7 +244,7 @@ impl Node {
                     if matches!(&answer, Answer::Report(report) if !report.lacking.is_empty()) {
                         cover!("ring.waits_for_whole");
                     }
-                    if let Some((place, id)) = self.keeping.places.remove(&call) {
+                    if let Some((place, id)) = self.maintenance.places.remove(&call) {
                         let reply = ReplicaReply {
                             id,
                             reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })),
@@ -254,19 +254,19 @@ impl Node {
                 }
                 Effect::Store { ticket, what } => self.maintenance_stores(ticket, what, kernel),
                 Effect::Adopt { version, ring_config } => self.adopt(version, ring_config, kernel),
-                Effect::Whole(whole) => {
-                    if whole.iter().zip(&*self.whole).any(|(now, before)| *now && !*before) {
+                Effect::Complete(complete) => {
+                    if complete.iter().zip(&*self.complete).any(|(now, before)| *now && !*before) {
                         cover!("keeper.whole");
                         if self.emptied {
                             cover!("keeper.refilled");
                         }
                     }
-                    self.whole = whole;
+                    self.complete = complete;
                 }
-                Effect::Looked { request, result } if request & MARK_OF_OPERATORS != 0 => {
+                Effect::QuorumRead { request, result } if request & MARK_OF_OPERATORS != 0 => {
                     self.tell_operator(request, result.is_ok(), kernel);
                 }
-                Effect::Looked { request, result } => kernel.looked(request, self.me, result),
+                Effect::QuorumRead { request, result } => kernel.looked(request, self.me, result),
                 Effect::Done { request, result } if request & MARK_OF_OPERATORS != 0 => {
                     say!(kernel, "node-{} tells an operator what came of a change: {result:?}", self.me);
                     kernel.news.push(News::Changed { request, made: result.is_ok() });
@@ -280,16 +280,16 @@ impl Node {
         let peer = index_of(to);
         self.note_question(peer, &question, kernel);
         if kernel.known_bad == Some(KnownBad::TwoRegisters) {
-            self.keeping.silence.extend(consent(&question).map(|answer| (call, answer)));
+            self.maintenance.silence.extend(consent(&question).map(|answer| (call, answer)));
         }
-        self.keeping.calls.open(call, to, kernel.clock_us());
+        self.maintenance.calls.open(call, to, kernel.clock_us());
         let request = ReplicaRequest {
             id: call | MARK,
             epoch: self.view.epoch(),
             request: Some(replica_request::Request::Keep(KeepQuestion { question: question.encode().into() })),
         };
         if self.send(peer, Class::Background, PeerRequest { about: About::default(), request }, kernel).is_err() {
-            self.keeping.calls.not_sent(call);
+            self.maintenance.calls.not_sent(call);
         }
     }
 
@@ -324,7 +324,7 @@ impl Node {
     }
 
     /// Whether this node is complete for a partition, and so can answer strict reads.
-    pub(super) fn is_whole(&self, partition: Partition) -> bool {
-        self.whole.get(usize::from(partition.0)).copied().unwrap_or(false)
+    pub(super) fn is_complete(&self, partition: Partition) -> bool {
+        self.complete.get(usize::from(partition.0)).copied().unwrap_or(false)
     }
 }

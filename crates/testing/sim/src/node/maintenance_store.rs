@@ -1,4 +1,4 @@
-//! Carries out what maintenance (`Maintenance`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
+//! Carries out what maintenance asks of the store, as `node/src/maintenance/store.rs` does in a real node.
 
 use dynamo_maintenance::store::{Asked, Task};
 use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
@@ -23,7 +23,7 @@ impl Node {
             Ok(begun) => begun,
             Err(done) => return self.maintenance_stored(ticket, done, kernel),
         };
-        self.keeping.tasks.insert(ticket, task);
+        self.maintenance.tasks.insert(ticket, task);
         for asked in asked {
             match asked {
                 Asked::Op(op) => self.submit(op, Done::Maintenance { ticket }, kernel),
@@ -35,7 +35,7 @@ impl Node {
     fn tell_of(&mut self, ask: &mut StoreAsk, kernel: &mut Kernel) {
         match ask {
             // The value begins with the attested incarnation, if there is one.
-            StoreAsk::Put { key: registry::LIVES_KEY, value } if value.iter().take(8).any(|byte| *byte != 0) => {
+            StoreAsk::Put { key: registry::INCARNATIONS_KEY, value } if value.iter().take(8).any(|byte| *byte != 0) => {
                 cover!("ring.life_attested");
             }
             StoreAsk::Put { key: dynamo_maintenance::CLEAR_KEY, .. } => self.note_clear(kernel),
@@ -44,10 +44,10 @@ impl Node {
                 cover!("ring.fenced");
                 kernel.seals.sealed(*epoch, kernel.now);
                 // The first fence of an epoch is the seal. Later ones are raised after the epoch switch.
-                if kernel.known_bad == Some(KnownBad::TurnWithoutSeals) && *epoch > self.keeping.fenced {
+                if kernel.known_bad == Some(KnownBad::TurnWithoutSeals) && *epoch > self.maintenance.fenced {
                     partitions.clear();
                 }
-                self.keeping.fenced = self.keeping.fenced.max(*epoch);
+                self.maintenance.fenced = self.maintenance.fenced.max(*epoch);
             }
             StoreAsk::Forget { partition, .. } => {
                 say!(kernel, "node-{} forgets partition {partition}, which it gave away", self.me);
@@ -88,14 +88,14 @@ impl Node {
         result: Result<Outcome, StoreError>,
         kernel: &mut Kernel,
     ) {
-        let Some(task) = self.keeping.tasks.get_mut(&ticket) else { return };
+        let Some(task) = self.maintenance.tasks.get_mut(&ticket) else { return };
         let failed = result.as_ref().err().map(ToString::to_string);
         let Some(done) = task.done(result) else { return };
-        self.keeping.tasks.remove(&ticket);
+        self.maintenance.tasks.remove(&ticket);
         match (&done, failed) {
             (StoreDone::Failed, Some(error)) => {
                 cover!("keeper.store_failed");
-                say!(kernel, "node-{}'s engine fails its keeper: {error}", self.me);
+                say!(kernel, "node-{}'s engine fails a maintenance operation: {error}", self.me);
             }
             (StoreDone::Collected { gone, pruned }, _) => {
                 if *gone > 0 {
@@ -104,7 +104,7 @@ impl Node {
                 }
                 if *pruned > 0 {
                     cover!("collect.actor_retired");
-                    say!(kernel, "node-{} drops names of who is gone from {pruned} records", self.me);
+                    say!(kernel, "node-{} drops names of departed nodes from {pruned} records", self.me);
                 }
             }
             _ => {}

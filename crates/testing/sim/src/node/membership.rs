@@ -82,7 +82,7 @@ pub fn machine(
     let moves = shape.plan.faults.iter().any(|fault| matches!(fault.what, Fault::Move { .. }));
     // A headless Service leads to any running pod.
     let seed = if moves || shape.plan.tending.is_some() { SEED.to_owned() } else { address(0) };
-    let mut gossip = Gossip::new(info, identity.generation, vec![seed], known, settings);
+    let mut gossip = Gossip::new(info, identity.boot, vec![seed], known, settings);
     let read = Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let names = match store.read(&read) {
         Ok(Outcome::Meta(Some(names))) => names,
@@ -229,7 +229,7 @@ impl Node {
         let mut standings: smallvec::SmallVec<[(u8, Standing); 16]> = smallvec::SmallVec::new();
         for (info, detector) in self.gossip.members() {
             let node = index_of(info.id);
-            self.keeping.maintenance.on_version(info.id, info.ring_version);
+            self.maintenance.machine.on_version(info.id, info.ring_version);
             if node == self.me {
                 continue;
             }

@@ -71,7 +71,7 @@ pub struct Identity {
     /// The node to which the disk belongs.
     pub node: u8,
     pub incarnation: u64,
-    pub generation: u64,
+    pub boot: u64,
 }
 
 /// What a node has found out about its disk.
@@ -85,9 +85,9 @@ pub enum Outlived {
 
 impl Identity {
     /// Begins another incarnation, above all that are known.
-    pub fn begin_life(&mut self, now_ms: u64, after: (u64, u64)) {
+    pub fn begin_incarnation(&mut self, now_ms: u64, after: (u64, u64)) {
         self.incarnation = now_ms.max(self.incarnation.max(after.0) + 1);
-        self.generation = self.generation.max(after.1);
+        self.boot = self.boot.max(after.1);
     }
 }
 
@@ -119,11 +119,11 @@ pub struct Node {
     links: Vec<Link>,
     gossip: Gossip,
     buckets: BucketTable,
-    keeping: MaintenanceTask,
+    maintenance: MaintenanceTask,
     /// The ring configuration that requests use.
     view: Rc<View>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
-    whole: Arc<Vec<bool>>,
+    complete: Arc<Vec<bool>>,
     /// This is the first start on a disk that was emptied.
     emptied: bool,
     looks: u32,
@@ -155,17 +155,12 @@ impl Node {
             |node| PeerStatus { standing: if node == me { Standing::Up } else { Standing::Down }, latency_us: 0 };
         let (peers, links) = ((0..shape.nodes()).map(status).collect(), link::links(&shape));
         let now = (kernel.clock_us(), chance.next());
-        let Identity { incarnation, generation, .. } = *identity;
-        let started = Started {
-            life: incarnation,
-            generation,
-            lot: temporary_incarnation,
-            found: opened.commit,
-            durable: opened.commit,
-        };
+        let Identity { incarnation, boot, .. } = *identity;
+        let started =
+            Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
         let start = Start { started, temporary_incarnation, born, empty: opened.new };
-        let keeping = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
-        let (version, ring_config) = (keeping.maintenance.version(), keeping.maintenance.ring_config().clone());
+        let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
+        let (version, ring_config) = (maintenance.machine.version(), maintenance.machine.ring_config().clone());
         if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {
             return Err(NotStarted::Gone);
         }
@@ -182,8 +177,8 @@ impl Node {
             links,
             gossip,
             buckets,
-            whole: Arc::new(keeping.maintenance.whole().to_vec()),
-            keeping,
+            complete: Arc::new(maintenance.machine.complete().to_vec()),
+            maintenance,
             view,
             emptied: opened.new && kernel.now > 0,
             looks: 0,
@@ -328,7 +323,7 @@ impl Node {
 
     /// Set if the disk turned out to be old.
     pub fn outlived(&self) -> Option<Outlived> {
-        self.keeping.outlived
+        self.maintenance.outlived
     }
 
     /// What the high-water file would say if the node ended now.
@@ -351,10 +346,10 @@ impl Node {
 
 /// Whether an incarnation begins with this start. It does if the disk is empty, or lacks something that was durable.
 fn is_born(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: &mut Kernel) -> bool {
-    let first = identity.generation == 1;
+    let first = identity.boot == 1;
     let gone = opened.new && !first;
     if opened.lost_tail || gone {
-        identity.begin_life(kernel.wall_ms(identity.node), (0, 0));
+        identity.begin_incarnation(kernel.wall_ms(identity.node), (0, 0));
         store.loss_is_known();
         cover!("life.after_loss");
         say!(kernel, "node-{} begins life {} on what is left of its disk", identity.node, identity.incarnation);
@@ -389,11 +384,11 @@ impl Node {
     /// node a partition, and the node has not learnt of that ring yet, it is complete there: the ring was made only
     /// because it is.
     pub fn whole_in(&self, newest: &View) -> Vec<bool> {
-        let whole = self.keeping.maintenance.whole_if_newest();
+        let complete = self.maintenance.machine.complete_if_newest();
         let given = |partition| newest.is_home(partition, self.me) && !self.view.is_home(partition, self.me);
         let given = |partition| newest.version > self.view.version && given(partition);
         let partitions = newest.ring().partitions().iter();
-        partitions.map(|partition| whole[usize::from(partition.0)] || given(partition)).collect()
+        partitions.map(|partition| complete[usize::from(partition.0)] || given(partition)).collect()
     }
 
     /// Whether the node believes that all these nodes are up, and takes writes itself.
@@ -408,34 +403,34 @@ impl Node {
 
     /// Whether the node is in quarantine: its disk may be older than what was collected since.
     pub fn in_doubt(&self) -> bool {
-        self.keeping.maintenance.in_doubt()
+        self.maintenance.machine.is_quarantined()
     }
 
     /// Whether the node has a vote on the ring.
     pub fn votes(&self) -> bool {
-        self.keeping.maintenance.votes()
+        self.maintenance.machine.votes()
     }
 
     /// What the node reports about the step under way.
     pub fn part_in_step(&self) -> Option<String> {
-        let report = self.keeping.maintenance.report();
+        let report = self.maintenance.machine.report();
         self.view.ring_config.change()?;
-        let progress = self.keeping.maintenance.progress(|id| format!("node-{}", crate::world::index_of(id)));
+        let progress = self.maintenance.machine.progress(|id| format!("node-{}", crate::world::index_of(id)));
         let blocked = progress.map(|progress| progress.blocked_by);
         let fills: Vec<_> = report
             .fills
             .iter()
-            .map(|fill| format!("{}: {} once, {} wholly", fill.partition, fill.caught_up.len(), fill.complete.len()))
+            .map(|fill| format!("{}: {} once, {} wholly", fill.partition, fill.caught_up.len(), fill.drained.len()))
             .collect();
         Some(format!(
             "node-{} (version {}, sealed {}, lets go {}, is filled with {fills:?}, blocked by {blocked:?} {})",
-            self.me, report.version, report.sealed, report.leftovers, report.blocked
+            self.me, report.version, report.sealed, report.surrendered, report.blocked
         ))
     }
 
     /// How many partitions the node has surrendered but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
-        (self.keeping.maintenance.leftovers(), self.keeping.maintenance.refilling())
+        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling())
     }
 
     pub fn buckets_digest(&self) -> u64 {

@@ -126,7 +126,7 @@ impl World {
                 say!(self.kernel, "node-{node} refuses the disk of node-{}", identity.node);
                 return;
             }
-            Some(identity) => Identity { generation: identity.generation + 1, ..identity },
+            Some(identity) => Identity { boot: identity.boot + 1, ..identity },
             None => {
                 let mut incarnation = self.kernel.wall_ms(node);
                 if host.last_incarnation != 0 {
@@ -135,7 +135,7 @@ impl World {
                 if self.kernel.known_bad == Some(KnownBad::IdentityReused) && host.last_incarnation != 0 {
                     incarnation = host.last_incarnation;
                 }
-                Identity { node, incarnation, generation: 1 }
+                Identity { node, incarnation, boot: 1 }
             }
         };
         host.beside.identity = Some(identity);
@@ -144,7 +144,7 @@ impl World {
         self.kernel.lives[usize::from(node)] += 1;
         self.kernel.powers[usize::from(node)] = Power::On;
         self.kernel.changed();
-        say!(self.kernel, "node-{node} starts, incarnation {}, start {}", identity.incarnation, identity.generation);
+        say!(self.kernel, "node-{node} starts, incarnation {}, start {}", identity.incarnation, identity.boot);
         let disk = host.disk.clone();
         let started = Node::start(node, disk, &mut identity, found, &mut self.kernel);
         host.beside.identity = Some(identity);
@@ -259,13 +259,13 @@ impl World {
         }
         self.gone(node, Power::Down);
         if let Some(outlived) = outlived {
-            self.begin_life(node, outlived);
+            self.begin_incarnation(node, outlived);
             self.start(node);
         }
     }
 
     /// The node's disk is old, so another incarnation begins.
-    fn begin_life(&mut self, node: u8, outlived: Outlived) {
+    fn begin_incarnation(&mut self, node: u8, outlived: Outlived) {
         let now = self.kernel.wall_ms(node);
         let host = &mut self.hosts[usize::from(node)];
         let identity = host.beside.identity.as_mut().expect("it was started");
@@ -273,7 +273,7 @@ impl World {
             Outlived::Copy(superseded) => {
                 cover!("life.superseded");
                 say!(self.kernel, "node-{node}: {superseded}");
-                identity.begin_life(now, (superseded.newest_life, superseded.mark.generation));
+                identity.begin_incarnation(now, (superseded.newest_incarnation, superseded.mark.boot));
             }
             Outlived::Collected => {
                 cover!("doubt.emptied");
@@ -281,7 +281,7 @@ impl World {
                     self.kernel,
                     "node-{node}: something was collected since this disk was written, and it is emptied"
                 );
-                identity.begin_life(now, (0, 0));
+                identity.begin_incarnation(now, (0, 0));
                 host.disk.wipe();
                 host.beside.high_water = None;
             }

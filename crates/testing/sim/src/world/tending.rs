@@ -341,7 +341,7 @@ impl World {
         if let Some(identity) = host.beside.identity.as_mut().filter(|identity| identity.incarnation <= retired) {
             cover!("operator.retired");
             say!(self.kernel, "node-{number}'s disk left in life {}, and is emptied", identity.incarnation);
-            identity.begin_life(now, (retired, 0));
+            identity.begin_incarnation(now, (retired, 0));
             host.disk.wipe();
             (host.beside.high_water, host.retired) = (None, false);
         }

@@ -52,7 +52,7 @@ struct Node {
     gossip: Gossip,
     address: String,
     health: Health,
-    life: u64,
+    incarnation: u64,
 }
 
 enum Event {
@@ -123,8 +123,13 @@ impl World {
     }
 
     pub fn of(machines: impl Iterator<Item = Gossip>, seed: u64) -> World {
-        let node =
-            |(node, gossip)| Node { id: id(node), gossip, address: address(node), health: Health::Running, life: 1 };
+        let node = |(node, gossip)| Node {
+            id: id(node),
+            gossip,
+            address: address(node),
+            health: Health::Running,
+            incarnation: 1,
+        };
         let mut world = World {
             now: ROUND,
             chance: Chance(seed),
@@ -190,7 +195,7 @@ impl World {
 
     pub fn stop(&mut self, node: usize, health: Health) {
         self.nodes[node].health = health;
-        self.nodes[node].life += 1;
+        self.nodes[node].incarnation += 1;
     }
 
     /// Restarts a node. It loses everything that it knew.
@@ -204,7 +209,7 @@ impl World {
         self.nodes[node].address = gossip.info(id).expect("a node knows itself").peer_addr.clone();
         self.nodes[node].gossip = gossip;
         self.nodes[node].health = Health::Running;
-        self.nodes[node].life += 1;
+        self.nodes[node].incarnation += 1;
         self.plan_first_tick(node);
     }
 
@@ -218,9 +223,9 @@ impl World {
     pub fn run(&mut self, rounds: u64) {
         let end = self.now + rounds * ROUND;
         while let Some(entry) = self.events.first_entry().filter(|entry| entry.key().0 <= end) {
-            let ((time, _), (event, life)) = entry.remove_entry();
+            let ((time, _), (event, incarnation)) = entry.remove_entry();
             self.now = time;
-            self.happen(event, life);
+            self.happen(event, incarnation);
         }
         self.now = end;
     }
@@ -254,21 +259,21 @@ impl World {
 
     fn plan(&mut self, after: u64, owner: usize, event: Event) {
         self.planned += 1;
-        self.events.insert((self.now + after, self.planned), (event, self.nodes[owner].life));
+        self.events.insert((self.now + after, self.planned), (event, self.nodes[owner].incarnation));
     }
 
-    fn happen(&mut self, event: Event, life: u64) {
+    fn happen(&mut self, event: Event, incarnation: u64) {
         match event {
             Event::Arrive { from, to, address, message, receipt } => self.arrive(from, to, &address, message, receipt),
-            Event::Tick { node } if self.nodes[node].life == life => {
+            Event::Tick { node } if self.nodes[node].incarnation == incarnation => {
                 self.plan(ROUND, node, Event::Tick { node });
                 let random = self.chance.next();
                 self.at(node, |gossip, now, effects| gossip.on_tick(now, random, effects));
             }
-            Event::Receipt { node, peer } if self.nodes[node].life == life => {
+            Event::Receipt { node, peer } if self.nodes[node].incarnation == incarnation => {
                 self.at(node, |gossip, now, effects| gossip.heard_from(peer, now, effects));
             }
-            Event::Fail { node, peer: Target::Node(peer), failure } if self.nodes[node].life == life => {
+            Event::Fail { node, peer: Target::Node(peer), failure } if self.nodes[node].incarnation == incarnation => {
                 self.at(node, |gossip, now, effects| gossip.failed(peer, failure, now, effects));
             }
             _ => {}

@@ -22,14 +22,22 @@ pub fn founded(nodes: u128) -> RingConfig {
 }
 
 /// The incarnation of a node's disk.
-pub fn life(number: u128) -> u64 {
+pub fn incarnation_of(number: u128) -> u64 {
     1_000 + number as u64
 }
 
 /// A node that answers and is well.
 pub fn known(number: u128) -> Known {
     let Member { id, name, zone, weight } = member(number);
-    let info = NodeInfo { id, name, zone, weight, incarnation: life(number), ring_version: 1, ..NodeInfo::default() };
+    let info = NodeInfo {
+        id,
+        name,
+        zone,
+        weight,
+        incarnation: incarnation_of(number),
+        ring_version: 1,
+        ..NodeInfo::default()
+    };
     Known { info, state: PeerState::Up }
 }
 
@@ -126,7 +134,7 @@ impl Cluster {
     /// Applies these edits completely.
     pub fn make(&mut self, edits: &[Edit]) {
         self.begin(edits);
-        while let Some(next) = self.ring_config.turn() {
+        while let Some(next) = self.ring_config.switch_epoch() {
             self.ring_config = next;
         }
     }

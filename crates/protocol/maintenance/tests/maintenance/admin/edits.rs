@@ -3,7 +3,7 @@
 use dynamo_gossip::PeerState;
 use dynamo_maintenance::admin::edits::{self, Edit, EditError, Next};
 
-use super::cluster::{Cluster, Q, id, join, leave, life, remove, replace, update};
+use super::cluster::{Cluster, Q, id, incarnation_of, join, leave, remove, replace, update};
 
 /// The kind of the error, and the sentence.
 fn expect(error: &EditError, like: fn(String) -> EditError, says: &str) {
@@ -33,7 +33,7 @@ fn edits_that_make_no_sense_are_invalid_whatever_the_ring_is_like() {
 }
 
 #[test]
-fn a_name_that_nobody_has_is_unknown_and_those_that_are_known_are_told() {
+fn an_unknown_name_is_refused_with_the_known_names() {
     let cluster = Cluster::of(3, 0).with(1, PeerState::Down);
     for edit in [join(9), leave(9), remove(9), replace(9, 1), replace(1, 9), update(9, 2, "")] {
         expect(
@@ -45,7 +45,7 @@ fn a_name_that_nobody_has_is_unknown_and_those_that_are_known_are_told() {
 }
 
 #[test]
-fn who_is_no_member_can_do_nothing_but_join() {
+fn a_non_member_can_only_join() {
     let cluster = Cluster::of(3, 2).with(4, PeerState::Down);
     for edit in [leave(4), remove(4), replace(4, 5), update(4, 2, "")] {
         expect(&cluster.refused(&[edit]), EditError::Unfit, "node-4 is no member of the ring");
@@ -54,7 +54,7 @@ fn who_is_no_member_can_do_nothing_but_join() {
 }
 
 #[test]
-fn who_is_to_join_is_no_member_answers_and_speaks_with_all_members() {
+fn a_joining_node_must_be_a_non_member_that_answers_and_speaks_with_all_members() {
     for (edit, of) in [(join(4), 4), (replace(1, 4), 4)] {
         let cluster = Cluster::of(5, 0).with(1, PeerState::Down);
         expect(
@@ -75,16 +75,16 @@ fn who_is_to_join_is_no_member_answers_and_speaks_with_all_members() {
 }
 
 #[test]
-fn who_left_comes_back_only_with_another_life_of_its_disk() {
+fn a_node_that_left_returns_only_with_a_new_incarnation() {
     let mut cluster = Cluster::of(4, 0);
     cluster.make(&[leave(4)]);
-    expect(&cluster.refused(&[join(4)]), EditError::Unfit, &format!("or with node.retired={}", life(4)));
+    expect(&cluster.refused(&[join(4)]), EditError::Unfit, &format!("or with node.retired={}", incarnation_of(4)));
     cluster.node(4).info.incarnation += 1;
-    assert_eq!(cluster.wanted(&[join(4)]).unwrap().proposed.lives[&id(4)], life(4) + 1);
+    assert_eq!(cluster.wanted(&[join(4)]).unwrap().proposed.incarnations[&id(4)], incarnation_of(4) + 1);
 }
 
 #[test]
-fn who_is_down_can_not_leave_and_who_is_alive_is_not_given_up() {
+fn a_down_node_cannot_leave_and_a_live_node_is_not_given_up() {
     for state in [PeerState::Down, PeerState::Unknown] {
         let cluster = Cluster::of(4, 1).with(4, state);
         expect(&cluster.refused(&[leave(4)]), EditError::Unfit, "node-4 is down and can't hand over");
@@ -104,7 +104,7 @@ fn who_is_down_can_not_leave_and_who_is_alive_is_not_given_up() {
 }
 
 #[test]
-fn fewer_nodes_or_zones_than_a_key_has_replicas_have_to_be_meant() {
+fn fewer_nodes_or_zones_than_replicas_need_confirmation() {
     let mut cluster = Cluster::of(3, 0);
     expect(&cluster.refused(&[leave(3)]), EditError::Unfit, "would have 2 nodes");
     expect(&cluster.refused(&[leave(1), leave(2), leave(3)]), EditError::Unfit, "the last node can't leave");
@@ -121,7 +121,7 @@ fn fewer_nodes_or_zones_than_a_key_has_replicas_have_to_be_meant() {
 }
 
 #[test]
-fn what_makes_no_ring_is_refused_in_the_rings_words() {
+fn an_invalid_ring_is_refused_with_the_rings_error() {
     let mut cluster = Cluster::of(3, u128::from(Q)).with(1, PeerState::Down);
     let joins: Vec<Edit> = (4..=3 + u128::from(Q)).map(join).collect();
     expect(&cluster.refused(&joins), EditError::Unfit, "create the cluster with more partitions: nothing was changed");
@@ -137,7 +137,7 @@ fn what_makes_no_ring_is_refused_in_the_rings_words() {
 }
 
 #[test]
-fn what_too_few_homes_have_is_lost_only_if_that_is_accepted() {
+fn a_change_that_may_lose_data_needs_accept_loss() {
     let mut cluster = Cluster::of(6, 2).with(1, PeerState::Down).with(2, PeerState::Down);
     for edits in [vec![remove(1), remove(2)], vec![replace(1, 7), replace(2, 8)]] {
         cluster.accept_loss = false;
@@ -172,25 +172,25 @@ fn while_a_change_is_under_way_another_is_shown_and_not_begun() {
 }
 
 #[test]
-fn what_the_register_would_not_take_is_refused_as_well() {
+fn a_change_that_the_register_would_reject_is_refused() {
     // The node's disk was emptied and filled again, and gossip has not brought the new incarnation yet. The old one
     // must not return.
     let mut cluster = Cluster::of(4, 0);
-    cluster.ring_config = cluster.ring_config.admit(id(4), Some(life(4)), life(4) + 1).unwrap();
-    let Err(error) = cluster.next(7, &[update(4, 3, "")]) else { panic!("a life that is gone votes again") };
+    cluster.ring_config = cluster.ring_config.admit(id(4), Some(incarnation_of(4)), incarnation_of(4) + 1).unwrap();
+    let Err(error) = cluster.next(7, &[update(4, 3, "")]) else { panic!("an incarnation that is gone votes again") };
     assert!(matches!(error, EditError::Unfit(_)), "{error}");
     cluster.node(4).info.incarnation += 1;
     assert!(matches!(cluster.next(7, &[update(4, 3, "")]), Ok(Next::Begun(..))));
 }
 
 #[test]
-fn the_change_that_is_meant_is_taken_back_once() {
+fn the_named_change_is_cancelled_once() {
     let mut cluster = Cluster::of(4, 1);
     cluster.tokens_at_once = 2;
     let refused = |cluster: &Cluster, asked| edits::cancelled(&cluster.ring_config, asked).unwrap_err();
     assert!(matches!(refused(&cluster, 0), EditError::Unfit(_)), "there is none");
     cluster.begin(&[join(5)]);
-    cluster.ring_config = cluster.ring_config.turn().unwrap();
+    cluster.ring_config = cluster.ring_config.switch_epoch().unwrap();
     expect(&refused(&cluster, 7), EditError::Unfit, "change 2 is under way, not change 7, which has ended");
     for asked in [0, 2] {
         let (back, change) = edits::cancelled(&cluster.ring_config, asked).unwrap();

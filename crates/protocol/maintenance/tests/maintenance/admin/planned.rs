@@ -10,7 +10,7 @@ use dynamo_ring::{
 };
 use proptest::prelude::*;
 
-use super::cluster::{Cluster, founded, id, join, leave, life, remove, replace, update};
+use super::cluster::{Cluster, founded, id, incarnation_of, join, leave, remove, replace, update};
 
 fn ids(ring_config: &RingConfig) -> BTreeSet<NodeId> {
     ring_config.ring().members().iter().map(|member| member.id).collect()
@@ -19,7 +19,7 @@ fn ids(ring_config: &RingConfig) -> BTreeSet<NodeId> {
 /// Takes all steps of the change that is wanted.
 fn made(cluster: &Cluster, wanted: Wanted) -> RingConfig {
     let mut ring_config = cluster.ring_config.begin(2, wanted.proposed).unwrap();
-    while let Some(next) = ring_config.turn() {
+    while let Some(next) = ring_config.switch_epoch() {
         ring_config = next;
     }
     ring_config
@@ -78,7 +78,7 @@ proptest! {
             let name = format!("node-{}", id.0);
             let expected = if joins.contains(&name) { "joins" } else if goes.contains(&name) { "leaves" } else { "stays" };
             prop_assert_eq!(*role, expected, "{}", name);
-            prop_assert_eq!(wanted.proposed.lives[id], life(id.0));
+            prop_assert_eq!(wanted.proposed.incarnations[id], incarnation_of(id.0));
         }
         prop_assert_eq!(wanted.roles.len(), edits.len());
         prop_assert!(wanted.blocked_by.is_empty());
@@ -96,14 +96,14 @@ proptest! {
     }
 
     #[test]
-    fn who_replaces_others_gets_exactly_their_tokens_and_weight(
+    fn a_replacement_gets_exactly_the_old_tokens_and_weight(
         pairs in 1..=2_usize, weight in 1..5_u32, at_once in 1..12_usize,
     ) {
         let mut cluster = Cluster::of(9, 3);
         cluster.tokens_at_once = at_once;
         cluster.ring_config = {
             cluster.begin(&[update(1, weight + 1, "")]);
-            while let Some(next) = cluster.ring_config.turn() { cluster.ring_config = next; }
+            while let Some(next) = cluster.ring_config.switch_epoch() { cluster.ring_config = next; }
             cluster.ring_config
         };
         // The new nodes are in the zones of those that they replace: 10 like 1, and 11 like 2. The two share
@@ -135,9 +135,9 @@ proptest! {
             prop_assert_eq!(after.weight, ring.owner(partition).weight);
         }
         for old in heirs.keys() {
-            let gone = Gone { id: *old, incarnation: life(old.0) };
+            let gone = Gone { id: *old, incarnation: incarnation_of(old.0) };
             prop_assert!(ring_config.gone().contains(&gone));
-            prop_assert!(!ring_config.leavers().contains(old), "nobody waits for one that is down for good");
+            prop_assert!(!ring_config.leavers().contains(old), "no node waits for one that is down for good");
         }
     }
 }
@@ -159,14 +159,14 @@ fn a_join_begins_at_the_next_version_with_the_weight_that_is_given_or_that_the_n
 }
 
 #[test]
-fn what_changes_nothing_is_not_registered() {
+fn an_edit_without_effect_is_not_registered() {
     let cluster = Cluster::of(4, 0);
     assert!(matches!(cluster.next(1, &[update(2, 1, "z2")]), Ok(Next::Nothing)));
     assert!(matches!(cluster.next(1, &[update(2, 0, "")]), Ok(Next::Nothing)));
 }
 
 #[test]
-fn who_left_and_will_not_return_is_given_up_by_name_or_by_id_and_nothing_moves() {
+fn a_node_that_left_and_will_not_return_is_given_up_by_name_or_by_id_and_nothing_moves() {
     let mut cluster = Cluster::of(5, 0);
     cluster.make(&[leave(4), leave(5)]);
     assert_eq!(cluster.ring_config.leavers(), &BTreeSet::from([id(4), id(5)]));
@@ -198,7 +198,7 @@ fn members_that_are_down_or_being_filled_are_warned_of_but_not_those_that_go() {
     assert!(down.starts_with("node-2 is down") && filled.starts_with("node-3 is being refilled"), "{warnings:?}");
     cluster.accept_loss = true;
     let warnings = cluster.wanted(&[join(6), remove(5)]).unwrap().warnings;
-    assert!(warnings.iter().all(|warning| !warning.contains("refilled")), "nobody waits for it: {warnings:?}");
+    assert!(warnings.iter().all(|warning| !warning.contains("refilled")), "no node waits for it: {warnings:?}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use dynamo_gossip::PeerState;
 use dynamo_maintenance::admin::receipt::Receipt;
 use proptest::prelude::*;
 
-use super::cluster::{Cluster, Q, id, join, leave, life, remove};
+use super::cluster::{Cluster, Q, id, incarnation_of, join, leave, remove};
 
 const VERSION: u64 = 9;
 
@@ -38,19 +38,19 @@ fn a_member_is_home_of_what_the_ring_gives_it() {
     lacks(&receipt, &["it is home of"]);
     assert!(!receipt.left && receipt.tokens > 0 && receipt.homes > receipt.tokens);
     assert!(receipt.homes < Q as usize, "N = 3 of 4");
-    assert_eq!(receipt.incarnation, life(4));
+    assert_eq!(receipt.incarnation, incarnation_of(4));
 }
 
 #[test]
-fn who_left_and_has_handed_everything_over_may_go() {
+fn a_node_that_left_and_has_handed_everything_over_may_go() {
     let mut cluster = left();
     let receipt = receipt(&mut cluster, 4);
     lacks(&receipt, &[]);
-    assert_eq!((receipt.left, receipt.tokens, receipt.homes, receipt.incarnation), (true, 0, 0, life(4)));
+    assert_eq!((receipt.left, receipt.tokens, receipt.homes, receipt.incarnation), (true, 0, 0, incarnation_of(4)));
 }
 
 #[test]
-fn who_never_was_a_member_may_go_and_who_only_was_configured_is_not_known() {
+fn a_node_that_never_joined_may_go_and_a_merely_configured_node_is_unknown() {
     let mut cluster = Cluster::of(4, 1);
     cluster.node(5).info.ring_version = VERSION;
     let never = receipt(&mut cluster, 5);
@@ -67,11 +67,11 @@ fn who_never_was_a_member_may_go_and_who_only_was_configured_is_not_known() {
 }
 
 #[test]
-fn who_still_hands_over_may_not_go() {
+fn a_node_that_still_hands_over_may_not_go() {
     let mut cluster = Cluster::of(4, 0);
     cluster.make(&[leave(4)]);
     let info = &mut cluster.node(4).info;
-    (info.leftovers, info.load.hints_held) = (7, 11);
+    (info.surrendered, info.load.hints_held) = (7, 11);
     let receipt = receipt(&mut cluster, 4);
     lacks(
         &receipt,
@@ -83,17 +83,17 @@ fn who_still_hands_over_may_not_go() {
         ],
     );
     assert!(receipt.left);
-    assert_eq!((receipt.leftovers, receipt.hints), (7, 11));
+    assert_eq!((receipt.surrendered, receipt.hints), (7, 11));
 }
 
 #[test]
-fn each_single_thing_holds_a_node_that_left() {
+fn each_missing_condition_blocks_a_receipt() {
     type Breaks = fn(&mut Cluster);
     let cases: [(Breaks, &str); 6] = [
         (|cluster| cluster.node(4).info.ring_version = VERSION - 1, "knows the present ring"),
-        (|cluster| cluster.node(4).info.leftovers = 1, "records of 1 partitions"),
+        (|cluster| cluster.node(4).info.surrendered = 1, "records of 1 partitions"),
         (|cluster| cluster.node(4).info.load.hints_held = 1, "1 hints"),
-        (|cluster| cluster.node(4).info.incarnation = life(4) - 1, "an older disk"),
+        (|cluster| cluster.node(4).info.incarnation = incarnation_of(4) - 1, "an older disk"),
         (|cluster| cluster.node(4).state = PeerState::Down, "it does not answer"),
         (
             |cluster| {
@@ -111,24 +111,29 @@ fn each_single_thing_holds_a_node_that_left() {
 }
 
 #[test]
-fn who_came_back_with_a_newer_disk_has_nothing_of_the_ring_and_with_an_older_one_nobody_knows() {
+fn a_newer_disk_holds_nothing_of_the_ring_and_an_older_disk_gets_no_receipt() {
     let mut cluster = left();
-    cluster.node(4).info.incarnation = life(4) + 1;
+    cluster.node(4).info.incarnation = incarnation_of(4) + 1;
     let newer = receipt(&mut cluster, 4);
     lacks(&newer, &[]);
-    assert!(!newer.left, "that life never was in the ring");
+    assert!(!newer.left, "that incarnation never was in the ring");
     // Each of several incarnations that left counts as one that left, whichever came last.
     cluster.make(&[join(4)]);
     cluster.make(&[leave(4)]);
     cluster.ring_config = cluster.ring_config.release(&[id(4)]).unwrap();
-    for (incarnation, complete) in [(life(4) + 1, true), (life(4), true), (life(4) - 1, false), (life(4) + 2, true)] {
+    for (incarnation, complete) in [
+        (incarnation_of(4) + 1, true),
+        (incarnation_of(4), true),
+        (incarnation_of(4) - 1, false),
+        (incarnation_of(4) + 2, true),
+    ] {
         cluster.node(4).info.incarnation = incarnation;
-        assert_eq!(receipt(&mut cluster, 4).is_complete(), complete, "life {incarnation}");
+        assert_eq!(receipt(&mut cluster, 4).is_complete(), complete, "incarnation {incarnation}");
     }
 }
 
 #[test]
-fn who_was_given_up_does_not_answer() {
+fn a_node_that_was_given_up_does_not_answer() {
     let mut cluster = Cluster::of(5, 0).with(4, PeerState::Down);
     cluster.make(&[remove(4)]);
     cluster.node(4).info.ring_version = VERSION;

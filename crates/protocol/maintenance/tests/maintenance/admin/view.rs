@@ -7,7 +7,7 @@ use dynamo_maintenance::admin::view::{Moves, View};
 use dynamo_ring::NodeId;
 use proptest::prelude::*;
 
-use super::cluster::{Cluster, id, join, known, leave, life, remove, replace, update};
+use super::cluster::{Cluster, id, incarnation_of, join, known, leave, remove, replace, update};
 
 fn view(cluster: &Cluster) -> View<'_> {
     View { version: 3, ring_config: &cluster.ring_config, known: &cluster.known }
@@ -18,14 +18,14 @@ fn ids(numbers: impl IntoIterator<Item = u128>) -> BTreeSet<NodeId> {
 }
 
 #[test]
-fn a_settled_ring_has_its_members_those_that_gossip_knows_and_nobody_on_the_move() {
+fn a_settled_ring_shows_members_and_gossiped_nodes_and_no_moves() {
     let mut cluster = Cluster::of(4, 1);
     cluster.known.retain(|known| known.info.id != id(2));
     let view = view(&cluster);
     assert_eq!(view.ids(), ids(1..=5));
     assert_eq!(view.moves(), None);
     assert!(view.known(id(2)).is_none() && view.known(id(5)).is_some());
-    assert_eq!(view.name(id(2)).as_deref(), Some("node-2"), "as the charter has it");
+    assert_eq!(view.name(id(2)).as_deref(), Some("node-2"), "as the ring configuration has it");
     assert_eq!(view.name(id(5)).as_deref(), Some("node-5"), "as gossip has it");
     assert_eq!(view.name(id(9)), None);
     assert!(view.last_gone().is_empty());
@@ -43,7 +43,7 @@ fn a_member_is_behind_until_it_says_that_it_goes_by_this_version() {
 }
 
 #[test]
-fn whoever_joins_and_leaves_is_told_from_the_first_step_to_the_last() {
+fn joining_and_leaving_nodes_are_shown_in_every_step() {
     let mut cluster = Cluster::of(5, 2);
     cluster.tokens_at_once = 2;
     cluster.begin(&[join(6), leave(2), update(1, 2, "")]);
@@ -53,7 +53,7 @@ fn whoever_joins_and_leaves_is_told_from_the_first_step_to_the_last() {
         assert_eq!(view(&cluster).moves().as_ref(), Some(&moves), "after {steps} steps");
         assert!(view(&cluster).ids().is_superset(&ids(1..=6)));
         assert_eq!(view(&cluster).name(id(6)).as_deref(), Some("node-6"));
-        cluster.ring_config = cluster.ring_config.turn().unwrap();
+        cluster.ring_config = cluster.ring_config.switch_epoch().unwrap();
         steps += 1;
     }
     assert!(steps > 1, "it has to be seen between two steps");
@@ -62,11 +62,11 @@ fn whoever_joins_and_leaves_is_told_from_the_first_step_to_the_last() {
     cluster.known.retain(|known| known.info.id != id(2));
     assert!(view(&cluster).ids().contains(&id(2)));
     assert_eq!(view(&cluster).name(id(2)), None);
-    assert_eq!(view(&cluster).last_gone(), BTreeMap::from([(id(2), life(2))]));
+    assert_eq!(view(&cluster).last_gone(), BTreeMap::from([(id(2), incarnation_of(2))]));
 }
 
 #[test]
-fn who_is_taken_out_and_who_gets_its_tokens_is_told_throughout() {
+fn a_removed_node_and_its_successor_are_shown_in_every_step() {
     let replaced = (
         vec![replace(1, 10)],
         Moves { joins: vec![id(10)], leaves: vec![id(1)], removes: vec![], replaces: vec![(id(1), id(10))] },
@@ -90,7 +90,7 @@ fn who_is_taken_out_and_who_gets_its_tokens_is_told_throughout() {
         let mut steps = 0;
         while cluster.ring_config.change().is_some() {
             assert_eq!(view(&cluster).moves().as_ref(), Some(&moves), "after {steps} steps of {edits:?}");
-            cluster.ring_config = cluster.ring_config.turn().unwrap();
+            cluster.ring_config = cluster.ring_config.switch_epoch().unwrap();
             steps += 1;
         }
         assert!(steps > 2, "before the first, between two and before the last: {steps}");
@@ -98,26 +98,26 @@ fn who_is_taken_out_and_who_gets_its_tokens_is_told_throughout() {
 }
 
 #[test]
-fn a_change_that_is_taken_back_moves_the_other_way() {
+fn a_change_that_is_cancelled_moves_the_other_way() {
     let mut cluster = Cluster::of(4, 1);
     cluster.tokens_at_once = 2;
     cluster.begin(&[join(5)]);
-    cluster.ring_config = cluster.ring_config.turn().unwrap();
+    cluster.ring_config = cluster.ring_config.switch_epoch().unwrap();
     cluster.ring_config = dynamo_maintenance::admin::edits::cancelled(&cluster.ring_config, 0).unwrap().0;
     let moves = Moves { joins: vec![], leaves: vec![id(5)], ..Moves::default() };
     assert_eq!(view(&cluster).moves(), Some(moves));
 }
 
 #[test]
-fn of_a_node_that_went_several_times_the_last_life_is_told() {
+fn a_node_that_left_several_times_shows_its_last_incarnation() {
     let mut cluster = Cluster::of(4, 0);
-    for went in [life(4), life(4) + 50, life(4) + 9] {
+    for went in [incarnation_of(4), incarnation_of(4) + 50, incarnation_of(4) + 9] {
         cluster.node(4).info.incarnation = went;
         cluster.make(&[leave(4)]);
-        cluster.node(4).info.incarnation = life(4) + 100;
+        cluster.node(4).info.incarnation = incarnation_of(4) + 100;
         cluster.make(&[join(4)]);
     }
-    assert_eq!(view(&cluster).last_gone(), BTreeMap::from([(id(4), life(4) + 50)]));
+    assert_eq!(view(&cluster).last_gone(), BTreeMap::from([(id(4), incarnation_of(4) + 50)]));
 }
 
 proptest! {

@@ -25,11 +25,11 @@ impl World {
 
     /// Asks a node whether its ring is the newest. The version that it then confirms must be at least the newest by
     /// which other nodes go now.
-    pub fn look(&mut self, number: u128, request: u64) {
+    pub fn quorum_read(&mut self, number: u128, request: u64) {
         if self.maintenance(number).is_some() {
             let newest = self.nodes.values().map(|node| node.version).max().expect("there are nodes");
-            self.looks.insert(request, newest);
-            self.drive(id(number), |maintenance, at, effects| maintenance.look(request, at, effects));
+            self.quorum_reads.insert(request, newest);
+            self.drive(id(number), |maintenance, at, effects| maintenance.quorum_read(request, at, effects));
         }
     }
 
@@ -79,9 +79,10 @@ impl World {
     pub fn propose(&mut self, by: u128, request: u64, members: Vec<Member>, lost: Vec<NodeId>, steps: usize) {
         let ring_config = self.ring_config(by);
         let moves = World::moves(&ring_config, &members, steps, &mut self.chance);
-        let lives: BTreeMap<NodeId, u64> = self.nodes.iter().map(|(id, node)| (*id, node.disk.incarnation)).collect();
+        let incarnations: BTreeMap<NodeId, u64> =
+            self.nodes.iter().map(|(id, node)| (*id, node.disk.incarnation)).collect();
         let (what, accept_loss) = ("a change".into(), self.accept_loss);
-        let proposed = Proposed { what, members, steps: moves, lost, accept_loss, lives };
+        let proposed = Proposed { what, members, steps: moves, lost, accept_loss, incarnations };
         self.change(by, request, |ring_config, version| ring_config.begin(version, proposed).ok());
     }
 
@@ -92,7 +93,7 @@ impl World {
             && members.iter().all(|id| {
                 let node = &self.nodes[id];
                 node.maintenance.as_ref().is_some_and(|maintenance| {
-                    Some(node.version) == newest && maintenance.leftovers() == 0 && maintenance.refilling() == 0
+                    Some(node.version) == newest && maintenance.surrendered() == 0 && maintenance.refilling() == 0
                 })
             })
     }
@@ -105,9 +106,9 @@ impl World {
         let node = |(id, node): (&NodeId, &Node)| {
             let maintenance = node.maintenance.as_ref().map(|maintenance| {
                 format!(
-                    "votes {} leftovers {} refilling {} progress {:?} report {:?}",
+                    "votes {} surrendered {} refilling {} progress {:?} report {:?}",
                     maintenance.votes(),
-                    maintenance.leftovers(),
+                    maintenance.surrendered(),
                     maintenance.refilling(),
                     maintenance.progress(|id| id.0.to_string()),
                     maintenance.report()

@@ -103,8 +103,9 @@ impl World {
     pub(super) fn serve_read(&mut self, to: NodeId, read: usize) {
         let Read { epoch, partition, ref key, .. } = self.reads[read];
         let node = &self.nodes[&to];
-        let whole = node.maintenance.as_ref().is_some_and(|maintenance| maintenance.whole()[usize::from(partition)]);
-        let bits = (whole && self.serves(to, epoch, partition)).then(|| node.disk.of(partition, key).seen);
+        let complete =
+            node.maintenance.as_ref().is_some_and(|maintenance| maintenance.complete()[usize::from(partition)]);
+        let bits = (complete && self.serves(to, epoch, partition)).then(|| node.disk.of(partition, key).seen);
         let delay = 100 + self.chance.below(self.weather.slow_us);
         self.at(delay, Event::ReadAnswer { from: to, read, bits });
     }

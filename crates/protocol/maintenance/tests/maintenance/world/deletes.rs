@@ -27,7 +27,7 @@ pub struct Sent {
 /// A read that ends some time after its answers came.
 pub struct Repair {
     by: NodeId,
-    life: u64,
+    process: u64,
     epoch: u64,
     to: NodeId,
     partition: u16,
@@ -77,8 +77,8 @@ impl World {
 
     /// A state is merged into a record. At a home this must not bring back what was collected.
     pub(super) fn take_in(&mut self, node: NodeId, partition: u16, key: &[u8], state: State) {
-        // The records of a disk in doubt do not count: it will be emptied, or is as new as any other.
-        let home = self.newest().ring().is_home(Partition(partition), node) && !self.in_doubt(node);
+        // The records of a quarantined disk do not count: it will be emptied, or is as new as any other.
+        let home = self.newest().ring().is_home(Partition(partition), node) && !self.is_quarantined(node);
         let disk = &mut self.nodes.get_mut(&node).unwrap().disk;
         disk.apply(partition, key, state);
         let now = disk.of(partition, key);
@@ -100,7 +100,7 @@ impl World {
         let dead = state.seen & !state.live;
         let gone = |dot: &u64| {
             let by = self.deletes.minted.get(&(key.to_vec(), *dot));
-            by.is_some_and(|(node, life)| retired.contains(&(node.0, *life)))
+            by.is_some_and(|(node, incarnation)| retired.contains(&(node.0, *incarnation)))
         };
         (0..64).map(|bit| 1 << bit).filter(|dot| dead & dot != 0).filter(gone).sum()
     }
@@ -158,7 +158,7 @@ impl World {
     fn check_over(&self, partition: u16, key: &[u8]) {
         let over = self.deletes.over.get(key).copied().unwrap_or(0);
         let homes = self.newest().ring().preference_list(Partition(partition));
-        for home in homes.into_iter().filter(|home| !self.in_doubt(*home)) {
+        for home in homes.into_iter().filter(|home| !self.is_quarantined(*home)) {
             let live = self.nodes[&home].disk.of(partition, key).live;
             assert_eq!(live & over, 0, "{} lives at node {}", String::from_utf8_lossy(key), home.0);
         }
@@ -218,12 +218,13 @@ impl World {
     }
 
     fn read(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
-        let (ring_config, life) = (self.nodes[&by].ring_config.clone(), self.nodes[&by].life);
+        let (ring_config, process) = (self.nodes[&by].ring_config.clone(), self.nodes[&by].process);
         let homes = ring_config.ring().preference_list(Partition(partition));
         let mut answering = self.reachable(by);
         answering.insert(by);
         let epoch = ring_config.ring().epoch();
-        let serves = |home: &NodeId| !self.in_doubt(*home) || epoch <= self.nodes[home].ring_config.ring().epoch();
+        let serves =
+            |home: &NodeId| !self.is_quarantined(*home) || epoch <= self.nodes[home].ring_config.ring().epoch();
         let found = homes.iter().filter(|home| answering.contains(home) && serves(home));
         let state = found.fold(State::default(), |state, home| state.join(self.nodes[home].disk.of(partition, &key)));
         if state == State::default() {
@@ -231,13 +232,13 @@ impl World {
         }
         let to = homes[self.chance.below(homes.len() as u64) as usize];
         let delay = self.delay();
-        let repair = Repair { by, life, epoch: ring_config.ring().epoch(), to, partition, key, state };
+        let repair = Repair { by, process, epoch: ring_config.ring().epoch(), to, partition, key, state };
         self.at(delay, Event::Repair(repair));
     }
 
     pub(super) fn repair(&mut self, repair: Repair) {
-        let Repair { by, life, epoch, to, partition, key, state } = repair;
-        if self.nodes[&by].life == life {
+        let Repair { by, process, epoch, to, partition, key, state } = repair;
+        if self.nodes[&by].process == process {
             self.send(Sent { to, from: by, epoch, hint_for: None, partition, key, state, write: None, hint: None });
         }
     }
@@ -275,14 +276,14 @@ impl World {
         for to in homes.into_iter().filter(|home| *home != by && Some(*home) != hint_for) {
             let sent = Sent { to, key: own.key.clone(), hint_for: None, hint: None, ..own };
             if !self.send(sent) {
-                self.stand_in(to, &own, &ring);
+                self.fallback(to, &own, &ring);
             }
         }
         self.sent(own);
     }
 
     /// A home has not answered. Some member keeps the write for it, or the coordinator itself if no other node can.
-    fn stand_in(&mut self, home: NodeId, own: &Sent, ring: &dynamo_ring::Ring) {
+    fn fallback(&mut self, home: NodeId, own: &Sent, ring: &dynamo_ring::Ring) {
         let reachable = self.reachable(own.from);
         let homes = ring.preference_list(Partition(own.partition));
         let mut others: Vec<NodeId> = ring.members().iter().map(|member| member.id).collect();
@@ -305,7 +306,7 @@ impl World {
             None => self.serves(to, epoch, partition),
             Some(_) => {
                 let newer = epoch > entry.ring_config.ring().epoch();
-                entry.maintenance.is_some() && epoch >= entry.disk.floor && !(newer && self.in_doubt(to))
+                entry.maintenance.is_some() && epoch >= entry.disk.floor && !(newer && self.is_quarantined(to))
             }
         };
         if !known || !taken {
@@ -324,9 +325,9 @@ impl World {
         if let Some(write) = write {
             self.deletes.made[write].by.insert(to);
         }
-        if let Some((life, target)) = hint {
+        if let Some((process, target)) = hint {
             let delay = 100 + self.chance.below(self.weather.slow_us);
-            self.at(delay, Event::Delivered { node: from, life, hint: (target, partition, key), state });
+            self.at(delay, Event::Delivered { node: from, process, hint: (target, partition, key), state });
         }
     }
 
@@ -334,7 +335,7 @@ impl World {
     pub(super) fn deliver(&mut self) {
         self.at(60 * MS, Event::Deliver);
         let mut out = Vec::new();
-        for (id, node) in self.nodes.iter().filter(|(id, _)| !self.in_doubt(**id)) {
+        for (id, node) in self.nodes.iter().filter(|(id, _)| !self.is_quarantined(**id)) {
             let (ring, reachable) = (node.ring_config.ring(), self.reachable(*id));
             for ((target, partition, key), state) in node.disk.hints.iter().take(6) {
                 let homes = ring.preference_list(Partition(*partition));
@@ -342,7 +343,7 @@ impl World {
                 let heir = heir.or_else(|| homes.contains(id).then_some(*id));
                 let heir = heir.or_else(|| homes.iter().copied().find(|home| reachable.contains(home)));
                 let Some(to) = heir else { continue };
-                let hint = Some((node.life, *target));
+                let hint = Some((node.process, *target));
                 let (epoch, key) = (ring.epoch(), key.clone());
                 let (partition, state) = (*partition, *state);
                 out.push(Sent { to, from: *id, epoch, hint_for: None, partition, key, state, write: None, hint });
@@ -357,9 +358,9 @@ impl World {
         }
     }
 
-    pub(super) fn delivered(&mut self, node: NodeId, life: u64, hint: &(NodeId, u16, Vec<u8>), state: State) {
+    pub(super) fn delivered(&mut self, node: NodeId, process: u64, hint: &(NodeId, u16, Vec<u8>), state: State) {
         let entry = self.nodes.get_mut(&node).unwrap();
-        if entry.life == life && entry.disk.hints.get(hint) == Some(&state) {
+        if entry.process == process && entry.disk.hints.get(hint) == Some(&state) {
             entry.disk.hints.remove(hint);
         }
     }
@@ -410,12 +411,12 @@ impl World {
     }
 
     /// Names of this node's present incarnation, in keys at homes, that have no version left.
-    pub fn names_of(&self, number: u128, life: u64) -> usize {
-        let retired = [(number, life)];
+    pub fn names_of(&self, number: u128, incarnation: u64) -> usize {
+        let retired = [(number, incarnation)];
         self.at_homes().iter().filter(|((_, key), state)| self.names(key, **state, &retired) != 0).count()
     }
 
-    pub fn life_of(&self, number: u128) -> u64 {
+    pub fn incarnation_of(&self, number: u128) -> u64 {
         self.nodes[&super::id(number)].disk.incarnation
     }
 

@@ -1,4 +1,4 @@
-//! The store of a node, and what it does for the keeper.
+//! The store of a node, and what it does for maintenance.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ pub struct Disk {
     pub(super) trees: BTreeMap<u16, Tree>,
     pub(super) incarnation: u64,
     /// Starts of this incarnation, writes, and dots that were minted.
-    pub(super) generation: u64,
+    pub(super) boot: u64,
     pub(super) commits: u64,
     pub(super) minted: u64,
 }

@@ -11,7 +11,7 @@ impl World {
         self.log.push(format!("{} node {number} crashes", self.now));
         let node = self.nodes.get_mut(&id(number)).unwrap();
         if node.maintenance.take().is_some() {
-            node.life += 1;
+            node.process += 1;
             self.at(down_us, Event::Restart(id(number)));
         }
     }
@@ -25,7 +25,7 @@ impl World {
     pub fn kill(&mut self, number: u128) {
         let node = self.nodes.get_mut(&id(number)).unwrap();
         node.maintenance = None;
-        node.life += 1;
+        node.process += 1;
     }
 
     /// A node that was killed for good comes back nevertheless.
@@ -54,20 +54,20 @@ impl World {
         self.nodes.get_mut(&id(number)).unwrap().disk = to;
     }
 
-    pub fn life(&self, number: u128) -> u64 {
+    pub fn incarnation(&self, number: u128) -> u64 {
         self.nodes[&id(number)].disk.incarnation
     }
 
     /// What a node does when it learns that its disk is an old copy: it begins a new incarnation, and restarts.
-    pub(super) fn begin_life(&mut self, node: NodeId, superseded: Superseded) {
+    pub(super) fn begin_incarnation(&mut self, node: NodeId, superseded: Superseded) {
         self.log.push(format!("{} node {}: {superseded}", self.now, node.0));
         self.superseded.push(superseded);
         let entry = self.nodes.get_mut(&node).unwrap();
         let disk = &mut entry.disk;
-        disk.incarnation = self.now.max(disk.incarnation + 1).max(superseded.newest_life + 1);
-        disk.generation = disk.generation.max(superseded.mark.generation);
+        disk.incarnation = self.now.max(disk.incarnation + 1).max(superseded.newest_incarnation + 1);
+        disk.boot = disk.boot.max(superseded.mark.boot);
         entry.maintenance = None;
-        entry.life += 1;
+        entry.process += 1;
         self.at(10 * MS, Event::Restart(node));
     }
 
@@ -75,7 +75,7 @@ impl World {
     pub(super) fn mint(&mut self, node: NodeId) {
         let entry = self.nodes.get_mut(&node).unwrap();
         let known = entry.maintenance.as_ref().is_some_and(Maintenance::mints);
-        let actor = if known { entry.disk.incarnation } else { entry.lot };
+        let actor = if known { entry.disk.incarnation } else { entry.nonce };
         entry.disk.minted += 1;
         entry.disk.commits += 1;
         let fresh = self.dots.insert((node, actor, entry.disk.minted));

@@ -1,4 +1,4 @@
-//! A cluster of keepers in one thread, with delayed, lost and reordered messages, crashes and strict clients.
+//! A cluster of nodes in one thread, with delayed, lost and reordered messages, crashes and strict clients.
 //!
 //! A record is a set of writes that were seen and a set of those that no other replaced, with one bit for each write.
 //! Records join as siblings do. So it is plain what was acknowledged, and what a read must see.
@@ -88,17 +88,17 @@ struct Node {
     ring_config: Arc<RingConfig>,
     version: u64,
     /// Counts starts. What was under way before a crash is lost.
-    life: u64,
+    process: u64,
     /// The name under which dots are minted until it is known that the disk is no old copy.
-    lot: u64,
+    nonce: u64,
     /// How often hints were stored in this run, by partition.
     kept: BTreeMap<u16, u64>,
 }
 
 enum Event {
     Question { to: NodeId, from: NodeId, call: u64, bytes: Bytes },
-    Answer { to: NodeId, life: u64, call: u64, answer: Option<Bytes> },
-    Stored { node: NodeId, life: u64, ticket: u64, done: StoreDone },
+    Answer { to: NodeId, process: u64, call: u64, answer: Option<Bytes> },
+    Stored { node: NodeId, process: u64, ticket: u64, done: StoreDone },
     Tick(NodeId),
     Gossip,
     Restart(NodeId),
@@ -111,7 +111,7 @@ enum Event {
     Sent(deletes::Sent),
     Repair(deletes::Repair),
     Deliver,
-    Delivered { node: NodeId, life: u64, hint: (NodeId, u16, Vec<u8>), state: State },
+    Delivered { node: NodeId, process: u64, hint: (NodeId, u16, Vec<u8>), state: State },
 }
 
 /// What may go wrong in the network.
@@ -140,8 +140,8 @@ pub struct World {
     pub read: usize,
     pub done: Vec<(u64, Result<u64, String>)>,
     /// Quorum reads under way, with the newest version at the time when each began. Also how each ended.
-    looks: BTreeMap<u64, u64>,
-    pub looked: Vec<(u64, Result<u64, String>)>,
+    quorum_reads: BTreeMap<u64, u64>,
+    pub read_results: Vec<(u64, Result<u64, String>)>,
     pub rings: BTreeMap<u64, Ring>,
     /// Old copies that were found out, and disks that were emptied because something was collected without them.
     pub superseded: Vec<Superseded>,
@@ -190,8 +190,8 @@ impl World {
             acknowledged: 0,
             read: 0,
             done: Vec::new(),
-            looks: BTreeMap::new(),
-            looked: Vec::new(),
+            quorum_reads: BTreeMap::new(),
+            read_results: Vec::new(),
             rings: BTreeMap::new(),
             superseded: Vec::new(),
             emptied: Vec::new(),
@@ -217,7 +217,7 @@ impl World {
     pub fn add(&mut self, number: u128) {
         let disk = Disk { fences: vec![0; usize::from(Q)], incarnation: self.now + number as u64, ..Disk::default() };
         let (ring_config, kept) = (Arc::new(self.first.clone()), BTreeMap::new());
-        let node = Node { disk, maintenance: None, ring_config, version: 1, life: 0, lot: 0, kept };
+        let node = Node { disk, maintenance: None, ring_config, version: 1, process: 0, nonce: 0, kept };
         self.nodes.insert(id(number), node);
         self.start(id(number));
     }
@@ -263,7 +263,7 @@ impl World {
         let (random, settings) = (self.chance.next(), self.settings());
         let first = self.first.clone();
         let entry = self.nodes.get_mut(&node).unwrap();
-        entry.life += 1;
+        entry.process += 1;
         entry.kept.clear();
         let meta = entry.disk.meta.clone();
         let get = |key: &'static str| meta.get(key).cloned();
@@ -271,23 +271,28 @@ impl World {
             register: registry::Kept {
                 state: get(registry::STATE_KEY),
                 known: get(registry::KNOWN_KEY),
-                lives: get(registry::LIVES_KEY),
+                incarnations: get(registry::INCARNATIONS_KEY),
             },
-            whole: get(dynamo_maintenance::WHOLE_KEY),
+            complete: get(dynamo_maintenance::COMPLETE_KEY),
             fences: (0..Q).map(|partition| entry.disk.fence(partition)).collect(),
         };
         let mut maintenance =
             Maintenance::new(node, entry.disk.incarnation, &first, &kept, settings, (self.now, random)).unwrap();
         let found = entry.disk.commits;
-        entry.disk.generation += 1;
-        entry.lot = random | 1 << 63;
-        let Disk { incarnation: life, generation, .. } = entry.disk;
-        let started = Started { life, generation, lot: entry.lot, found, durable: found };
+        entry.disk.boot += 1;
+        entry.nonce = random | 1 << 63;
+        let Disk { incarnation, boot, .. } = entry.disk;
+        let started = Started { incarnation, boot, nonce: entry.nonce, found, durable: found };
         let (starts, clear) = (get(dynamo_maintenance::STARTS_KEY), get(dynamo_maintenance::CLEAR_KEY));
-        let first = generation == 1;
-        let lots = get(dynamo_maintenance::LOTS_KEY);
-        let found =
-            Found { born: first, empty: first, starts: starts.as_ref(), clear: clear.as_ref(), lots: lots.as_ref() };
+        let first = boot == 1;
+        let nonces = get(dynamo_maintenance::NONCES_KEY);
+        let found = Found {
+            born: first,
+            empty: first,
+            starts: starts.as_ref(),
+            clear: clear.as_ref(),
+            nonces: nonces.as_ref(),
+        };
         maintenance.started(started, found, self.now).unwrap();
         (entry.ring_config, entry.version) = (maintenance.ring_config().clone(), maintenance.version());
         entry.maintenance = Some(maintenance);
@@ -335,7 +340,7 @@ impl World {
             self.carry_out(node, effect);
         }
         if let Some(superseded) = superseded {
-            self.begin_life(node, superseded);
+            self.begin_incarnation(node, superseded);
         } else if empty {
             self.log.push(format!("{} node {} empties its disk", self.now, node.0));
             self.emptied.push(node.0);
@@ -345,39 +350,39 @@ impl World {
 
     /// Whether the node's disk may be older than what was collected since. Then it serves nothing that is newer than
     /// its ring.
-    fn in_doubt(&self, node: NodeId) -> bool {
-        self.nodes[&node].maintenance.as_ref().is_none_or(Maintenance::in_doubt)
+    fn is_quarantined(&self, node: NodeId) -> bool {
+        self.nodes[&node].maintenance.as_ref().is_none_or(Maintenance::is_quarantined)
     }
 
     fn carry_out(&mut self, node: NodeId, effect: Effect) {
-        let life = self.nodes[&node].life;
+        let process = self.nodes[&node].process;
         match effect {
             Effect::Ask { to, call, question } => {
-                assert_ne!(to, node, "nobody has a link to himself: {question:?}");
+                assert_ne!(to, node, "no node has a link to itself: {question:?}");
                 let bytes = Bytes::from(question.encode());
                 assert_eq!(Question::decode(&bytes).unwrap(), question);
                 self.next_call += 1;
-                self.calls.insert(self.next_call, (node, to, life, call));
+                self.calls.insert(self.next_call, (node, to, process, call));
                 let call = self.next_call;
                 match self.link(node, to).filter(|_| self.nodes.contains_key(&to)) {
                     Some(delay) => self.at(delay, Event::Question { to, from: node, call, bytes }),
-                    None => self.at(500 * MS, Event::Answer { to: node, life, call, answer: None }),
+                    None => self.at(500 * MS, Event::Answer { to: node, process, call, answer: None }),
                 }
             }
             Effect::Answer { call, answer } => {
-                let Some(&(to, _, life, _)) = self.calls.get(&call) else { panic!("an answer to nothing") };
+                let Some(&(to, _, process, _)) = self.calls.get(&call) else { panic!("an answer to nothing") };
                 self.watch.answered(self.now, node, &answer);
                 let bytes = Bytes::from(answer.encode());
                 assert_eq!(dynamo_maintenance::Answer::decode(&bytes).unwrap(), answer);
                 match self.link(node, to) {
-                    Some(delay) => self.at(delay, Event::Answer { to, life, call, answer: Some(bytes) }),
-                    None => self.at(500 * MS, Event::Answer { to, life, call, answer: None }),
+                    Some(delay) => self.at(delay, Event::Answer { to, process, call, answer: Some(bytes) }),
+                    None => self.at(500 * MS, Event::Answer { to, process, call, answer: None }),
                 }
             }
             Effect::Store { ticket, what } => {
                 let done = self.store(node, what);
                 let delay = 50 + self.chance.below(2 * MS);
-                self.at(delay, Event::Stored { node, life, ticket, done });
+                self.at(delay, Event::Stored { node, process, ticket, done });
             }
             Effect::Adopt { version, ring_config } => {
                 let why = format!(
@@ -395,14 +400,14 @@ impl World {
                 let known = self.rings.entry(ring.epoch()).or_insert_with(|| ring.clone());
                 assert_eq!(known, ring, "two rings at epoch {}", ring.epoch());
             }
-            Effect::Whole(_) => {}
-            Effect::Looked { request, result } => {
-                let least = self.looks.remove(&request).expect("each look ends once");
+            Effect::Complete(_) => {}
+            Effect::QuorumRead { request, result } => {
+                let least = self.quorum_reads.remove(&request).expect("each look ends once");
                 if let Ok(version) = result {
                     assert_eq!(version, self.nodes[&node].version, "a node says what it goes by");
                     assert!(version >= least, "{version} is told as the newest, after {least}\n{:?}", self.log);
                 }
-                self.looked.push((request, result));
+                self.read_results.push((request, result));
             }
             Effect::Done { request, result } => self.done.push((request, result.map_err(|error| error.to_string()))),
         }
@@ -412,21 +417,21 @@ impl World {
         match event {
             Event::Question { to, from, call, bytes } => {
                 if self.nodes[&to].maintenance.is_none() {
-                    let (_, _, life, _) = self.calls[&call];
-                    return self.at(MS, Event::Answer { to: from, life, call, answer: None });
+                    let (_, _, process, _) = self.calls[&call];
+                    return self.at(MS, Event::Answer { to: from, process, call, answer: None });
                 }
                 let question = Question::decode(&bytes).unwrap();
                 self.drive(to, |maintenance, at, effects| maintenance.on_question(from, call, question, at, effects));
             }
-            Event::Answer { to, life, call, answer } => {
+            Event::Answer { to, process, call, answer } => {
                 let Some((_, _, _, own)) = self.calls.get(&call).copied() else { return };
-                if self.nodes[&to].life == life {
+                if self.nodes[&to].process == process {
                     let answer = answer.map(|bytes| dynamo_maintenance::Answer::decode(&bytes).unwrap());
                     self.drive(to, |maintenance, at, effects| maintenance.on_answer(own, answer, at, effects));
                 }
             }
-            Event::Stored { node, life, ticket, done } => {
-                if self.nodes[&node].life == life {
+            Event::Stored { node, process, ticket, done } => {
+                if self.nodes[&node].process == process {
                     self.drive(node, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
                 }
             }
@@ -461,7 +466,7 @@ impl World {
             Event::Sent(sent) => self.sent(sent),
             Event::Repair(repair) => self.repair(repair),
             Event::Deliver => self.deliver(),
-            Event::Delivered { node, life, hint, state } => self.delivered(node, life, &hint, state),
+            Event::Delivered { node, process, hint, state } => self.delivered(node, process, &hint, state),
             Event::Write { to, write } => self.write(to, write),
             Event::WriteAnswer { from, write, done } => self.write_answered(from, write, done),
             Event::Read { to, read } => self.serve_read(to, read),

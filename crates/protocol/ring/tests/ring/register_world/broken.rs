@@ -25,7 +25,7 @@ pub enum Broken {
     /// A wiped disk votes under the old incarnation.
     WipedVotesAgain,
     /// A reader takes a value for chosen that only one voter has accepted.
-    LooksAtOneVoter,
+    ReadsOneVoter,
     /// Proposers use ballots before these are on disk, and may use them again after a crash.
     BallotsForgotten,
 }

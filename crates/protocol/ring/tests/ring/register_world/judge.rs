@@ -94,7 +94,7 @@ impl Judge {
     }
 
     /// At the end: the chain on the disks is the one that was reported, and no value was chosen after a newer one.
-    pub fn look_at_disks(&mut self) {
+    pub fn check_disks(&mut self) {
         let mut chain: BTreeMap<u64, Value> = self.told.clone();
         let mut newest = 1;
         let mut wrong = Vec::new();

@@ -8,7 +8,7 @@ mod chance;
 mod faults;
 mod jobs;
 mod judge;
-mod looks;
+mod quorum_reads;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -52,7 +52,7 @@ pub struct Node {
     /// A chosen value, perhaps an old one.
     pub known: Value,
     pub job: Option<Job>,
-    look: Option<looks::Look>,
+    quorum_read: Option<quorum_reads::QuorumRead>,
     /// The counter of its ballots, if that rule is broken.
     counter: u64,
 }
@@ -85,7 +85,7 @@ pub struct World {
     dead: BTreeSet<Voter>,
     payloads: u64,
     /// How often a mere reader confirmed the register's value.
-    pub looked: usize,
+    pub read_results: usize,
     /// How attempts ended.
     pub endings: Vec<Outcome>,
 }
@@ -105,8 +105,8 @@ impl World {
         let voters = [3, 3, 3, 4, 5, 6, 7][chance.below(7)];
         let count = voters + 1 + chance.below(4);
         let proposers = 2 + chance.below(3);
-        let lives: Vec<Voter> = (0..count).map(|index| Voter { id: id(index), incarnation: 1 }).collect();
-        let first = Value::first(lives[..voters].to_vec(), b"first".to_vec()).expect("a value");
+        let incarnations: Vec<Voter> = (0..count).map(|index| Voter { id: id(index), incarnation: 1 }).collect();
+        let first = Value::first(incarnations[..voters].to_vec(), b"first".to_vec()).expect("a value");
         let node = |voter: &Voter| Node {
             voter: *voter,
             up: true,
@@ -116,7 +116,7 @@ impl World {
             writes: VecDeque::new(),
             known: first.clone(),
             job: None,
-            look: None,
+            quorum_read: None,
             counter: 0,
         };
         World {
@@ -128,7 +128,7 @@ impl World {
             gossip: 10 + chance.below(90),
             haste: 5 + chance.below(70),
             chance,
-            nodes: lives.iter().map(node).collect(),
+            nodes: incarnations.iter().map(node).collect(),
             judge: Judge::new(first.clone()),
             broken,
             proposers,
@@ -137,7 +137,7 @@ impl World {
             sent: Vec::new(),
             dead: BTreeSet::new(),
             payloads: 0,
-            looked: 0,
+            read_results: 0,
             endings: Vec::new(),
         }
     }
@@ -164,7 +164,7 @@ impl World {
                 let value = self.nodes[proposer].known.clone();
                 self.network.push(Packet::News { from: proposer, to: node, value });
             }
-            940..950 => self.look(node),
+            940..950 => self.quorum_read(node),
             950..956 if self.mishaps > 0 => self.cut(),
             956.. if self.chance.percent(self.mishaps) => self.mishap(),
             _ => {}

@@ -117,7 +117,7 @@ impl Surroundings for SimHost<'_> {
     }
 
     fn is_complete(&self, partition: Partition) -> bool {
-        self.node.is_whole(partition)
+        self.node.is_complete(partition)
     }
 
     fn is_quarantined(&self) -> bool {

@@ -57,7 +57,7 @@ fn a_source_gives_no_more_than_its_requests_bear_and_the_join_ends() {
         }
         gave += u32::from(given > 0);
     }
-    assert!(gave > 0, "nobody gave anything before it sealed");
+    assert!(gave > 0, "no node gave anything before it sealed");
     let mut silent = suffering(1);
     silent.foreground_us.clear();
     silent.run_for(3 * S);
@@ -68,7 +68,7 @@ fn a_source_gives_no_more_than_its_requests_bear_and_the_join_ends() {
 
 /// Requests wait for sealed partitions. So these are not limited by the rate, and all of them are compared at once.
 #[test]
-fn what_is_sealed_is_compared_all_at_once() {
+fn sealed_partitions_are_compared_all_at_once() {
     let mut world = suffering(2);
     join(&mut world, 5);
     // At other times six at once.
@@ -77,7 +77,7 @@ fn what_is_sealed_is_compared_all_at_once() {
 }
 
 #[test]
-fn what_was_given_away_is_deleted_a_partition_at_a_time_and_holds_up_no_other_change() {
+fn surrendered_partitions_are_deleted_one_at_a_time_and_block_no_change() {
     [3, 13, 43].into_iter().for_each(two_joins);
 }
 
@@ -87,7 +87,7 @@ fn two_joins(seed: u64) {
     let moved = |world: &World| world.watch.given.iter().map(|(_, _, bytes, _)| bytes).sum::<u64>();
     let first_moved = moved(&world);
     world.run_for(10 * S);
-    let left = |world: &World| (1..=4).map(|number| world.maintenance(number).unwrap().leftovers()).sum::<usize>();
+    let left = |world: &World| (1..=4).map(|number| world.maintenance(number).unwrap().surrendered()).sum::<usize>();
     let before = left(&world);
     world.add(6);
     world.run_for(S);

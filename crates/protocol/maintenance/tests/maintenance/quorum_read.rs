@@ -6,14 +6,14 @@ const S: u64 = 1_000_000;
 const MS: u64 = 1000;
 
 /// The answer to a quorum read, and how long it took.
-fn look(world: &mut World, number: u128, request: u64) -> (Result<u64, String>, u64) {
+fn quorum_read(world: &mut World, number: u128, request: u64) -> (Result<u64, String>, u64) {
     let began = world.now;
-    world.look(number, request);
-    while world.looked.last().is_none_or(|(ended, _)| *ended != request) {
+    world.quorum_read(number, request);
+    while world.read_results.last().is_none_or(|(ended, _)| *ended != request) {
         assert!(world.now < began + 3 * S, "a look goes on for ever");
         world.run_for(MS);
     }
-    (world.looked.last().unwrap().1.clone(), world.now - began)
+    (world.read_results.last().unwrap().1.clone(), world.now - began)
 }
 
 fn cut_off(world: &mut World, number: u128, of: u128) {
@@ -36,7 +36,7 @@ fn a_settled_cluster_confirms_its_ring_at_once_and_writes_nothing_for_it() {
     let (version, before): (u64, Vec<_>) =
         (world.version(1), (1..=6).map(|number| world.register_on_disk(number)).collect());
     for request in 0..60 {
-        let (result, took) = look(&mut world, 1 + u128::from(request) % 6, 100 + request);
+        let (result, took) = quorum_read(&mut world, 1 + u128::from(request) % 6, 100 + request);
         assert_eq!(result, Ok(version));
         assert!(took < 50 * MS, "{took}");
     }
@@ -45,7 +45,7 @@ fn a_settled_cluster_confirms_its_ring_at_once_and_writes_nothing_for_it() {
 }
 
 #[test]
-fn many_look_at_once_and_a_change_is_made_meanwhile() {
+fn concurrent_quorum_reads_do_not_block_a_change() {
     let mut world = World::new(2, 4);
     world.clients = false;
     world.run_for(3 * S);
@@ -53,22 +53,22 @@ fn many_look_at_once_and_a_change_is_made_meanwhile() {
     world.run_for(S);
     world.propose(2, 7, (1..=5).map(member).collect(), vec![], 3);
     for request in 0..2000 {
-        world.look(1 + u128::from(request) % 5, 100 + request);
+        world.quorum_read(1 + u128::from(request) % 5, 100 + request);
         world.run_for(3 * MS);
     }
     world.run_until(60 * S, "the join is settled", World::settled);
     assert!(matches!(world.done[..], [(7, Ok(_))]), "{:?}", world.done);
     world.run_for(3 * S);
-    let confirmed = world.looked.iter().filter(|(_, result)| result.is_ok()).count();
-    assert!(world.looked.len() == 2000 && confirmed > 1900, "{confirmed} of {}", world.looked.len());
+    let confirmed = world.read_results.iter().filter(|(_, result)| result.is_ok()).count();
+    assert!(world.read_results.len() == 2000 && confirmed > 1900, "{confirmed} of {}", world.read_results.len());
 }
 
 #[test]
-fn who_is_cut_off_says_that_it_is_not_known_and_learns_what_it_missed() {
+fn a_partitioned_node_fails_its_quorum_read_and_catches_up_later() {
     let mut world = World::new(3, 5);
     world.run_for(3 * S);
     cut_off(&mut world, 5, 5);
-    let (result, took) = look(&mut world, 5, 1);
+    let (result, took) = quorum_read(&mut world, 5, 1);
     assert_eq!(
         result.unwrap_err(),
         "1 of 5 members answered, and 3 are needed: what this node knows of the ring may be old"
@@ -76,14 +76,14 @@ fn who_is_cut_off_says_that_it_is_not_known_and_learns_what_it_missed() {
     assert!((2 * S..2200 * MS).contains(&took), "{took}");
     world.change(1, 7, |ring_config, _| Some(ring_config.renew()));
     world.run_for(S);
-    assert_eq!((look(&mut world, 2, 2).0, world.version(5)), (Ok(2), 1));
+    assert_eq!((quorum_read(&mut world, 2, 2).0, world.version(5)), (Ok(2), 1));
     // No node has told it about the newer ring yet. The voters that it asks do.
     world.cut.clear();
-    assert_eq!((look(&mut world, 5, 3).0, world.version(5)), (Ok(2), 2));
+    assert_eq!((quorum_read(&mut world, 5, 3).0, world.version(5)), (Ok(2), 2));
 }
 
 #[test]
-fn a_change_that_nobody_finishes_is_finished_by_who_looks() {
+fn a_quorum_read_finishes_an_abandoned_change() {
     let mut finished = 0;
     for seed in 0..40 {
         let mut world = World::new(100 + seed, 3);
@@ -92,11 +92,11 @@ fn a_change_that_nobody_finishes_is_finished_by_who_looks() {
         world.cut.extend([(id(1), id(3)), (id(3), id(1))]);
         world.change(1, 7, |ring_config, _| Some(ring_config.renew()));
         // The node dies at any point: while it has a ballot, collects promises or votes, or tells others the news.
-        let lives_on = world.chance.below(16 * MS);
-        world.run_for(lives_on);
+        let survives_for = world.chance.below(16 * MS);
+        world.run_for(survives_for);
         world.kill(1);
         let half_made = (2..=3).all(|number| world.version(number) == 1);
-        let (result, took) = look(&mut world, 2, 1);
+        let (result, took) = quorum_read(&mut world, 2, 1);
         assert!(result.is_ok() && took < 1500 * MS, "{seed}: {result:?} after {took}");
         finished += usize::from(half_made && result == Ok(2) && took > 500 * MS);
     }
@@ -104,7 +104,7 @@ fn a_change_that_nobody_finishes_is_finished_by_who_looks() {
 }
 
 #[test]
-fn in_bad_weather_nothing_old_is_told_as_the_newest() {
+fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
     let mut confirmed = 0;
     for seed in 0..12 {
         let mut world = World::new(200 + seed, 5);
@@ -121,12 +121,12 @@ fn in_bad_weather_nothing_old_is_told_as_the_newest() {
             }
             // The world checks each answer.
             world.change(u128::from(by), round, |ring_config, _| Some(ring_config.renew()));
-            world.look(u128::from(at), 1000 + round);
+            world.quorum_read(u128::from(at), 1000 + round);
             let pause = world.chance.below(S);
             world.run_for(pause);
         }
         world.run_for(3 * S);
-        confirmed += world.looked.iter().filter(|(_, result)| result.is_ok()).count();
+        confirmed += world.read_results.iter().filter(|(_, result)| result.is_ok()).count();
     }
     assert!(confirmed > 150, "{confirmed} looks were confirmed");
 }

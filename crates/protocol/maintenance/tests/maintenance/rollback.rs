@@ -6,7 +6,7 @@ use dynamo_maintenance::Superseded;
 const S: u64 = 1_000_000;
 
 fn settle(world: &mut World) {
-    world.run_until(60 * S, "all vote and are whole", |world| {
+    world.run_until(60 * S, "all vote and are complete", |world| {
         world.newest().ring().members().iter().all(|member| {
             world
                 .maintenance(member.id.0)
@@ -21,43 +21,43 @@ fn found_out(world: &mut World) -> Superseded {
 }
 
 #[test]
-fn an_ordinary_restart_is_the_same_life_and_votes_again() {
+fn an_ordinary_restart_is_the_same_incarnation_and_votes_again() {
     let mut world = World::new(1, 3);
     settle(&mut world);
-    let life = world.life(2);
+    let incarnation = world.incarnation(2);
     for _ in 0..3 {
         world.run_for(S);
         world.crash(2, S / 10);
         settle(&mut world);
     }
-    assert_eq!((world.life(2), world.superseded.len()), (life, 0));
+    assert_eq!((world.incarnation(2), world.superseded.len()), (incarnation, 0));
     world.check_nothing_lost();
 }
 
 #[test]
-fn all_that_start_at_once_are_known_soon() {
+fn nodes_that_start_together_are_verified_soon() {
     let mut world = World::new(2, 5);
     settle(&mut world);
     (1..=5).for_each(|number| world.crash(number, S));
     world.run_for(2 * S);
     assert!((1..=5).all(|number| {
-        world.maintenance(number).is_some_and(|maintenance| maintenance.is_known() && maintenance.votes())
+        world.maintenance(number).is_some_and(|maintenance| maintenance.is_verified() && maintenance.votes())
     }));
     assert!(world.superseded.is_empty());
 }
 
 #[test]
-fn a_node_that_nobody_answers_gives_no_vote_and_one_that_one_answers_does_after_a_while() {
+fn an_isolated_node_gives_no_vote_and_one_answer_is_enough_after_a_while() {
     let mut world = World::new(3, 3);
     settle(&mut world);
     world.kill(3);
     world.kill(2);
     world.crash(1, S / 10);
     world.run_for(30 * S);
-    let known = |world: &World| world.maintenance(1).is_some_and(|maintenance| maintenance.is_known());
+    let known = |world: &World| world.maintenance(1).is_some_and(|maintenance| maintenance.is_verified());
     assert!(
         !known(&world)
-            && world.maintenance(1).is_some_and(|maintenance| !maintenance.votes() && !maintenance.whole()[0])
+            && world.maintenance(1).is_some_and(|maintenance| !maintenance.votes() && !maintenance.complete()[0])
     );
     world.start_again(2);
     world.run_for(S);
@@ -65,25 +65,25 @@ fn a_node_that_nobody_answers_gives_no_vote_and_one_that_one_answers_does_after_
 }
 
 #[test]
-fn a_disk_that_was_started_since_the_copy_was_made_takes_a_new_life() {
+fn a_disk_that_was_started_since_the_copy_was_made_takes_a_new_incarnation() {
     let mut world = World::new(4, 3);
     settle(&mut world);
-    let (copy, life) = (world.copy(2), world.life(2));
+    let (copy, incarnation) = (world.copy(2), world.incarnation(2));
     world.crash(2, S / 10);
     world.run_for(2 * S);
     world.roll_back(2, copy, S / 10);
     let told = found_out(&mut world);
-    assert_eq!((told.started.generation, told.mark.generation), (2, 2), "the same number, and another lot");
+    assert_eq!((told.started.boot, told.mark.boot), (2, 2), "the same number, and another nonce");
     assert!(told.to_string().contains("old copy"), "{told}");
     settle(&mut world);
-    assert!(world.life(2) > life);
-    assert_eq!(world.newest().voter(id(2)).map(|voter| voter.incarnation), Some(world.life(2)));
+    assert!(world.incarnation(2) > incarnation);
+    assert_eq!(world.newest().voter(id(2)).map(|voter| voter.incarnation), Some(world.incarnation(2)));
     world.run_for(S);
     world.check_nothing_lost();
 }
 
 #[test]
-fn a_copy_made_and_put_back_within_one_run_is_told_by_how_much_was_durable() {
+fn a_rollback_within_one_boot_is_detected_by_the_durable_count() {
     let mut world = World::new(5, 3);
     settle(&mut world);
     world.run_for(S);
@@ -91,25 +91,25 @@ fn a_copy_made_and_put_back_within_one_run_is_told_by_how_much_was_durable() {
     world.run_for(2 * S);
     world.roll_back(3, copy, S / 10);
     let told = found_out(&mut world);
-    assert!(told.mark.generation < told.started.generation && told.mark.durable > told.started.found, "{told:?}");
+    assert!(told.mark.boot < told.started.boot && told.mark.durable > told.started.found, "{told:?}");
     settle(&mut world);
     world.run_for(S);
     world.check_nothing_lost();
 }
 
 #[test]
-fn the_same_copy_put_back_again_gets_a_life_that_no_other_had() {
+fn the_same_copy_put_back_again_gets_an_incarnation_that_no_other_had() {
     let mut world = World::new(6, 3);
     settle(&mut world);
     let copy = world.copy(1);
     world.run_for(S);
-    let mut lives = vec![world.life(1)];
+    let mut incarnations = vec![world.incarnation(1)];
     for _ in 0..3 {
         world.roll_back(1, copy.clone(), S / 10);
         found_out(&mut world);
         settle(&mut world);
-        assert!(!lives.contains(&world.life(1)));
-        lives.push(world.life(1));
+        assert!(!incarnations.contains(&world.incarnation(1)));
+        incarnations.push(world.incarnation(1));
         world.run_for(S);
     }
     world.check_nothing_lost();
@@ -117,7 +117,7 @@ fn the_same_copy_put_back_again_gets_a_life_that_no_other_had() {
 
 /// The copy has everything that was ever durable in its incarnation, but the incarnation is over.
 #[test]
-fn a_whole_copy_of_a_life_that_another_one_followed_is_an_old_one() {
+fn a_full_copy_of_a_superseded_incarnation_is_stale() {
     let mut world = World::new(9, 3);
     settle(&mut world);
     let early = world.copy(1);
@@ -129,18 +129,18 @@ fn a_whole_copy_of_a_life_that_another_one_followed_is_an_old_one() {
     world.start_again(1);
     found_out(&mut world);
     settle(&mut world);
-    let life = world.life(1);
+    let incarnation = world.incarnation(1);
     world.roll_back(1, late, S / 10);
     let told = found_out(&mut world);
-    assert!(told.newest_life == life && told.to_string().contains("has been seen"), "{told}");
+    assert!(told.newest_incarnation == incarnation && told.to_string().contains("has been seen"), "{told}");
     settle(&mut world);
-    assert!(world.life(1) > life);
+    assert!(world.incarnation(1) > incarnation);
     world.run_for(S);
     world.check_nothing_lost();
 }
 
 #[test]
-fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_life_until_the_others_are_back() {
+fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_incarnation_until_the_others_are_back() {
     let mut world = World::new(7, 3);
     settle(&mut world);
     let copy = world.copy(2);
@@ -152,9 +152,9 @@ fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_life_until_the_others
     // The node takes clients' writes meanwhile. The world checks that no write gets a name that was given before.
     world.run_for(20 * S);
     assert!(
-        world
-            .maintenance(2)
-            .is_some_and(|maintenance| !maintenance.is_known() && !maintenance.votes() && !maintenance.whole()[0])
+        world.maintenance(2).is_some_and(|maintenance| !maintenance.is_verified()
+            && !maintenance.votes()
+            && !maintenance.complete()[0])
     );
     world.cut.clear();
     found_out(&mut world);
@@ -164,7 +164,7 @@ fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_life_until_the_others
 }
 
 #[test]
-fn who_remembers_keeps_it_over_its_own_crashes() {
+fn a_node_remembers_its_peers_boots_across_crashes() {
     let mut world = World::new(8, 3);
     settle(&mut world);
     let copy = world.copy(2);
@@ -181,7 +181,7 @@ fn who_remembers_keeps_it_over_its_own_crashes() {
 }
 
 #[test]
-fn whatever_is_rolled_back_in_any_weather_no_name_is_given_twice_and_strict_reads_see_every_write() {
+fn rollbacks_under_faults_reuse_no_dot_and_strict_reads_see_every_write() {
     for seed in 0..12 {
         let mut world = World::new(1000 + seed, 5);
         settle(&mut world);

@@ -16,7 +16,7 @@ fn opened(seed: u64, nodes: u128) -> World {
 fn all_clear(world: &World) -> bool {
     let members = world.newest().ring().members().to_vec();
     members.iter().all(|member| {
-        world.maintenance(member.id.0).is_some_and(|maintenance| !maintenance.in_doubt() && maintenance.votes())
+        world.maintenance(member.id.0).is_some_and(|maintenance| !maintenance.is_quarantined() && maintenance.votes())
     })
 }
 
@@ -42,22 +42,22 @@ fn collect_more(world: &mut World) {
 }
 
 #[test]
-fn a_disk_that_is_put_back_to_before_what_was_collected_is_emptied_and_brings_nothing_back() {
+fn a_disk_rolled_back_past_a_collection_is_emptied_and_resurrects_nothing() {
     for seed in 0..6 {
         let mut world = opened(seed, 4);
         let copy = world.copy(2);
         collect_more(&mut world);
-        let life = world.life(2);
+        let incarnation = world.incarnation(2);
         world.roll_back(2, copy, world.chance.0 % S);
         world.run_until(30 * S, "it is emptied", |world| world.emptied == [2]);
         ends_clean(&mut world);
-        assert!(world.life(2) > life && world.records(2) > 0);
+        assert!(world.incarnation(2) > incarnation && world.records(2) > 0);
     }
 }
 
 /// The node hears of the newest ring before any other node says what it remembers of the disk.
 #[test]
-fn who_is_told_of_the_newest_ring_first_waits_for_what_others_remember_of_its_disk() {
+fn a_node_withholds_the_newest_ring_until_its_disk_is_verified() {
     let mut world = opened(21, 4);
     let copy = world.copy(2);
     collect_more(&mut world);
@@ -85,7 +85,7 @@ fn an_old_copy_since_which_nothing_was_collected_keeps_what_it_has() {
     world.run_for(4 * S);
     world.roll_back(2, copy, S / 10);
     world.run_until(30 * S, "it is found out", |world| !world.superseded.is_empty());
-    world.run_until(30 * S, "it is beyond doubt", all_clear);
+    world.run_until(30 * S, "it is out of quarantine", all_clear);
     assert!(world.emptied.is_empty() && world.records(2) > 0);
     world.deletes.open = false;
     world.run_until(60 * S, "all homes are equal", |world| world.settled() && world.equal());
@@ -95,7 +95,7 @@ fn an_old_copy_since_which_nothing_was_collected_keeps_what_it_has() {
 /// The copies differ in age, so most nodes find out that theirs are old. No majority votes any more, and all data is
 /// kept.
 #[test]
-fn a_whole_cluster_that_is_put_back_to_copies_is_not_emptied() {
+fn a_cluster_restored_from_copies_is_not_emptied() {
     let mut world = World::new_collecting(4, 5, 0);
     world.open(120);
     world.run_for(4 * S);
@@ -107,18 +107,18 @@ fn a_whole_cluster_that_is_put_back_to_copies_is_not_emptied() {
     let before: usize = copies.iter().map(|(_, copy)| copy.records()).sum();
     world.deletes.open = false;
     copies.into_iter().for_each(|(number, copy)| world.roll_back(number, copy, S / 10));
-    world.run_until(60 * S, "nobody is in doubt", |world| {
-        (1..=5).all(|number| world.maintenance(number).is_some_and(|maintenance| !maintenance.in_doubt()))
+    world.run_until(60 * S, "no node is quarantined", |world| {
+        (1..=5).all(|number| world.maintenance(number).is_some_and(|maintenance| !maintenance.is_quarantined()))
     });
     assert!(world.superseded.len() >= 3 && world.emptied.is_empty());
-    world.run_until(60 * S, "they are whole and equal", |world| world.settled() && world.equal());
+    world.run_until(60 * S, "they are complete and equal", |world| world.settled() && world.equal());
     assert!((1..=5).map(|number| world.records(number)).sum::<usize>() >= before);
 }
 
 /// The node may have what was deleted. Until it is sure that it has not, no tombstone is collected, and no node accepts
 /// data from it.
 #[test]
-fn who_is_in_doubt_promises_nothing_and_gives_nothing() {
+fn a_quarantined_node_makes_no_promise_and_serves_no_records() {
     let mut world = World::new_collecting(5, 5, 0);
     world.open(120);
     world.run_for(4 * S);
@@ -133,11 +133,11 @@ fn who_is_in_doubt_promises_nothing_and_gives_nothing() {
     world.run_until(30 * S, "it is found out", |world| !world.superseded.is_empty());
     world.run_for(20 * S);
     let maintenance = world.maintenance(2).unwrap();
-    assert!(maintenance.is_known() && maintenance.in_doubt() && !maintenance.votes());
+    assert!(maintenance.is_verified() && maintenance.is_quarantined() && !maintenance.votes());
     let lacks = |world: &World| world.maintenance(1).unwrap().collecting().figures.rounds;
     assert_eq!(lacks(&world), 0);
     world.cut.clear();
-    world.run_until(30 * S, "most say that nothing is newer", |world| !world.maintenance(2).unwrap().in_doubt());
+    world.run_until(30 * S, "most say that nothing is newer", |world| !world.maintenance(2).unwrap().is_quarantined());
     assert!(world.emptied.is_empty());
     world.start_again(5);
     world.deletes.open = false;
@@ -145,18 +145,18 @@ fn who_is_in_doubt_promises_nothing_and_gives_nothing() {
 }
 
 #[test]
-fn that_a_disk_is_beyond_doubt_outlives_a_crash() {
+fn the_end_of_a_quarantine_survives_a_crash() {
     let mut world = opened(6, 4);
     let copy = world.copy(3);
     world.run_for(S);
     world.roll_back(3, copy, S / 10);
-    world.run_until(60 * S, "it is beyond doubt", |world| !world.superseded.is_empty() && all_clear(world));
+    world.run_until(60 * S, "it is out of quarantine", |world| !world.superseded.is_empty() && all_clear(world));
     let emptied = world.emptied.len();
     for _ in 0..3 {
         world.run_for(S);
         world.crash(3, S / 10);
         world.run_for(S);
-        assert!(!world.maintenance(3).unwrap().in_doubt());
+        assert!(!world.maintenance(3).unwrap().is_quarantined());
     }
     ends_clean(&mut world);
     assert_eq!(world.emptied.len(), emptied);
@@ -170,8 +170,8 @@ fn setting(name: &str, default: u64) -> u64 {
 
 /// One disk at a time is put back by a while, again and again, with crashes, cuts, lost and stuck messages, and a join.
 #[test]
-fn whatever_is_put_back_nothing_that_was_collected_returns() {
-    let (seeds, from) = (setting("KEEPER_SEEDS", 5), setting("KEEPER_FROM", 0));
+fn no_rollback_resurrects_a_collected_key() {
+    let (seeds, from) = (setting("MAINTENANCE_SEEDS", 5), setting("MAINTENANCE_FROM", 0));
     let mut emptied = 0;
     for seed in from..from + seeds {
         println!("seed {seed}");

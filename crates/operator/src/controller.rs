@@ -28,9 +28,9 @@ use crate::{
     context::{Context, id_of},
     metrics::{self, Ended},
     observe::{self, ObserveError, Seen},
+    report,
     rivals::{Rivals, Signed, Verdict},
     status::Trouble,
-    tell,
 };
 
 /// How long a look waits after the event that causes it, so that a burst of events leads to one look. Later events do
@@ -150,7 +150,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
         Verdict::Tends(rival) => rival,
         Verdict::Waits(for_s) => return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s)))),
         Verdict::Claims(for_s) => {
-            if let Err(error) = tell::claims(context, cluster).await {
+            if let Err(error) = report::claims(context, cluster).await {
                 // The other installation's signature is still there, and does not tell whether that operator is gone.
                 context.memories.rivals(cluster, |rivals| *rivals = Rivals::default());
                 return Err(TendError::Status(error));
@@ -158,7 +158,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
             return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s))));
         }
         Verdict::StepsBack(other) => {
-            tell::steps_back(context, cluster, other.as_deref()).await;
+            report::steps_back(context, cluster, other.as_deref()).await;
             return Ok(Action::requeue(AGAIN));
         }
     };
@@ -172,12 +172,12 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
     let told = match &outcome {
         Ok(looked) => {
             let Looked { seen, plan, done, troubles } = looked;
-            tell::looked(context, cluster, (seen, plan), done, troubles).await
+            report::looked(context, cluster, (seen, plan), done, troubles).await
         }
         Err(error) => {
             metrics::failed(reason(error));
             let trouble = Trouble { reason: reason(error).to_owned(), message: error.to_string() };
-            tell::failed(context, cluster, &trouble).await
+            report::failed(context, cluster, &trouble).await
         }
     };
     let looked = outcome?;
@@ -243,7 +243,7 @@ async fn look_and_act(context: &Context, cluster: &DynamoCluster, rival: Option<
         Trouble { reason: reason(error).to_owned(), message: error.to_string() }
     });
     let troubles = troubles.chain(done.not_mended.iter().map(Trouble::from));
-    let troubles = troubles.chain(rival.as_deref().map(tell::another_operator));
+    let troubles = troubles.chain(rival.as_deref().map(report::another_operator));
     let strangers = context.rings.strangers(&id);
     let strangers = strangers.map(|message| Trouble { reason: "AnotherCluster".to_owned(), message });
     let troubles = troubles.chain(strangers).collect();

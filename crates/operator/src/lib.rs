@@ -7,7 +7,7 @@
 //! - `render`: what the objects of a cluster look like.
 //! - `apply`: objects that need no decision.
 //! - `authority`: certificates.
-//! - `status`, `events`: what people see.
+//! - `report`, `status`, `events`: what people see.
 //! - `controller`: the control loop.
 //! - `leader`: ensures that only one replica works.
 //! - `rivals`: which of two installations tends a cluster.
@@ -30,8 +30,8 @@ pub mod observe;
 pub mod operator;
 pub mod probe;
 pub mod render;
+pub mod report;
 pub mod ring;
 pub mod rivals;
 pub mod settings;
 pub mod status;
-pub mod tell;

@@ -5,7 +5,7 @@ use dynamo_operator_planner::{Mark, PodId};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::json;
 
-use super::{failure::Failure, hand::Hand};
+use super::{failure::Failure, write::Writer};
 use crate::{observe::ANNOTATION_LEFT, render};
 
 const CLAIMS: &str = "persistentvolumeclaims";
@@ -14,7 +14,7 @@ fn claim_of(pod: &PodId) -> String {
     names::volume_claim(&pod.to_string())
 }
 
-impl Hand<'_> {
+impl Writer<'_> {
     pub async fn mark_claim(&self, pod: &PodId, version: &str, mark: Option<Mark>) -> Result<(), Failure> {
         let mark = mark.map(|mark| mark.to_string());
         let patch = json!({"metadata": {"resourceVersion": version, "annotations": {ANNOTATION_LEFT: mark}}});

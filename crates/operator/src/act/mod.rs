@@ -11,15 +11,15 @@
 //! - Nothing is written for a resource that is being deleted.
 //!
 //! `sets`, `claims` and `records` write the kinds of objects. `tend` undoes edits by others that could cost data,
-//! which needs no plan. `hasten` lets kubelets bring new certificates sooner.
+//! which needs no plan. `refresh_mounts` lets kubelets bring new certificates sooner.
 
 mod claims;
 mod failure;
-mod hand;
-mod hasten;
+mod ownership;
 mod records;
+mod refresh_mounts;
 mod sets;
-mod tend;
+mod write;
 
 use std::{
     collections::BTreeSet,
@@ -40,8 +40,8 @@ use crate::{
 
 use failure::Failure;
 pub use failure::{ActError, Dropped, right_that_lacks, said};
-use hand::{Hand, once};
-pub use hasten::ANNOTATION_TRUST;
+pub use refresh_mounts::ANNOTATION_TRUST;
+use write::{Writer, once};
 
 /// How long observations may be acted on.
 const VALID: Duration = Duration::from_secs(VALID_S);
@@ -66,7 +66,7 @@ pub struct Done {
     /// Whether some nodes have not loaded the present certificates yet.
     pub certificates_load: bool,
     /// Why the operator could not write to all pods that have old certificates. These pods get the new ones later.
-    pub not_hastened: Option<ActError>,
+    pub mounts_not_refreshed: Option<ActError>,
 }
 
 /// Carries out a plan. If `rendered` is false, objects that pods refer to are missing, and no StatefulSet is written
@@ -81,14 +81,14 @@ pub async fn carry_out(
     plan: &Plan,
     rendered: bool,
 ) -> Result<Done, ActError> {
-    let hand = Hand::new(context, cluster, seen);
-    let mut done = hand.tend().await?;
+    let writer = Writer::new(context, cluster, seen);
+    let mut done = writer.restore_ownership().await?;
     if done.written > 0 {
         // The writes changed the versions that the plan was made on.
         done.dropped = Some(Dropped::Mended);
         return Ok(done);
     }
-    if !plan.actions.is_empty() && !hand.is_wanted().await? {
+    if !plan.actions.is_empty() && !writer.is_wanted().await? {
         done.dropped = Some(Dropped::Deleted);
         return Ok(done);
     }
@@ -98,25 +98,25 @@ pub async fn carry_out(
             Action::ShrinkSet { set, .. } | Action::DeleteSet { set, .. } => done.off.contains(set),
             _ => false,
         };
-        if is_off || refused.iter().any(|earlier| action.needs(earlier)) || hand.rests(action) {
+        if is_off || refused.iter().any(|earlier| action.needs(earlier)) || writer.rests(action) {
             refused.push(action);
             continue;
         }
         let outcome = match before(seen, action, rendered) {
             Some(dropped) => Err(Failure::Dropped(dropped)),
-            None => hand.act(action).await,
+            None => writer.act(action).await,
         };
         match outcome {
             Ok(()) => {
-                hand.accepted(action);
+                writer.accepted(action);
                 if !matches!(action, Action::CheckSets(_)) {
-                    tracing::info!(namespace = hand.namespace(), cluster = hand.cluster_name(), ?action, "done");
+                    tracing::info!(namespace = writer.namespace(), cluster = writer.cluster_name(), ?action, "done");
                     done.written += 1;
                     done.actions.push(action.clone());
                 }
             }
             Err(Failure::Dropped(dropped)) => {
-                tracing::info!(namespace = hand.namespace(), cluster = hand.cluster_name(), ?action, %dropped, "not done");
+                tracing::info!(namespace = writer.namespace(), cluster = writer.cluster_name(), ?action, %dropped, "not done");
                 if dropped == Dropped::NotRendered {
                     refused.push(action);
                     continue;
@@ -125,7 +125,7 @@ pub async fn carry_out(
                 break;
             }
             Err(Failure::Error(error)) => {
-                hand.refused(action, &error);
+                writer.refused(action, &error);
                 if error.is_unreached() {
                     done.dropped = Some(Dropped::Late);
                     break;
@@ -135,11 +135,11 @@ pub async fn carry_out(
             }
         }
     }
-    let behind = hand.behind();
+    let behind = writer.behind();
     done.certificates_load = !behind.is_empty();
-    match hand.hasten(&behind).await {
+    match writer.refresh_mounts(&behind).await {
         Ok(written) => done.written += written,
-        Err(error) => done.not_hastened = Some(error),
+        Err(error) => done.mounts_not_refreshed = Some(error),
     }
     Ok(done)
 }
@@ -154,7 +154,7 @@ fn before(seen: &Seen, action: &Action, rendered: bool) -> Option<Dropped> {
     (refers && !rendered).then_some(Dropped::NotRendered)
 }
 
-impl Hand<'_> {
+impl Writer<'_> {
     /// Asks the API server whether the resource exists and is not being deleted. The garbage collector deletes
     /// objects whose owner is gone, but objects that are created while the owner is being deleted may stay behind.
     async fn is_wanted(&self) -> Result<bool, ActError> {

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use super::{
     failure::{ActError, Dropped, Failure},
-    hand::Hand,
+    write::Writer,
 };
 use crate::{
     authority::AuthorityError,
@@ -31,7 +31,7 @@ use crate::{
 const MAPS: &str = "configmaps";
 const BUDGETS: &str = "poddisruptionbudgets";
 
-impl Hand<'_> {
+impl Writer<'_> {
     /// A ConfigMap that belongs to the cluster.
     fn map(&self, name: String, data: record::Data) -> ConfigMap {
         let metadata = ObjectMeta {

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{
     failure::{ActError, Dropped, Failure},
-    hand::Hand,
+    write::Writer,
 };
 use crate::{
     observe::{belongs, owns_template},
@@ -22,7 +22,7 @@ use crate::{
 
 const SETS: &str = "statefulsets";
 
-impl Hand<'_> {
+impl Writer<'_> {
     fn rendered(&self, zone: &str, replicas: u32, storage_bytes: u64) -> Result<StatefulSet, Failure> {
         let unknown = || ActError::Impossible(format!("zone {zone} is not known: no StatefulSet was written"));
         let place = self.seen.place(zone).ok_or_else(unknown)?;

@@ -10,7 +10,7 @@ mod claims;
 mod configs;
 mod contained;
 mod kinds;
-mod left;
+mod orphans;
 #[cfg(test)]
 mod real;
 

@@ -39,9 +39,9 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
         // than either.
         let asks = condition.holds && condition.reason != NODES_ABSENT;
         if !asks {
-            put_before(condition, told.hindered);
-        } else if !told.hindered.is_empty() {
-            condition.message = format!("{}; {}", condition.message, words(told.hindered));
+            put_before(condition, told.pod_problems);
+        } else if !told.pod_problems.is_empty() {
+            condition.message = format!("{}; {}", condition.message, words(told.pod_problems));
         }
         put_before(condition, told.troubles);
     }

@@ -7,13 +7,13 @@
 //! - `steps`: the plan.
 //! - `conditions`: the conditions.
 //! - `certificates`: how far a rotation is.
-//! - `hindered`: why pods do not start.
+//! - `pod_problems`: why pods do not start.
 //! - `refused_pods`: why pods do not exist.
 
 mod certificates;
 mod conditions;
-pub mod hindered;
 mod nodes;
+pub mod pod_problems;
 pub mod refused_pods;
 mod steps;
 
@@ -108,7 +108,7 @@ pub struct Told<'a> {
     /// Problems that the planner knows nothing of.
     pub troubles: &'a [Trouble],
     /// What hinders pods.
-    pub hindered: &'a [Trouble],
+    pub pod_problems: &'a [Trouble],
     /// The buckets of the spec that exist. `None`: no node was asked.
     pub buckets: Option<&'a BTreeSet<String>>,
     /// The smallest size of the volumes in use. `None`: there are none yet.
@@ -223,10 +223,10 @@ fn summary(told: &Told<'_>, conditions: &[Condition]) -> (String, String) {
     let turn = told.observed.turn.turn.as_ref().map(|turn| ("InTurn".to_owned(), turn.work.in_words()));
     let change = told.observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
     let change = change.map(|change| ("RingChanges".to_owned(), change.in_words()));
-    let hindered = told.hindered.first().map(of_trouble);
+    let pod_problems = told.pod_problems.first().map(of_trouble);
     let starts = conditions.iter().any(|condition| condition.reason == STARTING);
     let starts = starts.then(|| (STARTING.to_owned(), "waiting for the first nodes to start".to_owned()));
-    let known = trouble.or(asks).or(hindered).or(starts).or(waits).or(turn).or(change);
+    let known = trouble.or(asks).or(pod_problems).or(starts).or(waits).or(turn).or(change);
     let known = known.or_else(|| unsettled(conditions));
     let (reason, sentence) = known.unwrap_or_else(|| ("settled".to_owned(), "settled".to_owned()));
     (cut(&reason, 64), cut(&sentence, 256))

@@ -20,7 +20,7 @@ struct Given {
     nodes: BTreeMap<PodId, NodeFacts>,
     change: Option<ChangeFacts>,
     troubles: Vec<Trouble>,
-    hindered: Vec<Trouble>,
+    pod_problems: Vec<Trouble>,
     buckets: Option<BTreeSet<String>>,
     wall_s: u64,
 }
@@ -76,7 +76,7 @@ fn given() -> Given {
         nodes,
         change: None,
         troubles: vec![],
-        hindered: vec![],
+        pod_problems: vec![],
         buckets: None,
         wall_s: 1000,
     }
@@ -95,7 +95,7 @@ impl Given {
             nodes: &self.nodes,
             change: self.change.as_ref(),
             troubles: &self.troubles,
-            hindered: &self.hindered,
+            pod_problems: &self.pod_problems,
             buckets: self.buckets.as_ref(),
             volume_bytes: Some(10 << 30),
             wall_s: self.wall_s,
@@ -263,7 +263,8 @@ fn why_pods_do_not_come_is_told_before_that_they_do_not_serve_and_behind_what_is
     let mut given = given();
     given.written();
     given.node("c").up = false;
-    given.hindered = vec![Trouble { reason: "PodUnschedulable".to_owned(), message: "no machine takes it".to_owned() }];
+    given.pod_problems =
+        vec![Trouble { reason: "PodUnschedulable".to_owned(), message: "no machine takes it".to_owned() }];
     let status = given.status();
     let degraded = status.condition(ConditionKind::Degraded).unwrap();
     assert_eq!(degraded.reason, "PodUnschedulable");

@@ -30,7 +30,7 @@ const ENDED_OFTEN: i32 = 3;
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// What hinders these pods. `classes` are the existing storage classes, or `None` if this operator may not read them.
-pub fn hindered(
+pub fn pod_problems(
     pods: &BTreeMap<PodId, Arc<Pod>>,
     claims: &BTreeMap<PodId, Arc<PersistentVolumeClaim>>,
     classes: Option<&BTreeMap<String, Arc<StorageClass>>>,
@@ -192,7 +192,7 @@ mod tests {
 
     fn of(pods: &[(&str, Arc<Pod>)]) -> Vec<(String, String)> {
         let pods = pods.iter().map(|(name, pod)| (name.parse().unwrap(), pod.clone())).collect();
-        told(hindered(&pods, &BTreeMap::new(), Some(&BTreeMap::new()), NOW))
+        told(pod_problems(&pods, &BTreeMap::new(), Some(&BTreeMap::new()), NOW))
     }
 
     fn told(troubles: Vec<Trouble>) -> Vec<(String, String)> {
@@ -255,13 +255,13 @@ mod tests {
     #[test]
     fn a_class_that_is_not_there_is_told_and_not_what_follows_from_it() {
         let pods: BTreeMap<_, _> = [("c-a-0".parse().unwrap(), unscheduled("2023-11-14T22:14:00Z"))].into();
-        let hindered = |class: Value, phase: &str, classes: Option<BTreeMap<String, Arc<StorageClass>>>| {
-            told(hindered(&pods, &[("c-a-0".parse().unwrap(), claim(class, phase))].into(), classes.as_ref(), NOW))
+        let pod_problems = |class: Value, phase: &str, classes: Option<BTreeMap<String, Arc<StorageClass>>>| {
+            told(pod_problems(&pods, &[("c-a-0".parse().unwrap(), claim(class, phase))].into(), classes.as_ref(), NOW))
         };
-        let found = hindered(json!("fast"), "Pending", Some(class("slow", true)));
+        let found = pod_problems(json!("fast"), "Pending", Some(class("slow", true)));
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].0 == "StorageClassMissing" && found[0].1.contains("StorageClass fast"), "{found:?}");
-        let found = hindered(Value::Null, "Pending", Some(class("slow", false)));
+        let found = pod_problems(Value::Null, "Pending", Some(class("slow", false)));
         assert!(found[0].1.contains("none is the default"), "{found:?}");
         for (class_name, phase, classes) in [
             (json!("slow"), "Pending", Some(class("slow", false))),
@@ -269,12 +269,12 @@ mod tests {
             (json!("fast"), "Bound", Some(BTreeMap::new())),
             (json!("fast"), "Pending", None),
         ] {
-            assert_eq!(hindered(class_name, phase, classes)[0].0, "PodUnschedulable");
+            assert_eq!(pod_problems(class_name, phase, classes)[0].0, "PodUnschedulable");
         }
     }
 
     #[test]
-    fn who_is_ready_is_hindered_by_nothing() {
+    fn a_ready_pod_has_no_problem() {
         let ready = pod(json!({"conditions": [{"type": "Ready", "status": "True"}],
             "containerStatuses": [{"name": "node", "image": "i", "imageID": "", "ready": true, "restartCount": 9,
                 "state": {"running": {}}, "lastState": {"terminated": {"exitCode": 1}}}]}));

@@ -31,7 +31,7 @@ impl<K> Written for K where
 }
 
 /// Writes for one cluster, based on what was observed of it.
-pub struct Hand<'a> {
+pub struct Writer<'a> {
     pub context: &'a Context,
     pub cluster: &'a DynamoCluster,
     pub seen: &'a Seen,
@@ -43,9 +43,9 @@ pub async fn once<T>(patience: Duration, write: impl Future<Output = Result<T, F
     timeout(patience, write).await.unwrap_or_else(|_| Err(late().into()))
 }
 
-impl<'a> Hand<'a> {
-    pub fn new(context: &'a Context, cluster: &'a DynamoCluster, seen: &'a Seen) -> Hand<'a> {
-        Hand { context, cluster, seen }
+impl<'a> Writer<'a> {
+    pub fn new(context: &'a Context, cluster: &'a DynamoCluster, seen: &'a Seen) -> Writer<'a> {
+        Writer { context, cluster, seen }
     }
 
     pub fn namespace(&self) -> String {

@@ -30,7 +30,7 @@ pub async fn looked(
 ) -> Result<(), kube::Error> {
     metrics::seen(cluster, &seen.observed, plan);
     let mut troubles = troubles.to_vec();
-    troubles.extend(done.not_hastened.iter().map(not_hastened));
+    troubles.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
     let mut told: Vec<events::Told> = done.actions.iter().filter_map(events::of_action).collect();
     let mut there: Option<BTreeSet<String>> = None;
     if seen.observed.ring.is_some() && !buckets::is_settled(cluster) {
@@ -45,9 +45,9 @@ pub async fn looked(
     let change = seen.ring.as_ref().and_then(|heard| heard.view.change.as_ref()).map(change);
     let wall_s = context.clock.now_s();
     let classes = context.caches.classes.all();
-    let mut hindered = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
+    let mut pod_problems = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
     let (pods, claims) = (&seen.objects.pods, &seen.objects.claims);
-    hindered.extend(status::hindered::hindered(pods, claims, classes.as_ref(), wall_s));
+    pod_problems.extend(status::pod_problems::pod_problems(pods, claims, classes.as_ref(), wall_s));
     let status = status::status(&Told {
         cluster,
         operator: &context.settings.installation(),
@@ -59,7 +59,7 @@ pub async fn looked(
         nodes: &nodes,
         change: change.as_ref(),
         troubles: &troubles,
-        hindered: &hindered,
+        pod_problems: &pod_problems,
         buckets: there.as_ref(),
         volume_bytes: volume_bytes(seen),
         wall_s,
@@ -68,7 +68,7 @@ pub async fn looked(
 }
 
 /// The problem if pods could not be written to. It only delays new certificates, by a minute or two.
-fn not_hastened(error: &ActError) -> Trouble {
+fn mounts_not_refreshed(error: &ActError) -> Trouble {
     let message = format!("{error}; nodes load new certificates when their kubelets next look");
     Trouble { reason: error.reason().to_owned(), message }
 }

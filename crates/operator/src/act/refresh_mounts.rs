@@ -11,20 +11,20 @@ use serde_json::json;
 use super::{
     PATIENCE,
     failure::{ActError, Failure},
-    hand::{Hand, once},
+    write::{Writer, once},
 };
 
 /// The pod's annotation for this. It has the version of the trust bundle for which the operator last wrote to the
 /// pod.
 pub const ANNOTATION_TRUST: &str = "dynamo-k8s.io/trust";
 
-impl Hand<'_> {
+impl Writer<'_> {
     /// Writes to the pods whose nodes have not loaded the present certificates, and returns to how many. Each pod is
     /// written to once for each version of the bundle, even if its kubelet is down.
     ///
     /// # Errors
     /// The API server refused a write.
-    pub async fn hasten(&self, behind: &[PodId]) -> Result<usize, ActError> {
+    pub async fn refresh_mounts(&self, behind: &[PodId]) -> Result<usize, ActError> {
         let Some(version) = self.seen.authority.trust_version() else { return Ok(0) };
         if self.cluster.spec.maintenance.plan_only {
             return Ok(0);
@@ -39,7 +39,9 @@ impl Hand<'_> {
             let patch = json!({"metadata": {"uid": live.uid(), "annotations": {ANNOTATION_TRUST: version}}});
             match once(PATIENCE, self.merge::<Pod>("pods", &pod.to_string(), patch)).await {
                 Ok(()) => written += 1,
-                Err(Failure::Dropped(dropped)) => tracing::debug!(%pod, %dropped, "its kubelet was not called"),
+                Err(Failure::Dropped(dropped)) => {
+                    tracing::debug!(target: "dynamo_operator::act::hasten", %pod, %dropped, "its kubelet was not called")
+                }
                 Err(Failure::Error(error)) => return Err(error),
             }
         }

@@ -17,18 +17,18 @@ use serde_json::{Value, json};
 use super::{
     Done, PATIENCE,
     failure::{ActError, Dropped, Failure},
-    hand::{Hand, Written, once},
+    write::{Writer, Written, once},
 };
 use crate::render;
 
 const KIND: &str = "DynamoCluster";
 
-impl Hand<'_> {
+impl Writer<'_> {
     /// Undoes what others have edited. Returns how many objects it wrote, and what could not be undone.
     ///
     /// # Errors
     /// The API server was not reached.
-    pub async fn tend(&self) -> Result<Done, ActError> {
+    pub async fn restore_ownership(&self) -> Result<Done, ActError> {
         let (mut done, asked) = (Done::default(), &self.cluster.spec.maintenance);
         if asked.pause || asked.plan_only {
             return Ok(done);
@@ -36,7 +36,7 @@ impl Hand<'_> {
         let (sets, records) = (&self.seen.objects.sets, [&self.seen.objects.turn, &self.seen.objects.retired]);
         for (name, set) in sets {
             if let Some(patch) = self.mend_set(set) {
-                tracing::info!(set = name, "a StatefulSet was edited by somebody else: it is set right");
+                tracing::info!(target: "dynamo_operator::act::tend", set = name, "a StatefulSet was edited by somebody else: it is set right");
                 let before = done.not_mended.len();
                 self.note(&mut done, self.mend::<StatefulSet>("statefulsets", name, patch)).await?;
                 if done.not_mended.len() > before {
@@ -65,12 +65,12 @@ impl Hand<'_> {
             Ok(mended) => done.written += mended,
             // The object has changed. The next look sees it as it is then.
             Err(Failure::Dropped(dropped)) => {
-                tracing::debug!(%dropped, "something was not set right");
+                tracing::debug!(target: "dynamo_operator::act::tend", %dropped, "something was not set right");
                 done.written += 1;
             }
             Err(Failure::Error(error)) if matches!(error, ActError::Unreached { .. }) => return Err(error),
             Err(Failure::Error(error)) => {
-                tracing::warn!(namespace = self.namespace(), cluster = self.cluster_name(), %error, "not set right");
+                tracing::warn!(target: "dynamo_operator::act::tend", namespace = self.namespace(), cluster = self.cluster_name(), %error, "not set right");
                 done.not_mended.push(error);
             }
         }

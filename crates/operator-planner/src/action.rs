@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::{
     certificates::Step,
+    disruption_slot::DisruptionSlot,
     names::{PodId, Uid, Version},
     observed::{Founders, Mark},
     receipt::Cleared,
-    turn::Turn,
     why::Why,
 };
 
@@ -85,7 +85,7 @@ pub enum Action {
         version: Version,
         /// One receipt for each pod that is removed.
         cleared: Vec<Cleared>,
-        /// The turn's number.
+        /// The disruption slot's number.
         under: u64,
     },
     /// Deletes a StatefulSet: because its zone is not in use any more, or, with `orphan`, to create it again around
@@ -118,7 +118,7 @@ pub enum Action {
         to: u32,
         /// Precondition.
         version: Version,
-        /// The turn's number.
+        /// The slot's number.
         under: u64,
     },
     /// Parks the partition: all pods are recreated, or no more of them may be.
@@ -138,7 +138,7 @@ pub enum Action {
         pod: PodId,
         /// Precondition.
         uid: Uid,
-        /// The turn's number.
+        /// The slot's number.
         under: u64,
     },
     /// Records on a claim why its disk is not needed any more.
@@ -149,7 +149,7 @@ pub enum Action {
         version: Version,
         /// The mark. `None` removes it, because the disk belongs to a new node.
         mark: Option<Mark>,
-        /// The turn's number, if the write belongs to one.
+        /// The slot's number, if the write belongs to one.
         under: Option<u64>,
     },
     /// Deletes a claim, and its disk with it.
@@ -162,7 +162,7 @@ pub enum Action {
         version: Version,
         /// The receipt: why the disk is not needed.
         cleared: Cleared,
-        /// The turn's number.
+        /// The slot's number.
         under: u64,
     },
     /// Asks for a larger volume.
@@ -177,18 +177,18 @@ pub enum Action {
     /// Lists in the nodes' configuration the last incarnation of each pod's disk that left the ring. A node that
     /// finds this incarnation or an earlier one on its disk empties the disk before it starts.
     Retire(BTreeMap<PodId, u64>),
-    /// Begins a turn.
-    TakeTurn {
+    /// Begins a slot.
+    TakeSlot {
         /// Precondition. `None` creates the object.
         version: Option<Version>,
-        /// The turn.
-        turn: Turn,
+        /// The slot.
+        slot: DisruptionSlot,
     },
-    /// Ends a turn.
-    EndTurn {
+    /// Ends a slot.
+    ReleaseSlot {
         /// Precondition.
         version: Version,
-        /// The turn's number.
+        /// The slot's number.
         id: u64,
     },
     /// Changes the ring.
@@ -199,7 +199,7 @@ pub enum Action {
         edits: Vec<Edit>,
         /// Whether the cluster is meant to have fewer zones than N.
         fewer_zones: bool,
-        /// The turn's number.
+        /// The slot's number.
         under: u64,
     },
     /// Cancels the ring change that is under way.
@@ -214,8 +214,8 @@ pub enum Action {
 }
 
 impl Action {
-    /// The turn that this action belongs to. The operator reads the turn from the API server before it sends such an
-    /// action (see [`crate::turn`]).
+    /// The slot that this action belongs to. The operator reads the slot from the API server before it sends such an
+    /// action (see [`crate::disruption_slot`]).
     pub fn under(&self) -> Option<u64> {
         match self {
             Action::ShrinkSet { under, .. }
@@ -230,7 +230,7 @@ impl Action {
 
     /// Whether the action stops pods, moves data, deletes something, or prepares one of these.
     pub fn disrupts(&self) -> bool {
-        let sets = matches!(self, Action::DeleteSet { .. } | Action::SetTemplate { .. } | Action::TakeTurn { .. });
+        let sets = matches!(self, Action::DeleteSet { .. } | Action::SetTemplate { .. } | Action::TakeSlot { .. });
         sets || self.under().is_some() || matches!(self, Action::CancelChange { .. })
     }
 }

@@ -18,7 +18,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Authorities {
     /// The authorities whose keys exist, so that they could sign.
-    pub lives: BTreeMap<String, Life>,
+    pub lifetimes: BTreeMap<String, Lifetime>,
     /// The wall clock, in seconds.
     pub wall_s: u64,
     /// The authorities in the trust bundle, which nodes and clients get.
@@ -31,7 +31,7 @@ pub struct Authorities {
 
 /// The period in which an authority is valid, by the wall clock in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Life {
+pub struct Lifetime {
     /// When the authority was created. The later one of two is the newer, whichever ends first: the spec may have
     /// asked for a shorter life in between.
     pub from_s: u64,
@@ -39,7 +39,7 @@ pub struct Life {
     pub until_s: u64,
 }
 
-impl Life {
+impl Lifetime {
     /// When the next authority is created: after two thirds of the life. That leaves time for all steps, however
     /// short the life is.
     pub fn followed_at_s(self) -> u64 {
@@ -82,12 +82,12 @@ impl Authorities {
     /// The newest authority: the one that the rotation is moving to.
     pub fn newest(&self) -> Option<&String> {
         // Two authorities of the same second are ordered by name. Any order does, as long as it stays the same.
-        self.lives.iter().max_by_key(|(name, life)| (life.from_s, (*name).clone())).map(|(name, _)| name)
+        self.lifetimes.iter().max_by_key(|(name, lifetime)| (lifetime.from_s, (*name).clone())).map(|(name, _)| name)
     }
 
     fn next(&self, observed: &Observed) -> Result<Option<Step>, Why> {
         let Some(newest) = self.newest() else { return Ok(Some(Step::Make)) };
-        if self.lives[newest].followed_at_s() <= self.wall_s || self.rotate.as_ref() == Some(newest) {
+        if self.lifetimes[newest].followed_at_s() <= self.wall_s || self.rotate.as_ref() == Some(newest) {
             return Ok(Some(Step::Make));
         }
         if !self.trusted.contains(newest) {
@@ -96,7 +96,7 @@ impl Authorities {
         let Some(signing) = &self.signing else { return Ok(Some(Step::Sign(newest.clone()))) };
         if signing != newest {
             // Certificates by an expired authority are not accepted any more, so there is nothing to wait for.
-            let has_ended = self.lives.get(signing).is_some_and(|life| life.until_s <= self.wall_s);
+            let has_ended = self.lifetimes.get(signing).is_some_and(|lifetime| lifetime.until_s <= self.wall_s);
             if !has_ended {
                 all_have(observed, "the new authority", |node| node.trusts.contains(newest))?;
             }
@@ -106,7 +106,7 @@ impl Authorities {
             all_have(observed, "a certificate by the new authority", |node| node.signed_by.as_ref() == Some(newest))?;
             return Ok(Some(Step::Distrust(old.clone())));
         }
-        Ok(self.lives.keys().find(|name| *name != newest).cloned().map(Step::Forget))
+        Ok(self.lifetimes.keys().find(|name| *name != newest).cloned().map(Step::Forget))
     }
 }
 

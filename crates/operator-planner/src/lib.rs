@@ -3,8 +3,8 @@
 //! [`plan`] gets what the resource asks for ([`Wanted`]), what the operator observed ([`Observed`]), and for how long
 //! something has been so ([`Memory`]). It returns the next safe writes ([`Action`]) and what they wait for ([`Why`]).
 //! It knows no API server, no clock and no node, so tests can run it through any order of events. The crate
-//! `operator` observes, carries the actions out, and decides nothing. [`Plan`], [`Action`] and [`turn`] say which
-//! rules it has to follow.
+//! `operator` observes, carries the actions out, and decides nothing. [`Plan`], [`Action`] and [`disruption_slot`] say
+//! which rules it has to follow.
 //!
 //! There is one file for each subject, in the order in which [`plan`] calls them. docs/OPERATOR.md lists the
 //! invariants, and where each is kept.
@@ -14,6 +14,7 @@
 
 mod action;
 pub mod certificates;
+pub mod disruption_slot;
 mod founding;
 mod memory;
 mod names;
@@ -30,7 +31,6 @@ mod ring_changes;
 mod scale_down;
 mod scale_up;
 mod status;
-pub mod turn;
 mod volumes;
 mod wanted;
 mod why;

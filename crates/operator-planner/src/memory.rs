@@ -16,8 +16,8 @@ pub struct Memory {
 /// Something that may be true for a while.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fact {
-    /// This turn is under way.
-    Turn(u64),
+    /// This disruption slot is under way.
+    Slot(u64),
     /// This machine is gone for good.
     HostGone(String),
     /// A StatefulSet has this pod, but its node is no member of the ring.
@@ -27,10 +27,10 @@ pub enum Fact {
 impl Memory {
     /// Records what is true now. Call it before each plan.
     pub fn observe(&mut self, observed: &Observed) {
-        let turn = observed.turn.turn.iter().map(|turn| Fact::Turn(turn.id));
+        let slot = observed.slot.current.iter().map(|slot| Fact::Slot(slot.id));
         let pinned = observed.claims.values().filter_map(|claim| claim.pinned_to.clone());
         let gone = pinned.filter(|host| observed.is_gone(host)).map(Fact::HostGone);
-        let facts: Vec<Fact> = turn.chain(gone).chain(unjoined(observed)).collect();
+        let facts: Vec<Fact> = slot.chain(gone).chain(unjoined(observed)).collect();
         self.since.retain(|fact, _| facts.contains(fact));
         for fact in facts {
             self.since.entry(fact).or_insert(observed.now_s);

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     certificates::Authorities,
+    disruption_slot::SlotRecord,
     names::{PodId, Uid, Version, listed},
-    turn::TurnRecord,
 };
 
 /// Everything that was observed.
@@ -39,8 +39,8 @@ pub struct Observed {
     pub claims: BTreeMap<PodId, ClaimView>,
     /// Claims that have no volume yet. The API server refuses to resize them until they have one.
     pub unbound: BTreeSet<PodId>,
-    /// The turn that is under way, and the object that records it.
-    pub turn: TurnRecord,
+    /// The disruption slot that is under way, and the object that records it.
+    pub slot: SlotRecord,
     /// The disruption budget's `minAvailable`. `None`: there is no budget, or it is written in another way.
     pub budget: Option<u32>,
     /// The last incarnation of each pod's disk that left, as the nodes' configuration lists it now. A node that finds

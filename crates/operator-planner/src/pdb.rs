@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 
 use crate::{
     action::{Action, Plan},
+    disruption_slot::Work,
     names::PodId,
     observed::Observed,
     quorum,
-    turn::Work,
     wanted::Wanted,
     why::Why,
 };
@@ -49,15 +49,15 @@ fn pods(wanted: &Wanted, observed: &Observed, plan: &Plan) -> u32 {
 }
 
 /// The work that is under way, or begins with this plan. Counting the latter means that no eviction slips in between
-/// two turns that follow each other.
+/// two disruption slots that follow each other.
 fn work<'a>(wanted: &Wanted, observed: &'a Observed, plan: &'a Plan) -> Option<&'a Work> {
     let begins = |action: &'a Action| match action {
-        Action::TakeTurn { turn, .. } => Some(&turn.work),
+        Action::TakeSlot { slot, .. } => Some(&slot.work),
         _ => None,
     };
     let withheld = wanted.maintenance.plan_only || wanted.maintenance.paused;
     let next = plan.actions.iter().find_map(begins).filter(|_| !withheld);
-    observed.turn.turn.as_ref().map(|turn| &turn.work).or(next)
+    observed.slot.current.as_ref().map(|slot| &slot.work).or(next)
 }
 
 /// Why no pod may be evicted, if so.

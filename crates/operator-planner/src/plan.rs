@@ -1,16 +1,16 @@
-//! Puts the plan together: calls each subject in its order, and lets only one turn run at a time.
+//! Puts the plan together: calls each subject in its order, and lets only one disruption slot run at a time.
 
 use crate::{
     action::{Action, Plan},
-    certificates, founding,
+    certificates,
+    disruption_slot::{DisruptionSlot, Kind, QUARANTINE_S, Work},
+    founding,
     memory::{Fact, Memory},
     names::PodId,
     observed::{Observed, RingView},
     pdb, replacement, restarts,
     ring_changes::Needs,
-    scale_down, scale_up,
-    turn::{Kind, QUARANTINE_S, Turn, Work},
-    volumes,
+    scale_down, scale_up, volumes,
     wanted::{MemoryShort, Wanted},
     why::Why,
     zones::{self, Shape},
@@ -47,7 +47,7 @@ pub fn plan(wanted: &Wanted, observed: &Observed, memory: &Memory) -> Plan {
             volumes::plan(wanted, observed, &shape, &mut plan);
             founding::free(observed, &shape, &mut plan);
             all.tell(&shape, &mut plan);
-            all.turn(&shape, &mut plan);
+            all.slot(&shape, &mut plan);
             plan.actions.extend(refused);
         }
         pdb::plan(wanted, observed, &mut plan);
@@ -100,32 +100,32 @@ impl<'a> All<'a> {
         }
     }
 
-    fn turn(self, shape: &Shape, plan: &mut Plan) {
-        let record = &self.observed.turn;
-        match (&record.turn, &record.version) {
-            (Some(turn), Some(version)) => {
+    fn slot(self, shape: &Shape, plan: &mut Plan) {
+        let record = &self.observed.slot;
+        match (&record.current, &record.version) {
+            (Some(slot), Some(version)) => {
                 let at = plan.actions.len();
-                if self.is_over(shape, turn, plan) {
-                    plan.act(Action::EndTurn { version: version.clone(), id: turn.id });
-                } else if self.memory.age(&Fact::Turn(turn.id), self.observed.now_s) < QUARANTINE_S {
-                    plan.wait(Why::TurnBegins { what: turn.work.in_words() });
+                if self.is_over(shape, slot, plan) {
+                    plan.act(Action::ReleaseSlot { version: version.clone(), id: slot.id });
+                } else if self.memory.age(&Fact::Slot(slot.id), self.observed.now_s) < QUARANTINE_S {
+                    plan.wait(Why::TurnBegins { what: slot.work.in_words() });
                 } else {
-                    plan.wait(Why::InTurn { what: turn.work.in_words() });
-                    self.act(shape, turn, plan);
+                    plan.wait(Why::InTurn { what: slot.work.in_words() });
+                    self.act(shape, slot, plan);
                 }
-                self.check_sets(&turn.work, at, plan);
+                self.check_sets(&slot.work, at, plan);
             }
             _ => {
                 if let Some(work) = self.next(shape, plan) {
                     // The clock keeps the number unique even if the object was deleted.
-                    let turn = Turn { id: self.observed.now_s.max(record.last + 1), work };
-                    plan.act(Action::TakeTurn { version: record.version.clone(), turn });
+                    let slot = DisruptionSlot { id: self.observed.now_s.max(record.last + 1), work };
+                    plan.act(Action::TakeSlot { version: record.version.clone(), slot });
                 }
             }
         }
     }
 
-    /// Stopping pods, and ending a turn in which pods were stopped, is safe only while the StatefulSets are as they
+    /// Stopping pods, and ending a slot in which pods were stopped, is safe only while the StatefulSets are as they
     /// were observed: their controller restarts pods, too.
     fn check_sets(self, work: &Work, at: usize, plan: &mut Plan) {
         let rests = matches!(work, Work::Restart { .. } | Work::Replace { .. });
@@ -172,30 +172,30 @@ impl<'a> All<'a> {
         Needs { wanted, observed, memory, shape, ring }
     }
 
-    fn act(self, shape: &Shape, turn: &Turn, plan: &mut Plan) {
+    fn act(self, shape: &Shape, slot: &DisruptionSlot, plan: &mut Plan) {
         let observed = self.observed;
-        if let Work::Restart { .. } = &turn.work {
-            // A turn that restarts only broken pods needs no ring.
-            return restarts::act(self.inputs(), turn, plan);
+        if let Work::Restart { .. } = &slot.work {
+            // A slot that restarts only broken pods needs no ring.
+            return restarts::act(self.inputs(), slot, plan);
         }
         let Some(ring) = observed.ring.as_ref().filter(|ring| ring.confirmed) else {
             plan.wait(Why::RingNotConfirmed);
             return;
         };
-        match &turn.work {
+        match &slot.work {
             Work::Restart { .. } => {}
-            Work::Ring => self.needs(shape, ring).act(turn.id, plan),
-            Work::Shrink { .. } => scale_down::act(self.inputs(), shape, turn, plan),
-            Work::Replace { pod, .. } => replacement::act(self.inputs(), ring, (turn, pod), plan),
+            Work::Ring => self.needs(shape, ring).act(slot.id, plan),
+            Work::Shrink { .. } => scale_down::act(self.inputs(), shape, slot, plan),
+            Work::Replace { pod, .. } => replacement::act(self.inputs(), ring, (slot, pod), plan),
         }
     }
 
-    fn is_over(self, shape: &Shape, turn: &Turn, plan: &mut Plan) -> bool {
-        match &turn.work {
-            Work::Restart { .. } => restarts::is_over(self.inputs(), turn),
-            Work::Ring => self.observed.ring.as_ref().is_none_or(|ring| self.needs(shape, ring).is_over(turn)),
-            Work::Shrink { .. } => scale_down::is_over(self.inputs(), shape, turn, plan),
-            Work::Replace { .. } => replacement::is_over(self.inputs(), turn),
+    fn is_over(self, shape: &Shape, slot: &DisruptionSlot, plan: &mut Plan) -> bool {
+        match &slot.work {
+            Work::Restart { .. } => restarts::is_over(self.inputs(), slot),
+            Work::Ring => self.observed.ring.as_ref().is_none_or(|ring| self.needs(shape, ring).is_over(slot)),
+            Work::Shrink { .. } => scale_down::is_over(self.inputs(), shape, slot, plan),
+            Work::Replace { .. } => replacement::is_over(self.inputs(), slot),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The format of the planner's records in Kubernetes: the turn and the founders as the data of ConfigMaps, and a
-//! claim's mark as an annotation.
+//! The format of the planner's records in Kubernetes: the disruption slot and the founders as the data of ConfigMaps,
+//! and a claim's mark as an annotation.
 //!
 //! People may edit these objects. A record that can't be read is reported as an error, and the operator guesses
 //! nothing.
@@ -11,9 +11,9 @@ use std::{
 };
 
 use crate::{
+    disruption_slot::{DisruptionSlot, Work},
     names::PodId,
     observed::{Founders, Mark},
-    turn::{Turn, Work},
 };
 
 /// A ConfigMap's data.
@@ -70,8 +70,8 @@ impl FromStr for Mark {
 
     fn from_str(text: &str) -> Result<Mark, RecordError> {
         match text.split(' ').collect::<Vec<_>>().as_slice() {
-            ["left", life] => Ok(Mark::Left { incarnation: number(life)?, kept: false }),
-            ["left", life, "kept"] => Ok(Mark::Left { incarnation: number(life)?, kept: true }),
+            ["left", incarnation] => Ok(Mark::Left { incarnation: number(incarnation)?, kept: false }),
+            ["left", incarnation, "kept"] => Ok(Mark::Left { incarnation: number(incarnation)?, kept: true }),
             ["never-joined"] => Ok(Mark::NeverJoined),
             ["lost"] => Ok(Mark::Lost),
             _ => Err(wrong("mark", text)),
@@ -93,14 +93,14 @@ pub fn founders_of_data(data: &Data) -> Result<Founders, RecordError> {
     Ok(Founders { zones: zones.collect::<Result<_, RecordError>>()? })
 }
 
-/// Writes the turn that is under way, and the last turn's number, as the data of `<cluster>-turn`.
-pub fn turn_to_data(last: u64, turn: Option<&Turn>) -> Data {
+/// Writes the slot that is under way, and the last slot's number, as the data of `<cluster>-turn`.
+pub fn slot_to_data(last: u64, slot: Option<&DisruptionSlot>) -> Data {
     let mut data = Data::from([("last".to_owned(), last.to_string())]);
-    let Some(turn) = turn else { return data };
+    let Some(slot) = slot else { return data };
     let mut put = |key: &str, value: String| {
         data.insert(key.to_owned(), value);
     };
-    match &turn.work {
+    match &slot.work {
         Work::Restart { pods, template } => {
             put("work", "restart".to_owned());
             put("template", template.clone());
@@ -120,11 +120,11 @@ pub fn turn_to_data(last: u64, turn: Option<&Turn>) -> Data {
     data
 }
 
-/// Reads the last turn's number, and the turn that is under way, from a ConfigMap's data.
+/// Reads the last slot's number, and the slot that is under way, from a ConfigMap's data.
 ///
 /// # Errors
 /// The data can't be read.
-pub fn turn_of_data(data: &Data) -> Result<(u64, Option<Turn>), RecordError> {
+pub fn slot_of_data(data: &Data) -> Result<(u64, Option<DisruptionSlot>), RecordError> {
     let get = |key: &str| data.get(key).ok_or_else(|| RecordError(format!("the turn has no {key:?}")));
     let last = number(get("last")?)?;
     let Some(work) = data.get("work") else { return Ok((last, None)) };
@@ -142,7 +142,7 @@ pub fn turn_of_data(data: &Data) -> Result<(u64, Option<Turn>), RecordError> {
         }
         other => return Err(wrong("work of a turn", other)),
     };
-    Ok((last, Some(Turn { id: last, work })))
+    Ok((last, Some(DisruptionSlot { id: last, work })))
 }
 
 fn pair(text: &str) -> Result<(PodId, String), RecordError> {

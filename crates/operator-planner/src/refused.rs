@@ -5,8 +5,8 @@
 //! - [`Action::needs`] says which later actions of a plan are dropped together with a refused one.
 //! - A refused action is not sent again for some seconds, and each time for longer, up to [`RESTS_MAX_S`]. One that
 //!   protects pods (the disruption budget, a parked partition) is sent again after [`RESTS_S`] each time.
-//! - A turn ends when its work is refused. No turn is taken for the same work during that time, so that less urgent
-//!   work gets its turn.
+//! - A disruption slot ends when its work is refused. No slot is taken for the same work during that time, so that less
+//!   urgent work gets its turn.
 //!
 //! Like the rest of [`Memory`] this is lost with the process. The next operator sends the write, and is refused, once
 //! more.
@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     action::{Action, Plan},
+    disruption_slot::{DisruptionSlot, Kind, Work},
     memory::Memory,
     names::PodId,
-    turn::{Kind, Turn, Work},
     why::Why,
 };
 
@@ -25,7 +25,7 @@ use crate::{
 const RESTS_S: u64 = 5;
 /// The longest time for which it is not sent again.
 const RESTS_MAX_S: u64 = 60;
-/// How long the refusal of a turn's action is reported: by then the work has had another turn.
+/// How long the refusal of a slot's action is reported: by then the work has had another slot.
 const TOLD_S: u64 = 180;
 
 /// What was refused, by the action in words. The words name the object and what it was to become, but no version of
@@ -39,7 +39,7 @@ pub struct Refusal {
     kind: (String, String),
     /// Why, as a sentence that says what to do.
     message: String,
-    /// What it was for, if it belongs to a turn.
+    /// What it was for, if it belongs to a slot.
     work: Option<(Kind, BTreeSet<PodId>)>,
     last_s: u64,
     times: u32,
@@ -54,8 +54,14 @@ impl Refusal {
 
 impl Memory {
     /// Notes that an action was refused, with the reason in one CamelCase word and the sentence for people.
-    pub fn refuse(&mut self, action: &Action, turn: Option<&Turn>, (reason, message): (&str, String), now_s: u64) {
-        let work = turn.filter(|turn| action.under() == Some(turn.id)).map(|turn| concerned(action, &turn.work));
+    pub fn refuse(
+        &mut self,
+        action: &Action,
+        slot: Option<&DisruptionSlot>,
+        (reason, message): (&str, String),
+        now_s: u64,
+    ) {
+        let work = slot.filter(|slot| action.under() == Some(slot.id)).map(|slot| concerned(action, &slot.work));
         let protects = matches!(action, Action::SetBudget(_) | Action::ParkPartition { .. });
         let former = self.refused.get(&action.to_string()).filter(|_| !protects);
         let times = former.map_or(0, |former| former.times) + 1;
@@ -97,7 +103,7 @@ impl Memory {
         whys.collect::<Vec<_>>().into_iter().for_each(|why| plan.wait(why));
     }
 
-    /// Whether work of this kind on a pod was refused a moment ago: no turn is taken for it now. None: work that is
+    /// Whether work of this kind on a pod was refused a moment ago: no slot is taken for it now. None: work that is
     /// on no pod.
     pub(crate) fn is_refused(&self, kind: Kind, pod: Option<&PodId>, now_s: u64) -> bool {
         let concerns = |(of, pods): &(Kind, BTreeSet<PodId>)| *of == kind && pod.is_none_or(|pod| pods.contains(pod));
@@ -105,7 +111,7 @@ impl Memory {
     }
 }
 
-/// The pods of a turn that can't go on without this action.
+/// The pods of a slot that can't go on without this action.
 fn concerned(action: &Action, work: &Work) -> (Kind, BTreeSet<PodId>) {
     let all: BTreeSet<PodId> = match work {
         Work::Restart { pods, .. } => pods.keys().cloned().collect(),
@@ -133,7 +139,7 @@ impl Action {
     pub fn needs(&self, refused: &Action) -> bool {
         match refused {
             // Nobody knows then whether a StatefulSet's controller restarts pods.
-            Action::CheckSets(_) => self.under().is_some() || matches!(self, Action::EndTurn { .. }),
+            Action::CheckSets(_) => self.under().is_some() || matches!(self, Action::ReleaseSlot { .. }),
             // Of more pods, evictions could take several at once.
             Action::SetBudget(_) => matches!(self, Action::RaiseSet { .. }),
             // A node has to be told that its disk left before it starts on that disk.

@@ -6,19 +6,19 @@
 
 use crate::{
     action::{Action, Plan},
+    disruption_slot::{DisruptionSlot, Kind, Work},
     memory::{Fact, Memory},
     names::PodId,
     observed::{ChangeView, Observed, RingView},
     quorum,
     receipt::Cleared,
     restarts,
-    turn::{Kind, Turn, Work},
     wanted::Wanted,
     why::Why,
     zones::Shape,
 };
 
-/// How long a turn waits for the new disk to show up.
+/// How long a disruption slot waits for the new disk to show up.
 const PATIENCE_S: u64 = 600;
 
 /// Whether a pod's disk is gone for good. These are the cases:
@@ -116,21 +116,21 @@ fn may_start_anew(ring: &RingView, pod: &PodId) -> Result<(), Why> {
     }
 }
 
-/// Plans the turn's actions. The claim is deleted first: it stays until its pod is gone, so that the next pod finds
+/// Plans the slot's actions. The claim is deleted first: it stays until its pod is gone, so that the next pod finds
 /// no old disk.
 pub fn act(
     (wanted, observed, memory): (&Wanted, &Observed, &Memory),
     ring: &RingView,
-    (turn, pod): (&Turn, &PodId),
+    (slot, pod): (&DisruptionSlot, &PodId),
     plan: &mut Plan,
 ) {
-    let Work::Replace { claim: old, .. } = &turn.work else { return };
+    let Work::Replace { claim: old, .. } = &slot.work else { return };
     let Some(claim) = observed.claims.get(pod).filter(|claim| claim.uid == *old) else { return };
-    // An earlier turn left a partition lowered. Wait until it is parked.
+    // An earlier slot left a partition lowered. Wait until it is parked.
     if observed.sets.iter().any(|(set, view)| restarts::is_loose(observed, set, view)) {
         return;
     }
-    let under = turn.id;
+    let under = slot.id;
     if let Err(why) = check(observed, ring, pod) {
         plan.wait(why);
         return;
@@ -147,23 +147,23 @@ pub fn act(
     }
 }
 
-/// Whether the turn is over: the ring knows a new incarnation of the pod's disk, or there is nothing left to give up.
-/// The turn does not last until the disk is filled, because a node that is not complete counts as absent anyway.
-pub fn is_over((wanted, observed, memory): (&Wanted, &Observed, &Memory), turn: &Turn) -> bool {
-    let Work::Replace { pod, claim: old, incarnation } = &turn.work else { return true };
+/// Whether the slot is over: the ring knows a new incarnation of the pod's disk, or there is nothing left to give up.
+/// The slot does not last until the disk is filled, because a node that is not complete counts as absent anyway.
+pub fn is_over((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: &DisruptionSlot) -> bool {
+    let Work::Replace { pod, claim: old, incarnation } = &slot.work else { return true };
     if memory.is_refused(Kind::Replace, Some(pod), observed.now_s) {
         return true;
     }
     match observed.claims.get(pod) {
         Some(claim) if claim.uid == *old => {
             let lost = is_lost(wanted, observed, memory, pod).is_ok_and(|lost| lost);
-            let late = memory.age(&Fact::Turn(turn.id), observed.now_s) > PATIENCE_S;
-            // The turn does not wait for what is not allowed now, nor for a pod on a machine that does not answer.
+            let late = memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S;
+            // The slot does not wait for what is not allowed now, nor for a pod on a machine that does not answer.
             !lost || late || observed.ring.as_ref().is_none_or(|ring| check(observed, ring, pod).is_err())
         }
         _ => {
             let new = observed.node(pod).is_some_and(|node| node.up && node.incarnation != *incarnation);
-            new || memory.age(&Fact::Turn(turn.id), observed.now_s) > PATIENCE_S
+            new || memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S
         }
     }
 }

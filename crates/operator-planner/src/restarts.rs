@@ -9,19 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     action::{Action, Plan},
+    disruption_slot::{DisruptionSlot, Kind, Work},
     memory::{Fact, Memory},
     names::{PodId, Uid},
     observed::{Observed, PodView, RingView, SetView},
     quorum,
-    turn::{Kind, Turn, Work},
     wanted::Wanted,
     why::Why,
 };
 
-/// How long a turn waits for the pods that it restarted. After that other work may have a turn. No healthy pod
-/// restarts as long as a restarted one is not ready.
+/// How long a disruption slot waits for the pods that it restarted. After that other work may have a slot. No healthy
+/// pod restarts as long as a restarted one is not ready.
 const PATIENCE_S: u64 = 300;
-/// How long a turn waits for pods that are stopping and whose nodes do not answer. If a machine is off, its pods
+/// How long a slot waits for pods that are stopping and whose nodes do not answer. If a machine is off, its pods
 /// never finish stopping.
 const STOPPING_S: u64 = 120;
 
@@ -222,25 +222,25 @@ fn largest(ring: &RingView, absent: &BTreeSet<PodId>, outdated: &[Vec<&PodId>]) 
     best
 }
 
-/// The pods of a turn that were not recreated yet.
+/// The pods of a slot that were not recreated yet.
 fn unchanged<'a>(observed: &Observed, pods: &'a BTreeMap<PodId, Uid>) -> Vec<(&'a PodId, &'a Uid)> {
     let same = |(pod, uid): &(&PodId, &Uid)| observed.pods.get(*pod).is_some_and(|view| view.uid == **uid);
     pods.iter().filter(same).collect()
 }
 
-/// The pods of a turn that still have to restart, except those whose restart was refused.
+/// The pods of a slot that still have to restart, except those whose restart was refused.
 fn remaining<'a>(observed: &Observed, memory: &Memory, pods: &'a BTreeMap<PodId, Uid>) -> Vec<(&'a PodId, &'a Uid)> {
     let may = |(pod, _): &(&PodId, &Uid)| !memory.is_refused(Kind::Restart, Some(pod), observed.now_s);
     unchanged(observed, pods).into_iter().filter(may).collect()
 }
 
-/// Plans the turn's actions. It lowers the partition first, and deletes the pods once the lowered partition is
+/// Plans the slot's actions. It lowers the partition first, and deletes the pods once the lowered partition is
 /// observed. Otherwise they would come back from their old revision.
-pub fn act((wanted, observed, memory): (&Wanted, &Observed, &Memory), turn: &Turn, plan: &mut Plan) {
-    let Work::Restart { pods, .. } = &turn.work else { return };
+pub fn act((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: &DisruptionSlot, plan: &mut Plan) {
+    let Work::Restart { pods, .. } = &slot.work else { return };
     let left = remaining(observed, memory, pods);
-    let done = is_done((wanted, observed, memory), turn);
-    // A controller must not go on once the turn is over, nor restart pods that the turn is not for.
+    let done = is_done((wanted, observed, memory), slot);
+    // A controller must not go on once the slot is over, nor restart pods that the slot is not for.
     let others = |set: &String, view: &SetView| loose(observed, set, view).any(|pod| done || !pods.contains_key(pod));
     let to_park: Vec<_> = observed.sets.iter().filter(|(set, view)| others(set, view)).collect();
     if done || !to_park.is_empty() {
@@ -266,12 +266,12 @@ pub fn act((wanted, observed, memory): (&Wanted, &Observed, &Memory), turn: &Tur
         }
         if view.partition > lowest && !view.rolled {
             let (set, version) = (set.clone(), view.version.clone());
-            plan.act(Action::LowerPartition { set, to: lowest, version, under: turn.id });
+            plan.act(Action::LowerPartition { set, to: lowest, version, under: slot.id });
             continue;
         }
         for (pod, uid) in left.iter().filter(|(pod, _)| pod.set == *set) {
             if observed.pods.get(*pod).is_some_and(|view| !view.deleting) {
-                plan.act(Action::DeletePod { pod: (*pod).clone(), uid: (*uid).clone(), under: turn.id });
+                plan.act(Action::DeletePod { pod: (*pod).clone(), uid: (*uid).clone(), under: slot.id });
             }
         }
     }
@@ -308,17 +308,17 @@ fn may_be_away(wanted: &Wanted, observed: &Observed, left: &[(&PodId, &Uid)]) ->
     observed.ring.as_ref().is_some_and(|ring| ring.confirmed && quorum::keeps(ring, &away))
 }
 
-/// Whether the turn's work is done: all pods are back or have had their time, another template is wanted, or the
+/// Whether the slot's work is done: all pods are back or have had their time, another template is wanted, or the
 /// remaining pods may not be away any more.
-fn is_done((wanted, observed, memory): (&Wanted, &Observed, &Memory), turn: &Turn) -> bool {
-    let Work::Restart { pods, template } = &turn.work else { return true };
-    if *template != wanted.template || memory.age(&Fact::Turn(turn.id), observed.now_s) > PATIENCE_S {
+fn is_done((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: &DisruptionSlot) -> bool {
+    let Work::Restart { pods, template } = &slot.work else { return true };
+    if *template != wanted.template || memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S {
         return true;
     }
     let left = remaining(observed, memory, pods);
     if !left.is_empty() {
         let is_off = |(pod, _): &(&PodId, &Uid)| stops(observed, pod) && observed.node(pod).is_none_or(|node| !node.up);
-        let off = memory.age(&Fact::Turn(turn.id), observed.now_s) > STOPPING_S && left.iter().all(is_off);
+        let off = memory.age(&Fact::Slot(slot.id), observed.now_s) > STOPPING_S && left.iter().all(is_off);
         // This includes pods whose deletion was refused: the StatefulSet's controller may still restart them.
         return off || !may_be_away(wanted, observed, &unchanged(observed, pods));
     }
@@ -329,8 +329,8 @@ fn is_done((wanted, observed, memory): (&Wanted, &Observed, &Memory), turn: &Tur
     pods.keys().all(back)
 }
 
-/// Whether the turn is over: its work is done, and no StatefulSet's controller can continue it.
-pub fn is_over(inputs: (&Wanted, &Observed, &Memory), turn: &Turn) -> bool {
+/// Whether the slot is over: its work is done, and no StatefulSet's controller can continue it.
+pub fn is_over(inputs: (&Wanted, &Observed, &Memory), slot: &DisruptionSlot) -> bool {
     let (_, observed, _) = inputs;
-    is_done(inputs, turn) && !observed.sets.iter().any(|(set, view)| is_loose(observed, set, view))
+    is_done(inputs, slot) && !observed.sets.iter().any(|(set, view)| is_loose(observed, set, view))
 }

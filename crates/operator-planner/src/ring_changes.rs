@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 
 use crate::{
     action::{Action, Edit, Plan},
+    disruption_slot::DisruptionSlot,
     memory::{Fact, Memory},
     names::PodId,
     observed::{ChangeView, Observed, RingView},
     quorum,
-    turn::Turn,
     wanted::Wanted,
     why::Why,
     zones::Shape,
@@ -18,7 +18,7 @@ use crate::{
 
 /// How long nodes that are ready to join wait for other new nodes.
 const JOIN_PATIENCE_S: u64 = 300;
-/// How long a change may be refused before other work gets a turn.
+/// How long a change may be refused before other work gets a disruption slot.
 const REFUSED_S: u64 = 120;
 
 /// The inputs of these decisions.
@@ -177,7 +177,7 @@ impl Needs<'_> {
         never_ran || crate::replacement::is_lost(self.wanted, self.observed, self.memory, pod).is_ok_and(|lost| lost)
     }
 
-    /// Plans the turn's action.
+    /// Plans the slot's action.
     pub fn act(&self, under: u64, plan: &mut Plan) {
         let edits = self.edits(plan);
         if edits.is_empty() {
@@ -189,10 +189,10 @@ impl Needs<'_> {
         plan.act(Action::ChangeRing { version: self.ring.version, edits, fewer_zones, under });
     }
 
-    /// Whether the turn is over. A ring change excludes other work by itself, so the turn ends once the change has
+    /// Whether the slot is over. A ring change excludes other work by itself, so the slot ends once the change has
     /// begun.
-    pub fn is_over(&self, turn: &Turn) -> bool {
-        let refused = self.memory.age(&Fact::Turn(turn.id), self.observed.now_s) > REFUSED_S;
+    pub fn is_over(&self, slot: &DisruptionSlot) -> bool {
+        let refused = self.memory.age(&Fact::Slot(slot.id), self.observed.now_s) > REFUSED_S;
         self.ring.change.is_some() || refused || self.edits(&mut Plan::default()).is_empty()
     }
 }

@@ -5,18 +5,18 @@
 
 use crate::{
     action::{Action, Plan},
+    disruption_slot::{DisruptionSlot, Kind, Work},
     memory::{Fact, Memory},
     names::PodId,
     observed::{ClaimView, Mark, Observed, SetView},
     receipt::{Cleared, clear},
     scale_up::floor,
-    turn::{Kind, Turn, Work},
     wanted::{Reclaim, Wanted},
     why::Why,
     zones::Shape,
 };
 
-/// How long a turn waits until its pods are gone. Pods on a machine that does not answer may stay for hours.
+/// How long a disruption slot waits until its pods are gone. Pods on a machine that does not answer may stay for hours.
 const PATIENCE_S: u64 = 120;
 
 /// Picks the pods and disks that can be removed now.
@@ -86,10 +86,15 @@ fn is_deletable(wanted: &Wanted, shape: &Shape, pod: &PodId, claim: &ClaimView) 
         }
 }
 
-/// Plans the turn's actions. It checks everything again: a pod that is wanted again, or has no receipt any more,
+/// Plans the slot's actions. It checks everything again: a pod that is wanted again, or has no receipt any more,
 /// stays.
-pub fn act((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &Shape, turn: &Turn, plan: &mut Plan) {
-    let Work::Shrink { pods } = &turn.work else { return };
+pub fn act(
+    (wanted, observed, memory): (&Wanted, &Observed, &Memory),
+    shape: &Shape,
+    slot: &DisruptionSlot,
+    plan: &mut Plan,
+) {
+    let Work::Shrink { pods } = &slot.work else { return };
     let goes = |pod: &PodId| pods.contains(pod) && !memory.is_refused(Kind::Shrink, Some(pod), observed.now_s);
     for (set, view) in &observed.sets {
         let mut going = Vec::new();
@@ -99,16 +104,16 @@ pub fn act((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &Sh
                 _ => break,
             }
         }
-        shrink(observed, (set, view), going, turn.id, plan);
+        shrink(observed, (set, view), going, slot.id, plan);
     }
     let past = |pod: &&PodId| is_past(observed, shape, pod) && !observed.pods.contains_key(*pod) && goes(pod);
     for pod in pods.iter().filter(past) {
         let (Some(claim), Ok(cleared)) = (observed.claims.get(pod), clear(wanted, observed, pod)) else { continue };
         if is_unmarked(shape, pod, claim) {
-            mark(claim, &cleared, turn.id, plan);
+            mark(claim, &cleared, slot.id, plan);
         } else if is_deletable(wanted, shape, pod, claim) {
             let (pod, uid, version) = (pod.clone(), claim.uid.clone(), claim.version.clone());
-            plan.act(Action::DeleteClaim { pod, uid, version, cleared, under: turn.id });
+            plan.act(Action::DeleteClaim { pod, uid, version, cleared, under: slot.id });
         }
     }
 }
@@ -133,12 +138,12 @@ fn mark(claim: &ClaimView, cleared: &Cleared, under: u64, plan: &mut Plan) {
     plan.act(Action::MarkClaim { pod, version, mark: Some(cleared.mark()), under: Some(under) });
 }
 
-/// Whether the turn is over: nothing is left to do, and the pods are gone or have had their time.
-pub fn is_over(inputs: (&Wanted, &Observed, &Memory), shape: &Shape, turn: &Turn, plan: &mut Plan) -> bool {
+/// Whether the slot is over: nothing is left to do, and the pods are gone or have had their time.
+pub fn is_over(inputs: (&Wanted, &Observed, &Memory), shape: &Shape, slot: &DisruptionSlot, plan: &mut Plan) -> bool {
     let (_, observed, memory) = inputs;
-    let Work::Shrink { pods } = &turn.work else { return true };
+    let Work::Shrink { pods } = &slot.work else { return true };
     let mut left = Plan::default();
-    act(inputs, shape, turn, &mut left);
+    act(inputs, shape, slot, &mut left);
     if !left.actions.is_empty() {
         return false;
     }
@@ -148,5 +153,5 @@ pub fn is_over(inputs: (&Wanted, &Observed, &Memory), shape: &Shape, turn: &Turn
         return true;
     }
     plan.wait(Why::PodsGo { pods: going });
-    memory.age(&Fact::Turn(turn.id), observed.now_s) > PATIENCE_S
+    memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S
 }

@@ -1,17 +1,18 @@
 //! Creates StatefulSets and adds pods: as many as are wanted, and never fewer than the ring has nodes.
 //!
-//! More pods disrupt nothing, so this needs no turn. But two things must not happen. A pod must not start on a disk
-//! that is being deleted. And it must not start on a disk that left the ring, before its node is told to empty it.
+//! More pods disrupt nothing, so this needs no disruption slot. But two things must not happen. A pod must not start on
+//! a disk that is being deleted. And it must not start on a disk that left the ring, before its node is told to empty
+//! it.
 
 use std::collections::BTreeMap;
 
 use crate::{
     action::{Action, PARKED, Plan},
+    disruption_slot::Work,
     memory::Memory,
     names::PodId,
     observed::{Mark, Observed, RingView, SetView},
     restarts,
-    turn::Work,
     wanted::Wanted,
     why::Why,
     zones::Shape,
@@ -52,13 +53,13 @@ fn retired(observed: &Observed) -> BTreeMap<PodId, u64> {
     // A node that still hands over may have the only copy of a hint, so its disk must not be emptied.
     let released = |ring: &RingView, pod: &PodId| !ring.leavers.contains(pod);
     let gone = observed.ring.iter().flat_map(|ring| {
-        let lives = ring.gone.iter().map(|(pod, life)| (pod, *life));
-        lives.filter(move |(pod, _)| released(ring, pod))
+        let incarnations = ring.gone.iter().map(|(pod, incarnation)| (pod, *incarnation));
+        incarnations.filter(move |(pod, _)| released(ring, pod))
     });
     let mut retired = BTreeMap::new();
-    for (pod, life) in left.chain(gone.filter(|(pod, _)| observed.claims.contains_key(*pod))) {
-        let last = retired.entry(pod.clone()).or_insert(life);
-        *last = life.max(*last);
+    for (pod, incarnation) in left.chain(gone.filter(|(pod, _)| observed.claims.contains_key(*pod))) {
+        let last = retired.entry(pod.clone()).or_insert(incarnation);
+        *last = incarnation.max(*last);
     }
     retired
 }
@@ -68,7 +69,7 @@ fn retired(observed: &Observed) -> BTreeMap<PodId, u64> {
 /// needed any more are dropped with the next such write. They do no harm: a later disk of the pod has a later
 /// incarnation.
 fn is_to_be_told(observed: &Observed, shape: &Shape, ring: &RingView, retired: &BTreeMap<PodId, u64>) -> bool {
-    let lacks = |(pod, life): &(&PodId, &u64)| observed.retired.get(*pod).is_none_or(|told| told < *life);
+    let lacks = |(pod, incarnation): &(&PodId, &u64)| observed.retired.get(*pod).is_none_or(|told| told < *incarnation);
     let mut lacking = retired.iter().filter(lacks).peekable();
     lacking.peek().is_some() && (ring.leavers.is_empty() || lacking.any(|(pod, _)| shape.wants(pod)))
 }
@@ -138,10 +139,10 @@ fn keep(wanted: &Wanted, observed: &Observed, shape: &Shape, set: (&String, &Set
     }
 }
 
-/// Whether to park the partition: all pods are new, or the controller may restart a pod without a turn.
+/// Whether to park the partition: all pods are new, or the controller may restart a pod without a slot.
 fn is_to_be_parked(wanted: &Wanted, observed: &Observed, (set, view): (&String, &SetView)) -> bool {
     let new = observed.pods_of(set).all(|(_, pod)| pod.template == wanted.template && !pod.deleting);
-    let restarting = observed.turn.turn.iter().any(|turn| matches!(turn.work, Work::Restart { .. }));
+    let restarting = observed.slot.current.iter().any(|slot| matches!(slot.work, Work::Restart { .. }));
     (view.rolled && new) || (!restarting && restarts::is_loose(observed, set, view))
 }
 
@@ -154,7 +155,7 @@ fn reachable(observed: &Observed, shape: &Shape, (set, view): (&String, &SetView
     let (least, target) = (floor(observed, set), shape.count(set));
     let mut to = view.replicas.max(least);
     let shrinks = |work: &Work| matches!(work, Work::Shrink { pods } if pods.iter().any(|pod| pod.set == *set));
-    if target > to && observed.turn.turn.as_ref().is_some_and(|turn| shrinks(&turn.work)) {
+    if target > to && observed.slot.current.as_ref().is_some_and(|slot| shrinks(&slot.work)) {
         plan.wait(Why::DiskGoes { pod: PodId::new(set, to) });
         return to;
     }

@@ -52,8 +52,8 @@ fn progressing(observed: &Observed, plan: &Plan) -> Condition {
     if let Some(why) = plan.waits.iter().find(|why| !why.is_notice()) {
         return Condition::new("Progressing", true, &why.name(), why.to_string());
     }
-    if let Some(turn) = &observed.turn.turn {
-        return Condition::new("Progressing", true, "InTurn", turn.work.in_words());
+    if let Some(slot) = &observed.slot.current {
+        return Condition::new("Progressing", true, "InTurn", slot.work.in_words());
     }
     if let Some(change) = observed.ring.as_ref().and_then(|ring| ring.change.as_ref()) {
         return Condition::new("Progressing", true, "RingChanges", change.in_words());

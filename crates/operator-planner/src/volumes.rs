@@ -46,7 +46,7 @@ fn remake(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut Plan) 
     for (set, view) in small {
         let pods = observed.pods_of(set);
         let old = pods.filter(|(_, pod)| pod.template != wanted.template || pod.deleting).count();
-        let quiet = view.rolled && old == 0 && view.template == wanted.template && observed.turn.turn.is_none();
+        let quiet = view.rolled && old == 0 && view.template == wanted.template && observed.slot.current.is_none();
         if !quiet {
             plan.wait(Why::GrowthWaitsForRollout { set: set.clone() });
         } else if !plan.touches(set) {

@@ -39,11 +39,11 @@ impl fmt::Display for Action {
             Action::MarkClaim { pod, mark, .. } => write!(f, "note on the claim of {pod} that {}", of_disk(mark)),
             Action::DeleteClaim { pod, .. } => write!(f, "delete the disk of {pod}"),
             Action::GrowClaim { pod, to_bytes, .. } => write!(f, "grow the disk of {pod} to {}", quantity(*to_bytes)),
-            Action::Retire(lives) => {
-                write!(f, "list the disks that left and are to be emptied: {}", listed(lives.keys()))
+            Action::Retire(incarnations) => {
+                write!(f, "list the disks that left and are to be emptied: {}", listed(incarnations.keys()))
             }
-            Action::TakeTurn { turn, .. } => write!(f, "begin {}", turn.work.in_words()),
-            Action::EndTurn { id, .. } => write!(f, "end turn {id}"),
+            Action::TakeSlot { slot, .. } => write!(f, "begin {}", slot.work.in_words()),
+            Action::ReleaseSlot { id, .. } => write!(f, "end turn {id}"),
             Action::ChangeRing { edits, .. } => write!(f, "change the ring: {}", listed(edits)),
             Action::CancelChange { id } => write!(f, "take change {id} of the ring back"),
             Action::SetBudget(stay) => write!(f, "let evictions leave at least {} ready", pods(*stay)),

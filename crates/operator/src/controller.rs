@@ -42,7 +42,7 @@ const AT_ONCE: u16 = 32;
 const FRESH: Duration = Duration::from_secs(2);
 /// How long to wait for the next look, depending on what is under way.
 const AGAIN: Duration = Duration::from_secs(1);
-const IN_TURN: Duration = Duration::from_secs(2);
+const IN_SLOT: Duration = Duration::from_secs(2);
 const WAITING: Duration = Duration::from_secs(10);
 const SETTLED: Duration = Duration::from_secs(60);
 /// How often to check which optional kinds the API server knows.
@@ -286,7 +286,7 @@ fn next_look(looked: &Looked) -> Duration {
     // A watch reports what was written.
     let waits = plan.waits.iter().any(|why| !why.is_notice());
     match () {
-        () if seen.observed.turn.turn.is_some() || done.written > 0 => IN_TURN,
+        () if seen.observed.slot.current.is_some() || done.written > 0 => IN_SLOT,
         // Nodes do not report by themselves that they serve or are complete.
         () if done.certificates_load || !is_well(&seen.observed, plan) => WAITING / 2,
         () if waits || !plan.waits.is_empty() || !troubles.is_empty() => WAITING,

@@ -14,7 +14,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
     status::{ConditionKind, DiskState, NodeState, NodeStatus, RotationPhase},
 };
-use dynamo_operator_planner::{Action, certificates::Step, turn::Work};
+use dynamo_operator_planner::{Action, certificates::Step, disruption_slot::Work};
 use k8s_openapi::{
     api::events::v1::{Event, EventSeries},
     apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
@@ -81,7 +81,7 @@ pub fn of_action(action: &Action) -> Option<Told> {
         Action::ChangeRing { .. } => "RingChange",
         Action::CancelChange { .. } => "RingChangeCancelled",
         Action::Certificates(Step::Make | Step::Trust(_) | Step::Sign(_) | Step::Distrust(_)) => "CertificateAuthority",
-        Action::TakeTurn { turn, .. } => match &turn.work {
+        Action::TakeSlot { slot, .. } => match &slot.work {
             Work::Restart { .. } => "Restarting",
             Work::Replace { .. } => "ReplacingDisk",
             Work::Ring | Work::Shrink { .. } => return None,

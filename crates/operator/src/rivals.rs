@@ -11,8 +11,8 @@
 //! - An operator of a release that does not sign can't step back. So this one does, once its writes have been undone
 //!   `UNDONE_MAX` times within `FIGHT_S`.
 //!
-//! This avoids noise, and is not needed for safety: pods are stopped and disks deleted only in turns, which hold for
-//! any number of operators. All of this state is lost with the process, and begins again.
+//! This avoids noise, and is not needed for safety: pods are stopped and disks deleted only in disruption slots, which
+//! hold for any number of operators. All of this state is lost with the process, and begins again.
 
 /// How long a signature has to stay before this operator takes a cluster over.
 const CLAIM_S: u64 = 30;

@@ -1,4 +1,4 @@
-//! Runs random lives of clusters. Whatever is edited, whatever breaks, and wherever operators die: in the end
+//! Runs random cases of clusters. Whatever is edited, whatever breaks, and wherever operators die: in the end
 //! everything is as the spec wants it, and stays so without a write. On the way, the operator takes no range's quorum
 //! away, and deletes no pod and no disk that is needed. The judge (`kube-model/src/judge.rs`) checks this at each
 //! write.
@@ -9,9 +9,9 @@ use crate::world::{World, wanted, zones};
 use dynamo_operator_planner::{Action, PodId};
 use proptest::prelude::*;
 
-/// A random life: so many seconds of edits and accidents, then calm.
+/// A random case: so many seconds of edits and accidents, then calm.
 #[derive(Debug, Clone)]
-struct Life {
+struct Case {
     seed: u64,
     n: u32,
     more: u32,
@@ -22,27 +22,27 @@ struct Life {
     seconds: u64,
 }
 
-fn lives() -> impl Strategy<Value = Life> {
+fn cases() -> impl Strategy<Value = Case> {
     let zones = prop_oneof![Just(None), Just(Some("abc")), Just(Some("a")), Just(Some("ab")), Just(Some("dcba"))];
     let n = prop_oneof![1 => Just(1_u32), 1 => Just(2), 6 => Just(3)];
     let rates = (0..=3_u64, 0..=3_u64, 100..=900_u64);
     (any::<u64>(), n, 0..=5_u32, zones, 1..=2_usize, rates).prop_map(|(seed, n, more, named, operators, rates)| {
         let (edits, misfortunes, seconds) = rates;
-        Life { seed, n, more, named, operators, edits, misfortunes, seconds }
+        Case { seed, n, more, named, operators, edits, misfortunes, seconds }
     })
 }
 
-fn live(life: &Life) {
-    let mut spec = wanted(life.n + life.more, life.n);
-    spec.zones = life.named.map(zones);
-    let mut world = World::new(life.seed, spec, "abcd", life.operators);
+fn run(case: &Case) {
+    let mut spec = wanted(case.n + case.more, case.n);
+    spec.zones = case.named.map(zones);
+    let mut world = World::new(case.seed, spec, "abcd", case.operators);
     world.weather.rough = true;
-    for _ in 0..life.seconds {
+    for _ in 0..case.seconds {
         world.step();
-        if world.chance.percent(life.edits) {
+        if world.chance.percent(case.edits) {
             world.edit();
         }
-        if world.chance.percent(life.misfortunes) {
+        if world.chance.percent(case.misfortunes) {
             world.befall();
         }
     }
@@ -51,13 +51,13 @@ fn live(life: &Life) {
     world.stays_settled();
 }
 
-/// Each run draws other lives, but only a few in a debug build. You can have as many as you like: `PROPTEST_CASES=400
-/// cargo test --release -p dynamo-operator-planner --test planner converges`. A life that fails is printed as a `Life`. Add it
-/// to `lives_that_once_failed`.
+/// Each run draws other cases, but only a few in a debug build. You can have as many as you like: `PROPTEST_CASES=400
+/// cargo test --release -p dynamo-operator-planner --test planner converges`. A case that fails is printed as a `Life`.
+/// Add it to `cases_that_once_failed`.
 fn chosen_at_random() -> ProptestConfig {
     let told = ProptestConfig::default();
     let cases = if cfg!(debug_assertions) { 24 } else { told.cases };
-    // A shorter life takes another course, so cases are not shrunk. Nothing is saved beside this file either.
+    // A shorter case takes another course, so cases are not shrunk. Nothing is saved beside this file either.
     ProptestConfig { cases, max_shrink_iters: 0, failure_persistence: None, ..told }
 }
 
@@ -65,8 +65,8 @@ proptest! {
     #![proptest_config(chosen_at_random())]
 
     #[test]
-    fn every_life_ends_as_it_is_wanted_and_harms_nothing_on_the_way(life in lives()) {
-        live(&life);
+    fn every_case_ends_as_it_is_wanted_and_harms_nothing_on_the_way(case in cases()) {
+        run(&case);
     }
 }
 
@@ -135,26 +135,26 @@ fn what_must_not_happen_is_caught() {
     );
 }
 
-/// Lives that once did not settle, or in which an operator did harm.
+/// Cases that once did not settle, or in which an operator did harm.
 #[test]
-fn lives_that_once_failed() {
-    let life = |seed, n, more, named, operators, (edits, misfortunes, seconds)| {
-        live(&Life { seed, n, more, named, operators, edits, misfortunes, seconds });
+fn cases_that_once_failed() {
+    let case = |seed, n, more, named, operators, (edits, misfortunes, seconds)| {
+        run(&Case { seed, n, more, named, operators, edits, misfortunes, seconds });
     };
     // A StatefulSet was recreated just when there was a bad template. A pod below healthy ones then came back from
     // that template.
-    life(15408035697301569433, 3, 5, Some("abc"), 1, (3, 1, 243));
-    life(15408035812100382091, 3, 5, Some("abc"), 1, (3, 1, 265));
+    case(15408035697301569433, 3, 5, Some("abc"), 1, (3, 1, 243));
+    case(15408035812100382091, 3, 5, Some("abc"), 1, (3, 1, 265));
     // In a cluster of two nodes, one that is missing takes the majority away. A restart was called off again and
     // again because its own pod was away.
-    life(18431149640743242555, 1, 1, None, 2, (2, 3, 299));
+    case(18431149640743242555, 1, 1, None, 2, (2, 3, 299));
     // The machine of a joining node was lost. Its disk was given up while the change waited for it, which is correct.
-    life(6565700151686778749, 3, 1, Some("dcba"), 2, (2, 3, 100));
+    case(6565700151686778749, 3, 1, Some("dcba"), 2, (2, 3, 100));
     // The founders' zone was taken out of the spec before it had its StatefulSet.
-    life(17053545385179619745, 1, 0, None, 1, (1, 0, 100));
+    case(17053545385179619745, 1, 0, None, 1, (1, 0, 100));
     // There were as many nodes as wanted, but in other zones. That does not count as settled.
-    life(10820227505763701885, 3, 4, None, 1, (3, 1, 654));
+    case(10820227505763701885, 3, 4, None, 1, (3, 1, 654));
     // A pod that was seen as down came up in the very second in which it was restarted.
-    life(5416829318452991719, 3, 3, None, 2, (1, 3, 837));
-    life(2490646444576101935, 1, 2, Some("dcba"), 2, (3, 2, 870));
+    case(5416829318452991719, 3, 3, None, 2, (1, 3, 837));
+    case(2490646444576101935, 1, 2, Some("dcba"), 2, (3, 2, 870));
 }

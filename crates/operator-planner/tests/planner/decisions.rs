@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_operator_planner::{
     Action, ChangeView, ClaimView, Edit, Founders, HostView, Mark, Memory, NodeView, Observed, PARKED, Plan, PodId,
     PodView, ReceiptView, Reclaim, RingView, SetView, StorageWanted, Wanted, Why, ZoneWanted,
-    certificates::{Authorities, Life, Step},
-    conditions, plan,
-    turn::{QUARANTINE_S, Turn, TurnRecord, Work},
+    certificates::{Authorities, Lifetime, Step},
+    conditions,
+    disruption_slot::{DisruptionSlot, QUARANTINE_S, SlotRecord, Work},
+    plan,
 };
 
 /// A spec with three zones and N = 3.
@@ -37,7 +38,7 @@ fn settled(each: u32) -> Observed {
         now_s: 1000,
         founders: Some(Founders { zones: ["a", "b", "c"].map(|zone| (zone.to_owned(), each)).into() }),
         recorded_zones: ["a", "b", "c"].map(str::to_owned).into(),
-        turn: TurnRecord { version: Some("1".to_owned()), last: 7, turn: None },
+        slot: SlotRecord { version: Some("1".to_owned()), last: 7, current: None },
         budget: Some(3 * each - 1),
         ..Observed::default()
     };
@@ -101,9 +102,9 @@ fn planned(wanted: &Wanted, observed: &Observed) -> Plan {
     plan(wanted, observed, &memory)
 }
 
-/// The plan of an operator that has seen this turn for long enough to act.
-fn in_turn(wanted: &Wanted, observed: &mut Observed, work: Work) -> Plan {
-    observed.turn.turn = Some(Turn { id: 7, work });
+/// The plan of an operator that has seen this disruption slot for long enough to act.
+fn in_slot(wanted: &Wanted, observed: &mut Observed, work: Work) -> Plan {
+    observed.slot.current = Some(DisruptionSlot { id: 7, work });
     let mut memory = Memory::default();
     memory.observe(observed);
     observed.now_s += QUARANTINE_S;
@@ -111,9 +112,9 @@ fn in_turn(wanted: &Wanted, observed: &mut Observed, work: Work) -> Plan {
     plan(wanted, observed, &memory)
 }
 
-fn turn_taken(plan: &Plan) -> Option<&Work> {
+fn slot_taken(plan: &Plan) -> Option<&Work> {
     plan.actions.iter().find_map(|action| match action {
-        Action::TakeTurn { turn, .. } => Some(&turn.work),
+        Action::TakeSlot { slot, .. } => Some(&slot.work),
         _ => None,
     })
 }
@@ -127,15 +128,15 @@ fn a_settled_cluster_needs_nothing() {
 }
 
 #[test]
-fn nothing_is_done_under_a_turn_that_has_just_been_seen() {
+fn nothing_is_done_under_a_slot_that_has_just_been_seen() {
     let (mut spec, mut observed) = (wanted(6), settled(2));
     spec.replicas = 3;
-    observed.turn.turn = Some(Turn { id: 7, work: Work::Ring });
+    observed.slot.current = Some(DisruptionSlot { id: 7, work: Work::Ring });
     let plan = planned(&spec, &observed);
     assert!(plan.actions.is_empty(), "{plan:?}");
     assert!(matches!(plan.waits.as_slice(), [Why::TurnBegins { .. }]), "{plan:?}");
     assert!(plan.waits[0].to_string().starts_with("changing the ring: begins in some seconds"));
-    let later = in_turn(&spec, &mut observed, Work::Ring);
+    let later = in_slot(&spec, &mut observed, Work::Ring);
     let leaves: Vec<Edit> = ["a", "b", "c"].map(|zone| Edit::Leave { pod: pod(zone, 1) }).into();
     let change = Action::ChangeRing { version: 5, edits: leaves, fewer_zones: false, under: 7 };
     assert_eq!(change.to_string(), "change the ring: c-a-1 leaves, c-b-1 leaves and c-c-1 leaves");
@@ -152,13 +153,13 @@ fn nobody_is_taken_away_by_the_word_of_a_node_that_may_be_cut_off() {
     }
     ring(&mut observed).homes.pop_last();
     let clear = planned(&spec, &observed);
-    assert!(matches!(turn_taken(&clear), Some(Work::Shrink { pods }) if pods.len() == 3), "{clear:?}");
+    assert!(matches!(slot_taken(&clear), Some(Work::Shrink { pods }) if pods.len() == 3), "{clear:?}");
     ring(&mut observed).confirmed = false;
     let plan = planned(&spec, &observed);
-    assert_eq!(turn_taken(&plan), None);
+    assert_eq!(slot_taken(&plan), None);
     assert!(plan.waits.contains(&Why::RingNotConfirmed));
     let pods = ["a", "b", "c"].map(|zone| pod(zone, 1)).into();
-    let plan = in_turn(&spec, &mut observed, Work::Shrink { pods });
+    let plan = in_slot(&spec, &mut observed, Work::Shrink { pods });
     assert!(plan.actions.iter().all(|action| !action.disrupts()), "{plan:?}");
 }
 
@@ -170,29 +171,29 @@ fn the_receipt_is_written_down_before_the_pod_goes() {
     ring(&mut observed).gone.insert(id.clone(), 4);
     observed.receipts.insert(id.clone(), ReceiptView { complete: true, incarnation: 4, missing: vec![] });
     let work = Work::Shrink { pods: BTreeSet::from([id.clone()]) };
-    let first = in_turn(&spec, &mut observed, work.clone());
+    let first = in_slot(&spec, &mut observed, work.clone());
     let mark = Some(Mark::Left { incarnation: 4, kept: false });
     let written = Action::MarkClaim { pod: id.clone(), version: "1".to_owned(), mark, under: Some(7) };
     assert_eq!(first.actions.iter().filter(|action| action.disrupts()).collect::<Vec<_>>(), [&written]);
     observed.claims.get_mut(&id).unwrap().mark = mark;
-    let second = in_turn(&spec, &mut observed, work);
+    let second = in_slot(&spec, &mut observed, work);
     let shrinks = |action: &Action| matches!(action, Action::ShrinkSet { set, to: 1, .. } if set == "c-c");
     assert!(second.actions.iter().any(shrinks), "{second:?}");
     assert!(!second.actions.iter().any(|action| matches!(action, Action::DeleteClaim { .. })));
 }
 
 #[test]
-fn a_life_that_never_was_in_the_ring_is_never_retired() {
+fn an_incarnation_that_never_was_in_the_ring_is_never_retired() {
     // The configuration might arrive late, and then tell a member to empty its disk.
     let (spec, mut observed) = (wanted(5), settled(2));
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     observed.receipts.insert(id.clone(), ReceiptView { complete: true, incarnation: 1, missing: vec![] });
-    let plan = in_turn(&spec, &mut observed, Work::Shrink { pods: BTreeSet::from([id.clone()]) });
+    let plan = in_slot(&spec, &mut observed, Work::Shrink { pods: BTreeSet::from([id.clone()]) });
     let mark = |mark| Action::MarkClaim { pod: id.clone(), version: "1".to_owned(), mark: Some(mark), under: Some(7) };
     assert!(plan.actions.contains(&mark(Mark::NeverJoined)), "{plan:?}");
     ring(&mut observed).gone.insert(id.clone(), 1);
-    let plan = in_turn(&spec, &mut observed, Work::Shrink { pods: BTreeSet::from([id.clone()]) });
+    let plan = in_slot(&spec, &mut observed, Work::Shrink { pods: BTreeSet::from([id.clone()]) });
     assert!(plan.actions.contains(&mark(Mark::Left { incarnation: 1, kept: false })), "{plan:?}");
     assert!(plan.actions.contains(&Action::Retire(BTreeMap::from([(id.clone(), 1)]))));
 }
@@ -222,7 +223,7 @@ fn what_is_missing_of_a_receipt_is_told() {
     let plan = planned(&spec, &observed);
     assert!(plan.waits.contains(&Why::NoReceipt { pod: id, missing }));
     assert!(plan.waits[0].to_string().contains("c-c-1 has no receipt yet: it still holds 3 hints"));
-    assert_eq!(turn_taken(&plan), None);
+    assert_eq!(slot_taken(&plan), None);
 }
 
 #[test]
@@ -250,18 +251,18 @@ fn a_restart_lowers_the_partition_only_over_its_own_pods_and_deletes_once_that_i
     let id = pod("b", 1);
     let work =
         Work::Restart { pods: BTreeMap::from([(id.clone(), format!("uid of {id}"))]), template: "two".to_owned() };
-    let plan = in_turn(&spec, &mut observed, work.clone());
+    let plan = in_slot(&spec, &mut observed, work.clone());
     let lowered = Action::LowerPartition { set: "c-b".to_owned(), to: 1, version: "1".to_owned(), under: 7 };
     assert_eq!(plan.actions.iter().filter(|action| action.disrupts()).collect::<Vec<_>>(), [&lowered]);
     observed.sets.get_mut("c-b").unwrap().partition = 1;
-    let plan = in_turn(&spec, &mut observed, work.clone());
+    let plan = in_slot(&spec, &mut observed, work.clone());
     let deleted = Action::DeletePod { pod: id.clone(), uid: format!("uid of {id}"), under: 7 };
     assert_eq!(plan.actions.iter().filter(|action| action.disrupts()).collect::<Vec<_>>(), [&deleted]);
     // Another home fails. The controller must not continue by itself either.
     down(&mut observed, &pod("a", 1));
-    let plan = in_turn(&spec, &mut observed, work);
+    let plan = in_slot(&spec, &mut observed, work);
     assert!(plan.actions.contains(&Action::ParkPartition { set: "c-b".to_owned(), version: "1".to_owned() }));
-    assert!(!plan.actions.iter().any(|action| matches!(action, Action::DeletePod { .. } | Action::EndTurn { .. })));
+    assert!(!plan.actions.iter().any(|action| matches!(action, Action::DeletePod { .. } | Action::ReleaseSlot { .. })));
 }
 
 /// Three nodes that have to restart for another template. Each has the only copy of a third of the data.
@@ -277,7 +278,7 @@ fn only_copies() -> (Wanted, Observed) {
 
 /// The pods whose restart a plan begins.
 fn restarted(plan: &Plan) -> Vec<PodId> {
-    match turn_taken(plan) {
+    match slot_taken(plan) {
         Some(Work::Restart { pods, .. }) => pods.keys().cloned().collect(),
         _ => vec![],
     }
@@ -346,14 +347,14 @@ fn a_pod_below_one_with_the_last_copy_gets_its_correction_all_the_same() {
 }
 
 #[test]
-fn a_turn_ends_where_the_claim_of_a_pod_with_the_only_copies_is_deleted_meanwhile() {
+fn a_slot_ends_where_the_claim_of_a_pod_with_the_only_copies_is_deleted_meanwhile() {
     let (mut spec, mut observed) = only_copies();
     spec.maintenance.restart_anyway = Some(spec.template.clone());
     let id = pod("a", 0);
     let work = Work::Restart { pods: [(id.clone(), format!("uid of {id}"))].into(), template: "two".to_owned() };
-    observed.turn.turn = Some(Turn { id: 7, work });
+    observed.slot.current = Some(DisruptionSlot { id: 7, work });
     let ends = |observed: &Observed| {
-        planned(&spec, observed).actions.contains(&Action::EndTurn { version: "1".to_owned(), id: 7 })
+        planned(&spec, observed).actions.contains(&Action::ReleaseSlot { version: "1".to_owned(), id: 7 })
     };
     assert!(!ends(&observed));
     observed.claims.get_mut(&id).unwrap().deleting = true;
@@ -365,7 +366,7 @@ fn no_disk_is_given_up_while_another_one_goes_that_has_the_same_data() {
     let (mut spec, mut observed) = (wanted(3), settled(1));
     let asked = pod("a", 0);
     spec.maintenance.replace.insert(asked.clone(), observed.claims[&asked].uid.clone());
-    let replaced = |spec: &Wanted, observed: &Observed| match turn_taken(&planned(spec, observed)) {
+    let replaced = |spec: &Wanted, observed: &Observed| match slot_taken(&planned(spec, observed)) {
         Some(Work::Replace { pod, .. }) => Some(pod.clone()),
         _ => None,
     };
@@ -390,12 +391,12 @@ fn a_pod_that_stops_for_ever_is_not_waited_for_as_long_as_one_that_is_to_come_ba
     down(&mut observed, &id);
     observed.pods.get_mut(&id).unwrap().deleting = true;
     let work = Work::Restart { pods: [(id.clone(), format!("uid of {id}"))].into(), template: "two".to_owned() };
-    observed.turn.turn = Some(Turn { id: 7, work });
+    observed.slot.current = Some(DisruptionSlot { id: 7, work });
     let ends_after = |observed: &Observed, seconds: u64| {
         let (mut memory, mut observed) = (Memory::default(), observed.clone());
         memory.observe(&observed);
         observed.now_s += seconds;
-        let ended = Action::EndTurn { version: "1".to_owned(), id: 7 };
+        let ended = Action::ReleaseSlot { version: "1".to_owned(), id: 7 };
         plan(&spec, &observed, &memory).actions.contains(&ended)
     };
     assert!(!ends_after(&observed, 120), "it may just take its time");
@@ -439,9 +440,9 @@ fn a_machine_that_is_gone_gives_a_disk_up_only_while_the_others_have_everything(
     down(&mut observed, &id);
     let mut memory = Memory::default();
     memory.observe(&observed);
-    assert_eq!(turn_taken(&plan(&spec, &observed, &memory)), None, "not at once");
+    assert_eq!(slot_taken(&plan(&spec, &observed, &memory)), None, "not at once");
     observed.now_s += 300;
-    let replaces = |plan: &Plan| matches!(turn_taken(plan), Some(Work::Replace { pod, .. }) if *pod == id);
+    let replaces = |plan: &Plan| matches!(slot_taken(plan), Some(Work::Replace { pod, .. }) if *pod == id);
     assert!(replaces(&plan(&spec, &observed, &memory)));
     ring(&mut observed).nodes.get_mut(&pod("b", 1)).unwrap().refilling = 3;
     let kept = plan(&spec, &observed, &memory);
@@ -463,14 +464,17 @@ fn who_joins_gets_an_empty_disk_only_while_the_change_does_not_go_on() {
     let change = ChangeView { id: 5, joins: [id.clone()].into(), blocked_by, ..ChangeView::default() };
     ring(&mut observed).change = Some(change);
     down(&mut observed, &id);
-    let work = turn_taken(&planned(&spec, &observed)).cloned().expect("nobody relies on its disk");
+    let work = slot_taken(&planned(&spec, &observed)).cloned().expect("nobody relies on its disk");
     assert!(matches!(&work, Work::Replace { pod, .. } if *pod == id), "{work:?}");
     let deletes = |plan: &Plan| plan.actions.iter().any(|action| matches!(action, Action::DeleteClaim { .. }));
-    assert!(deletes(&in_turn(&spec, &mut observed, work.clone())));
+    assert!(deletes(&in_slot(&spec, &mut observed, work.clone())));
     // The change goes on after all, so the node may be a home a moment later.
     ring(&mut observed).change.as_mut().unwrap().blocked_by.clear();
-    let plan = in_turn(&spec, &mut observed, work);
-    assert!(!deletes(&plan) && plan.actions.iter().any(|action| matches!(action, Action::EndTurn { .. })), "{plan:?}");
+    let plan = in_slot(&spec, &mut observed, work);
+    assert!(
+        !deletes(&plan) && plan.actions.iter().any(|action| matches!(action, Action::ReleaseSlot { .. })),
+        "{plan:?}"
+    );
 }
 
 #[test]
@@ -500,7 +504,7 @@ fn a_machine_that_cannot_be_seen_is_never_gone() {
     let mut memory = Memory::default();
     memory.observe(&observed);
     observed.now_s += 100_000;
-    assert_eq!(turn_taken(&plan(&wanted(6), &observed, &memory)), None);
+    assert_eq!(slot_taken(&plan(&wanted(6), &observed, &memory)), None);
 }
 
 #[test]
@@ -648,15 +652,15 @@ fn who_can_never_hand_over_is_removed_only_while_the_others_have_everything() {
     let id = pod("c", 1);
     down(&mut observed, &id);
     let asked = planned(&spec, &observed);
-    assert_eq!(turn_taken(&asked), None);
+    assert_eq!(slot_taken(&asked), None);
     assert!(asked.waits.contains(&Why::LeaverIsDown { pod: id.clone() }), "its disk is there: it may come back");
     observed.claims.get_mut(&id).unwrap().lost = true;
-    assert_eq!(turn_taken(&planned(&spec, &observed)), Some(&Work::Ring));
+    assert_eq!(slot_taken(&planned(&spec, &observed)), Some(&Work::Ring));
     let removal = Edit::Remove { pod: id.clone() };
-    let plan = in_turn(&spec, &mut observed, Work::Ring);
+    let plan = in_slot(&spec, &mut observed, Work::Ring);
     let removes = |action: &Action| matches!(action, Action::ChangeRing { edits, .. } if *edits == [removal.clone()]);
     assert!(plan.actions.iter().any(removes), "{plan:?}");
-    observed.turn.turn = None;
+    observed.slot.current = None;
     down(&mut observed, &pod("a", 1));
     let plan = planned(&spec, &observed);
     assert!(plan.waits.contains(&Why::RemovalWouldLose { pod: id }), "{plan:?}");
@@ -674,7 +678,7 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
     let mut observed = settled(2);
     let old = "old".to_owned();
     observed.authorities = Some(Authorities {
-        lives: BTreeMap::from([(old.clone(), Life { from_s: 0, until_s: 1000 })]),
+        lifetimes: BTreeMap::from([(old.clone(), Lifetime { from_s: 0, until_s: 1000 })]),
         wall_s: 700,
         ..Authorities::default()
     });
@@ -697,12 +701,12 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
             Step::Make => {
                 // The spec asks for shorter lives by now, so this authority ends earlier. It is the newer one
                 // nevertheless.
-                assert_eq!(now.lives.insert("new".to_owned(), Life { from_s: 700, until_s: 900 }), None);
+                assert_eq!(now.lifetimes.insert("new".to_owned(), Lifetime { from_s: 700, until_s: 900 }), None);
             }
             Step::Trust(name) => assert!(now.trusted.insert(name)),
             Step::Sign(name) => now.signing = Some(name),
             Step::Distrust(name) => assert!(now.trusted.remove(&name)),
-            Step::Forget(name) => assert!(now.lives.remove(&name).is_some()),
+            Step::Forget(name) => assert!(now.lifetimes.remove(&name).is_some()),
         }
         if told.is_empty() {
             // The old authority was in use before.
@@ -722,11 +726,11 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
 fn a_node_that_is_down_holds_the_next_step_of_certificates_up() {
     let mut observed = settled(1);
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<String>>();
-    let life = |from_s| Life { from_s, until_s: 1000 };
-    let lives = BTreeMap::from([("new".to_owned(), life(1)), ("old".to_owned(), life(0))]);
+    let lifetime = |from_s| Lifetime { from_s, until_s: 1000 };
+    let lifetimes = BTreeMap::from([("new".to_owned(), lifetime(1)), ("old".to_owned(), lifetime(0))]);
     let trusted = names(&["new", "old"]);
     let signing = Some("old".to_owned());
-    observed.authorities = Some(Authorities { lives, wall_s: 0, trusted, signing, rotate: None });
+    observed.authorities = Some(Authorities { lifetimes, wall_s: 0, trusted, signing, rotate: None });
     for node in ring(&mut observed).nodes.values_mut() {
         node.trusts = names(&["new", "old"]);
     }
@@ -742,12 +746,12 @@ fn a_node_that_is_down_holds_the_next_step_of_certificates_up() {
 #[test]
 fn a_short_lived_authority_is_followed_by_one_other_and_not_by_one_at_each_look() {
     let mut observed = settled(1);
-    let life = Life { from_s: 0, until_s: 4 * 86_400 };
+    let lifetime = Lifetime { from_s: 0, until_s: 4 * 86_400 };
     let mut authorities = Authorities {
-        lives: BTreeMap::from([("one".to_owned(), life)]),
+        lifetimes: BTreeMap::from([("one".to_owned(), lifetime)]),
         trusted: BTreeSet::from(["one".to_owned()]),
         signing: Some("one".to_owned()),
-        wall_s: life.followed_at_s() - 1,
+        wall_s: lifetime.followed_at_s() - 1,
         rotate: None,
     };
     observed.authorities = Some(authorities.clone());
@@ -756,7 +760,7 @@ fn a_short_lived_authority_is_followed_by_one_other_and_not_by_one_at_each_look(
     observed.authorities = Some(authorities.clone());
     assert_eq!(certificate_step(&observed), Some(Step::Make));
     let from_s = authorities.wall_s;
-    authorities.lives.insert("a later one".to_owned(), Life { from_s, until_s: from_s + life.until_s });
+    authorities.lifetimes.insert("a later one".to_owned(), Lifetime { from_s, until_s: from_s + lifetime.until_s });
     observed.authorities = Some(authorities);
     assert_eq!(certificate_step(&observed), Some(Step::Trust("a later one".to_owned())));
 }
@@ -784,8 +788,8 @@ fn volumes_grow_though_no_node_answers() {
     observed.pods.values_mut().for_each(|pod| pod.ready = false);
     let grows = |action: &&Action| matches!(action, Action::GrowClaim { to_bytes: 20, .. });
     assert_eq!(planned(&spec, &observed).actions.iter().filter(grows).count(), 6);
-    // A turn that waits for those nodes does not stop this either.
+    // A slot that waits for those nodes does not stop this either.
     let pods = observed.pods.iter().take(1).map(|(pod, view)| (pod.clone(), view.uid.clone())).collect();
-    let plan = in_turn(&spec, &mut observed, Work::Restart { pods, template: "one".to_owned() });
+    let plan = in_slot(&spec, &mut observed, Work::Restart { pods, template: "one".to_owned() });
     assert_eq!(plan.actions.iter().filter(grows).count(), 6);
 }

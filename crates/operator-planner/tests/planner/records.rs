@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{
     Founders, Mark, PodId,
-    record::{founders_of_data, founders_to_data, turn_of_data, turn_to_data},
-    turn::{Turn, Work},
+    disruption_slot::{DisruptionSlot, Work},
+    record::{founders_of_data, founders_to_data, slot_of_data, slot_to_data},
 };
 use proptest::{collection, prelude::*};
 
@@ -33,9 +33,9 @@ fn marks() -> impl Strategy<Value = Mark> {
 
 proptest! {
     #[test]
-    fn a_turn_is_read_as_it_was_written(id in any::<u64>(), work in proptest::option::of(works())) {
-        let turn = work.map(|work| Turn { id, work });
-        prop_assert_eq!(turn_of_data(&turn_to_data(id, turn.as_ref())), Ok((id, turn)));
+    fn a_slot_is_read_as_it_was_written(id in any::<u64>(), work in proptest::option::of(works())) {
+        let slot = work.map(|work| DisruptionSlot { id, work });
+        prop_assert_eq!(slot_of_data(&slot_to_data(id, slot.as_ref())), Ok((id, slot)));
     }
 
     #[test]
@@ -51,10 +51,10 @@ proptest! {
 
     #[test]
     fn whatever_people_write_is_read_or_told(key in "last|work|pods|template|incarnation", value in ".{0,20}", work in works()) {
-        let mut data = turn_to_data(4, Some(&Turn { id: 4, work }));
+        let mut data = slot_to_data(4, Some(&DisruptionSlot { id: 4, work }));
         data.insert(key, value.clone());
-        if let Ok((last, turn)) = turn_of_data(&data) {
-            prop_assert_eq!(turn_of_data(&turn_to_data(last, turn.as_ref())), Ok((last, turn)));
+        if let Ok((last, slot)) = slot_of_data(&data) {
+            prop_assert_eq!(slot_of_data(&slot_to_data(last, slot.as_ref())), Ok((last, slot)));
         }
         if let Ok(mark) = value.parse::<Mark>() {
             prop_assert_eq!(mark.to_string(), value);
@@ -65,10 +65,10 @@ proptest! {
 #[test]
 fn what_cannot_be_read_says_what_it_is() {
     let data = BTreeMap::from([("last".to_owned(), "4".to_owned()), ("work".to_owned(), "dance".to_owned())]);
-    let error = turn_of_data(&data).unwrap_err();
+    let error = slot_of_data(&data).unwrap_err();
     assert_eq!(error.to_string(), "\"dance\" is no work of a turn: nothing was changed; undo what was edited by hand");
-    assert!(turn_of_data(&BTreeMap::new()).is_err());
+    assert!(slot_of_data(&BTreeMap::new()).is_err());
     let shrink = Work::Shrink { pods: BTreeSet::from([PodId::new("c-a", 1)]) };
-    let data = turn_to_data(1, Some(&Turn { id: 1, work: shrink }));
+    let data = slot_to_data(1, Some(&DisruptionSlot { id: 1, work: shrink }));
     assert_eq!(data["pods"], "c-a-1");
 }

@@ -1,7 +1,7 @@
 //! Tests that a refused write stops nothing else. A quota, an admission webhook or a missing right may be the cause.
 
 use crate::world::{World, wanted, zones};
-use dynamo_operator_planner::{Action, Memory, PodId, Why, plan, turn::Work};
+use dynamo_operator_planner::{Action, Memory, PodId, Why, disruption_slot::Work, plan};
 
 fn settled(replicas: u32) -> World {
     let mut world = World::new(7, wanted(replicas, 3), "abc", 1);
@@ -33,7 +33,7 @@ fn goes_on(world: &mut World, refuses: fn(&Action) -> bool, nodes: u32) {
         }
     }
     let last = world.log.len().saturating_sub(40);
-    panic!("it does not go on: turn {:?}\n{}", world.kube.turn, world.log[last..].join("\n"));
+    panic!("it does not go on: turn {:?}\n{}", world.kube.slot, world.log[last..].join("\n"));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn disks_that_may_not_be_deleted_or_marked_keep_the_rest_from_nothing() {
             world.step();
         }
         let members = world.nodes.members.keys().filter(|pod| world.kube.pods[*pod].template == "two");
-        assert_eq!(members.count(), 3, "turn {:?}", world.kube.turn);
+        assert_eq!(members.count(), 3, "turn {:?}", world.kube.slot);
         world.refuses = |_| false;
         world.settle(900);
         world.stays_settled();
@@ -120,7 +120,7 @@ fn what_goes_on_beside_a_refused_write_harms_nobody() {
         |action| matches!(action, Action::Retire(_)),
         |action| matches!(action, Action::CheckSets(_)),
         |action| matches!(action, Action::ShrinkSet { .. } | Action::RaiseSet { .. } | Action::CreateSet { .. }),
-        |action| matches!(action, Action::SetBudget(_) | Action::EndTurn { .. }),
+        |action| matches!(action, Action::SetBudget(_) | Action::ReleaseSlot { .. }),
     ];
     for (seed, refuses) in refusals.into_iter().enumerate() {
         let mut world = World::new(seed as u64, wanted(6, 3), "abc", 2);
@@ -181,19 +181,19 @@ fn a_refused_write_is_told_once_for_all_like_it_and_tried_again_later_each_time(
 }
 
 #[test]
-fn no_turn_is_taken_for_work_that_was_just_refused() {
+fn no_slot_is_taken_for_work_that_was_just_refused() {
     let mut world = settled(6);
     let pod = PodId::new("c-a", 0);
     world.wanted.maintenance.replace.insert(pod.clone(), world.kube.claims[&pod].uid.clone());
     world.refuses = |action| matches!(action, Action::DeleteClaim { .. });
-    let mut turns = 0;
-    let mut last = world.kube.turn.last;
+    let mut slots = 0;
+    let mut last = world.kube.slot.last;
     for _ in 0..600 {
         world.step();
-        if let Some(turn) = world.kube.turn.turn.as_ref().filter(|turn| turn.id > last) {
-            assert!(matches!(turn.work, Work::Replace { .. }), "{turn:?}");
-            (last, turns) = (turn.id, turns + 1);
+        if let Some(slot) = world.kube.slot.current.as_ref().filter(|slot| slot.id > last) {
+            assert!(matches!(slot.work, Work::Replace { .. }), "{slot:?}");
+            (last, slots) = (slot.id, slots + 1);
         }
     }
-    assert!((5..=14).contains(&turns), "{turns} turns in ten minutes");
+    assert!((5..=14).contains(&slots), "{slots} turns in ten minutes");
 }

@@ -1,7 +1,7 @@
 //! Tests what people do to a cluster, one thing after the other and without accidents.
 
 use crate::world::{World, wanted, zones};
-use dynamo_operator_planner::{Action, HostView, Mark, PARKED, PodId, Reclaim, Why, plan, turn::Work};
+use dynamo_operator_planner::{Action, HostView, Mark, PARKED, PodId, Reclaim, Why, disruption_slot::Work, plan};
 
 fn settled(replicas: u32) -> World {
     let mut world = World::new(7, wanted(replicas, 3), "abc", 1);
@@ -95,17 +95,17 @@ fn a_smaller_cluster_deletes_disks_as_the_policy_says() {
 }
 
 #[test]
-fn a_disk_that_was_kept_begins_another_life() {
+fn a_disk_that_was_kept_begins_another_incarnation() {
     let mut world = settled(6);
     world.wanted.storage.on_scale_down = Reclaim::Retain;
     world.wanted.replicas = 3;
     world.settle(900);
     let disk = world.kube.claims[&PodId::new("c-a", 1)].uid.clone();
-    let life = world.nodes.disks[&disk].life;
+    let incarnation = world.nodes.disks[&disk].incarnation;
     world.wanted.replicas = 6;
     world.settle(900);
     assert_eq!(world.kube.claims[&PodId::new("c-a", 1)].uid, disk, "the same disk");
-    assert!(world.nodes.disks[&disk].life > life, "and another life");
+    assert!(world.nodes.disks[&disk].incarnation > incarnation, "and another life");
     world.stays_settled();
 }
 
@@ -138,12 +138,12 @@ fn a_rollout_begins_with_one_pod_and_goes_on_by_zones() {
     let mut world = settled(9);
     world.wanted.template = "two".to_owned();
     let mut sets: Vec<usize> = Vec::new();
-    let mut last = world.kube.turn.last;
+    let mut last = world.kube.slot.last;
     for _ in 0..900 {
         world.step();
-        if let Some(turn) = world.kube.turn.turn.as_ref().filter(|turn| turn.id > last) {
-            last = turn.id;
-            let Work::Restart { pods, .. } = &turn.work else { panic!("{turn:?}") };
+        if let Some(slot) = world.kube.slot.current.as_ref().filter(|slot| slot.id > last) {
+            last = slot.id;
+            let Work::Restart { pods, .. } = &slot.work else { panic!("{slot:?}") };
             sets.push(pods.len());
         }
     }

@@ -77,7 +77,7 @@ fn a_founder_that_no_machine_took_starts_elsewhere_and_leaves_once_its_zone_is_t
     world.wanted.zones = Some(zones("abc"));
     world.settle(900);
     assert!(!world.kube.sets.contains_key("c-d") && !world.nodes.members.contains_key(&stuck));
-    assert!(world.nodes.last_life.contains_key(&stuck), "it left by the ring, which takes a process");
+    assert!(world.nodes.last_incarnation.contains_key(&stuck), "it left by the ring, which takes a process");
     world.stays_settled();
 }
 

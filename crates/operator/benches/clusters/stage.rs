@@ -112,12 +112,12 @@ impl Stage {
                 continue;
             }
             let named = |name: &str| ObjectRef::<DynamoCluster>::new(name).within(&cluster.id.namespace);
-            let turn = ObjectRef::new(&format!("{}-turn", cluster.id.name)).within(&cluster.id.namespace);
-            let turn = heard.maps.get(&turn).and_then(|map| map.data.clone()).unwrap_or_default();
+            let slot = ObjectRef::new(&format!("{}-turn", cluster.id.name)).within(&cluster.id.namespace);
+            let slot = heard.maps.get(&slot).and_then(|map| map.data.clone()).unwrap_or_default();
             let pods = pods.get(&cluster.id.namespace).map(Vec::as_slice).unwrap_or_default();
             let claims = claims.get(&cluster.id.namespace).map_or(0, Vec::len);
             let why = match self.resources.get(&named(&cluster.id.name)) {
-                Some(resource) => what_is_not(cluster, nodes, (pods, claims), &turn, &resource),
+                Some(resource) => what_is_not(cluster, nodes, (pods, claims), &slot, &resource),
                 None => Some("it is not there yet".to_owned()),
             };
             match why {

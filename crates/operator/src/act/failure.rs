@@ -9,8 +9,8 @@ pub enum Dropped {
     Mended,
     /// An object has changed since it was observed.
     Stale(String),
-    /// The turn that the action belongs to is over.
-    TurnIsOver,
+    /// The disruption slot that the action belongs to is over.
+    SlotIsOver,
     /// The plan or the write took too long, so the observations are too old to act on.
     Late,
     /// Objects that the pods refer to are missing.
@@ -24,7 +24,7 @@ impl fmt::Display for Dropped {
         match self {
             Dropped::Mended => f.write_str("something was set right first"),
             Dropped::Stale(what) => write!(f, "{what}: looking again"),
-            Dropped::TurnIsOver => f.write_str("its turn is over"),
+            Dropped::SlotIsOver => f.write_str("its turn is over"),
             Dropped::Late => f.write_str("it took too long: looking again"),
             Dropped::NotRendered => f.write_str("what the pods refer to is not all there"),
             Dropped::Deleted => f.write_str("the resource is being deleted"),

@@ -5,7 +5,7 @@
 //! with the others.
 //!
 //! *Invariants:*
-//! - An action of a turn is sent within five seconds of reading the turn from the API server, or not at all.
+//! - An action of a disruption slot is sent within five seconds of reading the slot from the API server, or not at all.
 //! - Nothing is sent that was planned more than five seconds ago.
 //! - No write is repeated automatically.
 //! - Nothing is written for a resource that is being deleted.
@@ -27,7 +27,7 @@ use std::{
 };
 
 use dynamo_crd::DynamoCluster;
-use dynamo_operator_planner::{Action, Plan, PodId, turn::VALID_S};
+use dynamo_operator_planner::{Action, Plan, PodId, disruption_slot::VALID_S};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
 
@@ -45,7 +45,7 @@ use write::{Writer, once};
 
 /// How long observations may be acted on.
 const VALID: Duration = Duration::from_secs(VALID_S);
-/// How long a write may take that belongs to no turn.
+/// How long a write may take that belongs to no slot.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How much of a plan was carried out.
@@ -116,7 +116,13 @@ pub async fn carry_out(
                 }
             }
             Err(Failure::Dropped(dropped)) => {
-                tracing::info!(namespace = writer.namespace(), cluster = writer.cluster_name(), ?action, %dropped, "not done");
+                tracing::info!(
+                    namespace = writer.namespace(),
+                    cluster = writer.cluster_name(),
+                    ?action,
+                    %dropped,
+                    "not done"
+                );
                 if dropped == Dropped::NotRendered {
                     refused.push(action);
                     continue;
@@ -182,7 +188,7 @@ impl Writer<'_> {
     fn refused(&self, action: &Action, error: &ActError) {
         tracing::warn!(namespace = self.namespace(), cluster = self.cluster_name(), ?action, %error, "refused");
         metrics::failed(error.reason());
-        let (turn, now_s) = (self.seen.observed.turn.turn.as_ref(), self.context.clock.now_s());
+        let (slot, now_s) = (self.seen.observed.slot.current.as_ref(), self.context.clock.now_s());
         let advice = match action {
             Action::GrowClaim { .. } if !error.is_unreached() => {
                 "; raise what limits it, or set spec.storage.size back"
@@ -190,15 +196,15 @@ impl Writer<'_> {
             _ => "",
         };
         let why = (error.reason(), format!("{error}{advice}"));
-        self.context.memories.with(self.cluster, |memory| memory.refuse(action, turn, why, now_s));
+        self.context.memories.with(self.cluster, |memory| memory.refuse(action, slot, why, now_s));
     }
 
     async fn act(&self, action: &Action) -> Result<(), Failure> {
         let patience = match action.under() {
             None => PATIENCE,
-            Some(turn) => {
+            Some(slot) => {
                 let read = Instant::now();
-                once(VALID, self.stands(turn)).await?;
+                once(VALID, self.stands(slot)).await?;
                 VALID.saturating_sub(read.elapsed())
             }
         };
@@ -208,14 +214,14 @@ impl Writer<'_> {
         once(patience, self.write(action)).await
     }
 
-    /// Checks with the API server, not the cache, that the turn is still under way.
+    /// Checks with the API server, not the cache, that the slot is still under way.
     async fn stands(&self, id: u64) -> Result<(), Failure> {
-        let name = observe::turn_name(&self.cluster_name());
+        let name = observe::slot_name(&self.cluster_name());
         let object = self.api::<ConfigMap>().get_opt(&name).await;
         let object = object.map_err(|error| self.failed("get", "configmaps", &name, error))?;
-        let record = observe::turn(object.as_ref()).map_err(|error| ActError::Record(error.to_string()))?;
-        let stands = record.turn.is_some_and(|turn| turn.id == id);
-        if stands { Ok(()) } else { Err(Dropped::TurnIsOver.into()) }
+        let record = observe::slot(object.as_ref()).map_err(|error| ActError::Record(error.to_string()))?;
+        let stands = record.current.is_some_and(|slot| slot.id == id);
+        if stands { Ok(()) } else { Err(Dropped::SlotIsOver.into()) }
     }
 
     async fn write(&self, action: &Action) -> Result<(), Failure> {
@@ -239,9 +245,9 @@ impl Writer<'_> {
             Action::MarkClaim { pod, version, mark, .. } => self.mark_claim(pod, version, *mark).await,
             Action::DeleteClaim { pod, uid, version, .. } => self.delete_claim(pod, uid, version).await,
             Action::GrowClaim { pod, version, to_bytes } => self.grow_claim(pod, version, *to_bytes).await,
-            Action::Retire(lives) => self.retire(lives).await,
-            Action::TakeTurn { version, turn } => self.write_turn(version.as_deref(), turn.id, Some(turn)).await,
-            Action::EndTurn { version, id } => self.write_turn(Some(version), *id, None).await,
+            Action::Retire(incarnations) => self.retire(incarnations).await,
+            Action::TakeSlot { version, slot } => self.write_slot(version.as_deref(), slot.id, Some(slot)).await,
+            Action::ReleaseSlot { version, id } => self.write_slot(Some(version), *id, None).await,
             Action::SetBudget(allowed) => self.set_budget(*allowed).await,
             Action::ChangeRing { .. } | Action::CancelChange { .. } => self.change_ring(action).await,
             Action::Certificates(step) => self.certificates(step).await,

@@ -33,10 +33,14 @@ impl Writer<'_> {
         if asked.pause || asked.plan_only {
             return Ok(done);
         }
-        let (sets, records) = (&self.seen.objects.sets, [&self.seen.objects.turn, &self.seen.objects.retired]);
+        let (sets, records) = (&self.seen.objects.sets, [&self.seen.objects.slot, &self.seen.objects.retired]);
         for (name, set) in sets {
             if let Some(patch) = self.mend_set(set) {
-                tracing::info!(target: "dynamo_operator::act::tend", set = name, "a StatefulSet was edited by somebody else: it is set right");
+                tracing::info!(
+                    target: "dynamo_operator::act::tend",
+                    set = name,
+                    "a StatefulSet was edited by somebody else: it is set right"
+                );
                 let before = done.not_mended.len();
                 self.note(&mut done, self.mend::<StatefulSet>("statefulsets", name, patch)).await?;
                 if done.not_mended.len() > before {
@@ -70,7 +74,13 @@ impl Writer<'_> {
             }
             Err(Failure::Error(error)) if matches!(error, ActError::Unreached { .. }) => return Err(error),
             Err(Failure::Error(error)) => {
-                tracing::warn!(target: "dynamo_operator::act::tend", namespace = self.namespace(), cluster = self.cluster_name(), %error, "not set right");
+                tracing::warn!(
+                    target: "dynamo_operator::act::tend",
+                    namespace = self.namespace(),
+                    cluster = self.cluster_name(),
+                    %error,
+                    "not set right"
+                );
                 done.not_mended.push(error);
             }
         }

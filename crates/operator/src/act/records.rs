@@ -1,10 +1,10 @@
-//! Writes the operator's records (founders, turns, incarnations that left, zones), the disruption budget, and the
-//! steps of a certificate rotation.
+//! Writes the operator's records (founders, disruption slots, incarnations that left, zones), the disruption budget,
+//! and the steps of a certificate rotation.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_crd::{DynamoCluster, ReclaimPolicy, names, status::ZoneStatus};
-use dynamo_operator_planner::{Founders, PodId, certificates::Step, record, turn::Turn};
+use dynamo_operator_planner::{Founders, PodId, certificates::Step, disruption_slot::DisruptionSlot, record};
 use k8s_openapi::{
     api::{
         core::v1::{ConfigMap, PersistentVolumeClaim},
@@ -105,16 +105,22 @@ impl Writer<'_> {
         Err(stale.into())
     }
 
-    /// Writes the turn's record. With a version, the record is replaced if it has not changed since. Without one, it
+    /// Writes the slot's record. With a version, the record is replaced if it has not changed since. Without one, it
     /// is created.
-    pub async fn write_turn(&self, version: Option<&str>, last: u64, turn: Option<&Turn>) -> Result<(), Failure> {
-        let mut map = self.map(observe::turn_name(&self.cluster_name()), record::turn_to_data(last, turn));
+    pub async fn write_slot(
+        &self,
+        version: Option<&str>,
+        last: u64,
+        slot: Option<&DisruptionSlot>,
+    ) -> Result<(), Failure> {
+        let mut map = self.map(observe::slot_name(&self.cluster_name()), record::slot_to_data(last, slot));
         map.metadata.resource_version = version.map(str::to_owned);
         if version.is_some() { self.replace(MAPS, &map).await } else { self.create(MAPS, &map).await }
     }
 
-    pub async fn retire(&self, lives: &BTreeMap<PodId, u64>) -> Result<(), Failure> {
-        let mut map = self.map(render::retired::config_map_name(&self.cluster_name()), render::retired::data(lives));
+    pub async fn retire(&self, incarnations: &BTreeMap<PodId, u64>) -> Result<(), Failure> {
+        let mut map =
+            self.map(render::retired::config_map_name(&self.cluster_name()), render::retired::data(incarnations));
         let Some(before) = &self.seen.objects.retired else { return self.create(MAPS, &map).await };
         map.metadata.resource_version = before.resource_version();
         self.replace(MAPS, &map).await

@@ -32,7 +32,13 @@ impl Work<'_> {
         let api: Api<DynamicObject> = self.api(kind);
         let done = api.patch(name, &params, &Patch::Merge(&patch)).await;
         done.map_err(|source| ApplyError::of(call.clone(), source))?;
-        tracing::info!(target: "dynamo_operator::apply::left", cluster = self.cluster(), namespace = self.namespace(), %call, "it was left by an earlier resource of this name, and is taken up");
+        tracing::info!(
+            target: "dynamo_operator::apply::left",
+            cluster = self.cluster(),
+            namespace = self.namespace(),
+            %call,
+            "it was left by an earlier resource of this name, and is taken up"
+        );
         self.changed.applied.push(call);
         Ok(true)
     }

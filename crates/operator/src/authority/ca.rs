@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use dynamo_operator_planner::certificates::Life;
+use dynamo_operator_planner::certificates::Lifetime;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PublicKeyData, SanType, date_time_ymd,
@@ -26,7 +26,7 @@ pub struct Anchor {
     /// The certificate, in PEM.
     pub certificate: String,
     /// When it was created, and when it expires.
-    pub life: Life,
+    pub lifetime: Lifetime,
 }
 
 /// An authority that can sign.
@@ -75,9 +75,10 @@ impl Anchor {
         let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
         let second = |time: x509_parser::time::ASN1Time| u64::try_from(time.timestamp()).unwrap_or_default();
         let validity = parsed.validity();
-        let life = Life { from_s: second(validity.not_before) + BACKDATED_S, until_s: second(validity.not_after) };
+        let lifetime =
+            Lifetime { from_s: second(validity.not_before) + BACKDATED_S, until_s: second(validity.not_after) };
         let certificate = pem_of(der);
-        Some(Anchor { fingerprint: fingerprint(der), certificate, life })
+        Some(Anchor { fingerprint: fingerprint(der), certificate, lifetime })
     }
 }
 
@@ -86,15 +87,15 @@ impl Ca {
     ///
     /// # Errors
     /// No key can be made.
-    pub fn make(common_name: &str, life: Life) -> Result<Ca, Unusable> {
+    pub fn make(common_name: &str, lifetime: Lifetime) -> Result<Ca, Unusable> {
         let key = KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, common_name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        valid(&mut params, life.from_s, life.until_s);
+        valid(&mut params, lifetime.from_s, lifetime.until_s);
         let certificate = params.self_signed(&key).map_err(|error| Unusable(error.to_string()))?;
-        let anchor = Anchor { fingerprint: fingerprint(certificate.der()), certificate: certificate.pem(), life };
+        let anchor = Anchor { fingerprint: fingerprint(certificate.der()), certificate: certificate.pem(), lifetime };
         Ok(Ca { anchor, key: key.serialize_pem() })
     }
 
@@ -122,7 +123,7 @@ impl Ca {
     /// A name is not allowed in a certificate, or the authority has expired.
     pub fn sign(&self, key: &impl PublicKeyData, leaf: &Leaf, now_s: u64) -> Result<String, Unusable> {
         let words = |error: rcgen::Error| Unusable(error.to_string());
-        if self.anchor.life.until_s <= now_s {
+        if self.anchor.lifetime.until_s <= now_s {
             return Err(Unusable(format!("authority {} has ended", self.anchor.fingerprint)));
         }
         let own = KeyPair::from_pem(&self.key).map_err(|_| Unusable("the authority's key can't be read".to_owned()))?;
@@ -138,7 +139,7 @@ impl Ca {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
-        let until_s = self.anchor.life.until_s.min(now_s + leaf.seconds);
+        let until_s = self.anchor.lifetime.until_s.min(now_s + leaf.seconds);
         valid(&mut params, now_s, until_s);
         Ok(params.signed_by(key, &issuer).map_err(words)?.pem())
     }
@@ -181,9 +182,9 @@ mod tests {
 
     #[test]
     fn an_authority_is_read_back_as_it_was_made() {
-        let made = Ca::make("dynamo shop", Life { from_s: 1_000_000, until_s: 2_000_000 }).unwrap();
+        let made = Ca::make("dynamo shop", Lifetime { from_s: 1_000_000, until_s: 2_000_000 }).unwrap();
         let read = Ca::read(&made.anchor.certificate, &made.key).unwrap();
-        assert_eq!(read.anchor.life, Life { from_s: 1_000_000, until_s: 2_000_000 });
+        assert_eq!(read.anchor.lifetime, Lifetime { from_s: 1_000_000, until_s: 2_000_000 });
         assert_eq!(read.anchor.fingerprint, made.anchor.fingerprint);
         assert_eq!(read.anchor.fingerprint.len(), 64);
         assert!(!format!("{made:?}").contains("PRIVATE"));
@@ -191,25 +192,25 @@ mod tests {
 
     #[test]
     fn a_key_of_another_authority_is_told_and_not_used() {
-        let (one, other) = (life(), life());
+        let (one, other) = (new_authority(), new_authority());
         let error = Ca::read(&one.anchor.certificate, &other.key).unwrap_err();
         assert!(error.to_string().contains("not that of its certificate"), "{error}");
         assert!(Ca::read("nonsense", &one.key).is_err() && Ca::read(&one.anchor.certificate, "nonsense").is_err());
     }
 
-    fn life() -> Ca {
-        Ca::make("dynamo shop", Life { from_s: 1_000_000, until_s: 2_000_000 }).unwrap()
+    fn new_authority() -> Ca {
+        Ca::make("dynamo shop", Lifetime { from_s: 1_000_000, until_s: 2_000_000 }).unwrap()
     }
 
     #[test]
     fn a_certificate_says_what_it_was_told_to_and_ends_with_its_authority() {
-        let (authority, key) = (life(), KeyPair::generate().unwrap());
+        let (authority, key) = (new_authority(), KeyPair::generate().unwrap());
         let signed = authority.sign(&key, &leaf(90), 1_500_000).unwrap();
         let found = names(&signed);
         assert_eq!(found.len(), 3, "{found:?}");
         assert!(found.iter().any(|name| name.contains("dynamo:/c/node/shop-a-0")), "{found:?}");
-        let of = |pem: &str| Anchor::all_of(pem)[0].life;
-        assert_eq!(of(&signed), Life { from_s: 1_500_000, until_s: 1_500_090 });
+        let of = |pem: &str| Anchor::all_of(pem)[0].lifetime;
+        assert_eq!(of(&signed), Lifetime { from_s: 1_500_000, until_s: 1_500_090 });
         let long = authority.sign(&key, &leaf(10_000_000), 1_500_000).unwrap();
         assert_eq!(of(&long).until_s, 2_000_000);
         assert!(authority.sign(&key, &leaf(90), 2_000_000).is_err(), "an authority that has ended signs nothing");
@@ -217,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_bundle_is_read_past_what_is_none_and_each_certificate_counts_once() {
-        let (one, two) = (life().anchor, life().anchor);
+        let (one, two) = (new_authority().anchor, new_authority().anchor);
         let bundle = format!(
             "{}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\nwords\n{}{}",
             one.certificate, two.certificate, one.certificate

@@ -154,9 +154,9 @@ impl Given<'_> {
 fn is_good(certificate: &str, key: &str, signer: &Ca, leaf: &Leaf, wall_s: u64) -> bool {
     let Ok(chain) = credentials::chain_of(certificate) else { return false };
     let Some(shown) = Anchor::all_of(certificate).into_iter().next() else { return false };
-    let life = shown.life;
-    let wanted_s = leaf.seconds.min(life.until_s.saturating_sub(life.from_s));
-    let is_young = wall_s < life.from_s + wanted_s / 3 * 2;
+    let lifetime = shown.lifetime;
+    let wanted_s = leaf.seconds.min(lifetime.until_s.saturating_sub(lifetime.from_s));
+    let is_young = wall_s < lifetime.from_s + wanted_s / 3 * 2;
     let says = credentials::uris_of(&chain[0]);
     is_young
         && leaf.uri.as_ref().is_some_and(|uri| says == [uri.clone()])

@@ -2,8 +2,8 @@
 //!
 //! Each cluster has its own authorities. The Secret `<cluster>-ca` has their keys and names the one that signs. No
 //! pod mounts it. The ConfigMap `<cluster>-trust` has the trusted certificates, the signing one first. The planner
-//! decides the next step of a rotation ([`dynamo_operator_planner::certificates`]). Each step is one write, which is refused
-//! if the object has changed since it was read. The operator remembers nothing about a rotation.
+//! decides the next step of a rotation ([`dynamo_operator_planner::certificates`]). Each step is one write, which is
+//! refused if the object has changed since it was read. The operator remembers nothing about a rotation.
 //!
 //! - `state`: what the two objects say, and how a step changes them. It is pure.
 //! - `ca`: keys and certificates.
@@ -239,7 +239,7 @@ impl Authority {
             // There is no authority yet. Pods that mount the Secret wait for it.
             return Ok(());
         }
-        let signer = seen.state.as_ref().and_then(State::signer).filter(|ca| ca.anchor.life.until_s > wall_s);
+        let signer = seen.state.as_ref().and_then(State::signer).filter(|ca| ca.anchor.lifetime.until_s > wall_s);
         let objects = objects::Objects::of(&self.client, cluster)?.watched(self.watched.clone()).going();
         connection::Given { cluster, called, trust: trust.as_deref(), signer, wall_s }.keep(&objects).await
     }

@@ -13,7 +13,7 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use dynamo_crd::names;
-use dynamo_operator_planner::certificates::Life;
+use dynamo_operator_planner::certificates::Lifetime;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{Api, ResourceExt, api::PostParams};
 use rcgen::KeyPair;
@@ -200,13 +200,13 @@ fn authorities(data: &Data) -> Vec<Ca> {
         Ca::read(certificate, key).ok()
     };
     let mut found: Vec<Ca> = data.iter().filter_map(of).collect();
-    found.sort_by_key(|ca| std::cmp::Reverse((ca.anchor.life.from_s, ca.anchor.fingerprint.clone())));
+    found.sort_by_key(|ca| std::cmp::Reverse((ca.anchor.lifetime.from_s, ca.anchor.fingerprint.clone())));
     found
 }
 
 /// The authority that signs: the newest that every node knows, or else the oldest.
 fn signer(authorities: &[Ca], now_s: u64) -> Option<&Ca> {
-    let known = authorities.iter().find(|ca| ca.anchor.life.from_s + KNOWN_S <= now_s);
+    let known = authorities.iter().find(|ca| ca.anchor.lifetime.from_s + KNOWN_S <= now_s);
     known.or(authorities.last())
 }
 
@@ -218,11 +218,11 @@ fn next(data: &Data, namespace: &str, now_s: u64) -> Result<Option<Data>, Unusab
         wanted.insert(format!("{}.crt", ca.anchor.fingerprint), ca.anchor.certificate.clone());
         wanted.insert(format!("{}.key", ca.anchor.fingerprint), ca.key.clone());
     };
-    if found.first().is_none_or(|newest| newest.anchor.life.followed_at_s() <= now_s) {
+    if found.first().is_none_or(|newest| newest.anchor.lifetime.followed_at_s() <= now_s) {
         let common_name: String = format!("dynamo-operator {namespace}").chars().take(64).collect();
-        put(&mut wanted, &Ca::make(&common_name, Life { from_s: now_s, until_s: now_s + CA_S })?);
+        put(&mut wanted, &Ca::make(&common_name, Lifetime { from_s: now_s, until_s: now_s + CA_S })?);
     }
-    found.iter().filter(|ca| ca.anchor.life.until_s > now_s).for_each(|ca| put(&mut wanted, ca));
+    found.iter().filter(|ca| ca.anchor.lifetime.until_s > now_s).for_each(|ca| put(&mut wanted, ca));
     let named = |data: &Data| data.keys().cloned().collect::<Vec<_>>();
     Ok((named(&wanted) != named(data)).then_some(wanted))
 }
@@ -252,7 +252,7 @@ mod tests {
     fn an_authority_is_followed_by_one_that_signs_when_nodes_know_it_and_goes_at_its_end() {
         let first = told(&Data::new(), 1000);
         let old = authorities(&first)[0].anchor.fingerprint.clone();
-        let due = authorities(&first)[0].anchor.life.followed_at_s();
+        let due = authorities(&first)[0].anchor.lifetime.followed_at_s();
         assert_eq!(told(&first, due - 1), first);
         let both = told(&first, due);
         assert_eq!(authorities(&both).len(), 2);

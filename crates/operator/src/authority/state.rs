@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_crd::DynamoCluster;
-use dynamo_operator_planner::certificates::{Authorities, Life, Step};
+use dynamo_operator_planner::certificates::{Authorities, Lifetime, Step};
 use kube::ResourceExt;
 
 use super::ca::{Anchor, Ca, Unusable};
@@ -101,10 +101,10 @@ impl State {
     /// expired or lost its key, the newest that nodes should trust. A node that has not loaded that one yet refuses
     /// the operator.
     pub fn speaker(&self, wall_s: u64) -> Option<&Ca> {
-        let lives = |ca: &&Ca| ca.anchor.life.until_s > wall_s;
-        let trusted = self.keys.values().filter(|ca| self.trusts(&ca.anchor.fingerprint)).filter(lives);
-        let newest = || trusted.max_by_key(|ca| (ca.anchor.life.from_s, ca.anchor.fingerprint.clone()));
-        self.signer().filter(lives).or_else(newest)
+        let is_valid = |ca: &&Ca| ca.anchor.lifetime.until_s > wall_s;
+        let trusted = self.keys.values().filter(|ca| self.trusts(&ca.anchor.fingerprint)).filter(is_valid);
+        let newest = || trusted.max_by_key(|ca| (ca.anchor.lifetime.from_s, ca.anchor.fingerprint.clone()));
+        self.signer().filter(is_valid).or_else(newest)
     }
 
     /// The trust bundle, in PEM.
@@ -119,11 +119,13 @@ impl State {
 
     /// The authorities as the planner needs them.
     pub fn observed(&self, cluster: &DynamoCluster, wall_s: u64) -> Authorities {
-        let lives: BTreeMap<String, Life> = self.keys.iter().map(|(name, ca)| (name.clone(), ca.anchor.life)).collect();
+        let lifetimes: BTreeMap<String, Lifetime> =
+            self.keys.iter().map(|(name, ca)| (name.clone(), ca.anchor.lifetime)).collect();
         let trusted: BTreeSet<String> = self.trusted.iter().map(|anchor| anchor.fingerprint.clone()).collect();
-        let mut authorities = Authorities { lives, wall_s, trusted, signing: self.signing(), rotate: None };
+        let mut authorities = Authorities { lifetimes, wall_s, trusted, signing: self.signing(), rotate: None };
         let newest = authorities.newest().cloned();
-        let older = |name: &String| requested_s(cluster).is_some_and(|asked| authorities.lives[name].from_s < asked);
+        let older =
+            |name: &String| requested_s(cluster).is_some_and(|asked| authorities.lifetimes[name].from_s < asked);
         authorities.rotate = newest.filter(older);
         authorities
     }
@@ -166,7 +168,7 @@ impl State {
     pub fn after(&self, cluster: &DynamoCluster, step: &Step, wall_s: u64) -> Result<Option<Write>, Unusable> {
         match step {
             Step::Make => {
-                let made = Ca::make(&common_name(cluster), self.next_life(cluster, wall_s))?;
+                let made = Ca::make(&common_name(cluster), self.next_lifetime(cluster, wall_s))?;
                 let name = &made.anchor.fingerprint;
                 let entries = [(certificate_entry(name), made.anchor.certificate.clone()), (key_entry(name), made.key)];
                 let entries = entries.into_iter().map(|(entry, text)| (entry, Some(text)));
@@ -196,10 +198,10 @@ impl State {
 
     /// The life of the next authority. It starts later than that of all others, even if this machine's clock is
     /// behind.
-    fn next_life(&self, cluster: &DynamoCluster, wall_s: u64) -> Life {
-        let latest = self.keys.values().map(|ca| ca.anchor.life.from_s + 1).max();
+    fn next_lifetime(&self, cluster: &DynamoCluster, wall_s: u64) -> Lifetime {
+        let latest = self.keys.values().map(|ca| ca.anchor.lifetime.from_s + 1).max();
         let from_s = latest.unwrap_or_default().max(wall_s);
-        Life { from_s, until_s: from_s + u64::from(cluster.spec.tls.ca_days) * DAY_S }
+        Lifetime { from_s, until_s: from_s + u64::from(cluster.spec.tls.ca_days) * DAY_S }
     }
 }
 

@@ -1,7 +1,7 @@
 use dynamo_crd::status::{PlanStatus, PlannedStep, RingChange, RingStatus, StepState};
 use dynamo_operator_planner::{
     PodId,
-    turn::{Turn, Work},
+    disruption_slot::{DisruptionSlot, Work},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -27,7 +27,7 @@ fn reasons(told: &[Told]) -> Vec<&str> {
 }
 
 #[test]
-fn a_condition_is_told_when_it_turns_and_not_while_it_lasts() {
+fn a_condition_is_told_when_it_changes_and_not_while_it_lasts() {
     let up = with(vec![condition(ConditionKind::Available, "True", "QuorumEverywhere")]);
     let down = with(vec![condition(ConditionKind::Available, "False", "QuorumLost")]);
     let told = of_status(&up, &down);
@@ -80,7 +80,7 @@ fn node(state: NodeState, disk: DiskState) -> DynamoClusterStatus {
 }
 
 #[test]
-fn nodes_and_disks_are_told_when_they_turn() {
+fn nodes_and_disks_are_told_when_they_change() {
     let serving = node(NodeState::Serving, DiskState::Ok);
     let told = of_status(&serving, &node(NodeState::Down, DiskState::Full));
     assert_eq!(reasons(&told), ["NodeDown", "DiskFull"]);
@@ -130,8 +130,8 @@ fn what_is_done_is_told_in_the_planner_s_words() {
     let restart = Action::DeletePod { pod: PodId::new("shop-a", 0), uid: "u".to_owned(), under: 7 };
     assert_eq!(of_action(&restart), Some(Told::normal("PodRestarted", "restart shop-a-0")));
     assert_eq!(of_action(&Action::CheckSets(BTreeMap::new())), None);
-    let turn = |work| Action::TakeTurn { version: None, turn: Turn { id: 1, work } };
-    assert_eq!(of_action(&turn(Work::Ring)), None, "the change itself is told");
+    let slot = |work| Action::TakeSlot { version: None, slot: DisruptionSlot { id: 1, work } };
+    assert_eq!(of_action(&slot(Work::Ring)), None, "the change itself is told");
 }
 
 /// Kubernetes counts bytes, and refuses events with longer notes.

@@ -25,8 +25,8 @@ use std::{
 use dynamo_crd::{DynamoCluster, names, quantity::QuantityError};
 use dynamo_operator_planner::{
     Founders, HostView, Observed, PodId, Wanted, certificates,
+    disruption_slot::SlotRecord,
     record::{self, RecordError},
-    turn::TurnRecord,
 };
 use k8s_openapi::{
     api::{
@@ -99,8 +99,8 @@ pub struct Objects {
     pub claims: BTreeMap<PodId, Arc<PersistentVolumeClaim>>,
     /// The record of the first ring's members.
     pub founders: Option<Arc<ConfigMap>>,
-    /// The record of the turn.
-    pub turn: Option<Arc<ConfigMap>>,
+    /// The record of the disruption slot.
+    pub slot: Option<Arc<ConfigMap>>,
     /// The list of incarnations that left.
     pub retired: Option<Arc<ConfigMap>>,
     /// The disruption budget.
@@ -284,14 +284,14 @@ fn objects(context: &Context, id: &ClusterId, cluster: &DynamoCluster) -> Result
         pods,
         claims,
         founders: config_map(names::founders(name)),
-        turn: config_map(turn_name(name)),
+        slot: config_map(slot_name(name)),
         retired: config_map(retired::config_map_name(name)),
         budget: caches.budgets.get(namespace, &names::disruption_budget(name)),
     })
 }
 
-/// The name of the ConfigMap that records the turn.
-pub fn turn_name(cluster: &str) -> String {
+/// The name of the ConfigMap that records the slot.
+pub fn slot_name(cluster: &str) -> String {
     format!("{cluster}-turn")
 }
 
@@ -344,9 +344,9 @@ fn of_kubernetes(
         pods,
         unbound: objects.claims.iter().filter(|(_, claim)| !is_bound(claim)).map(|(pod, _)| pod.clone()).collect(),
         claims,
-        turn: turn(objects.turn.as_deref())?,
+        slot: slot(objects.slot.as_deref())?,
         budget: objects.budget.as_deref().and_then(min_available),
-        retired: retired_lives(objects.retired.as_deref())?,
+        retired: retired_incarnations(objects.retired.as_deref())?,
         expandable: expandable(context, id, objects),
         ..Observed::default()
     })
@@ -377,24 +377,24 @@ pub fn data(object: &ConfigMap) -> record::Data {
     object.data.clone().unwrap_or_default()
 }
 
-/// Reads the turn from its ConfigMap.
+/// Reads the slot from its ConfigMap.
 ///
 /// # Errors
 /// Somebody has edited the ConfigMap so that it can't be read.
-pub fn turn(object: Option<&ConfigMap>) -> Result<TurnRecord, ObserveError> {
-    let Some(object) = object else { return Ok(TurnRecord::default()) };
-    let read = record::turn_of_data(&data(object));
-    let (last, turn) = read.map_err(|source| of_object("ConfigMap", object, source))?;
-    Ok(TurnRecord { version: object.resource_version(), last, turn })
+pub fn slot(object: Option<&ConfigMap>) -> Result<SlotRecord, ObserveError> {
+    let Some(object) = object else { return Ok(SlotRecord::default()) };
+    let read = record::slot_of_data(&data(object));
+    let (last, current) = read.map_err(|source| of_object("ConfigMap", object, source))?;
+    Ok(SlotRecord { version: object.resource_version(), last, current })
 }
 
-fn retired_lives(object: Option<&ConfigMap>) -> Result<BTreeMap<PodId, u64>, ObserveError> {
+fn retired_incarnations(object: Option<&ConfigMap>) -> Result<BTreeMap<PodId, u64>, ObserveError> {
     let Some(object) = object else { return Ok(BTreeMap::new()) };
     let data = data(object);
-    let read = retired::lives(&data).map(|(pod, life)| {
+    let read = retired::incarnations(&data).map(|(pod, incarnation)| {
         let pod: PodId = pod.parse().map_err(|source| of_object("ConfigMap", object, source))?;
         // An incarnation that can't be read counts as none that left. The next write of the list corrects it.
-        Ok((pod, life.parse().unwrap_or_default()))
+        Ok((pod, incarnation.parse().unwrap_or_default()))
     });
     read.collect()
 }

@@ -7,7 +7,7 @@ use dynamo_operator_planner::PodId;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 
-use super::{Objects, min_available, retired_lives, views, zones::Places};
+use super::{Objects, min_available, retired_incarnations, views, zones::Places};
 use crate::render::{budget, retired, samples, stateful_set, template};
 
 /// An object as the API server returns it, with numbers and quantities in its form.
@@ -48,10 +48,10 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
 }
 
 #[test]
-fn numbers_and_lives_are_read_back_from_their_records() {
+fn numbers_and_incarnations_are_read_back_from_their_records() {
     let (_, sample) = samples::all().remove(0);
     assert_eq!(min_available(&kept(&budget(&sample.basis(), 5))), Some(5));
-    let lives = BTreeMap::from([(PodId::new("shop-a", 2), 7)]);
-    let map = ConfigMap { data: Some(retired::data(&lives)), ..ConfigMap::default() };
-    assert_eq!(retired_lives(Some(&kept(&map))).unwrap(), lives);
+    let incarnations = BTreeMap::from([(PodId::new("shop-a", 2), 7)]);
+    let map = ConfigMap { data: Some(retired::data(&incarnations)), ..ConfigMap::default() };
+    assert_eq!(retired_incarnations(Some(&kept(&map))).unwrap(), incarnations);
 }

@@ -122,7 +122,7 @@ fn environment(basis: &Basis<'_>, zone: &ZonePlace) -> Vec<EnvVar> {
     ];
     let told = told.map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() });
     let theirs = basis.cluster.spec.pod_template.env.clone();
-    [pod_name(), context_key(basis), retired_lives(basis)].into_iter().chain(told).chain(theirs).collect()
+    [pod_name(), context_key(basis), retired_incarnations(basis)].into_iter().chain(told).chain(theirs).collect()
 }
 
 /// The addresses where a joining node finds others if no founder is left: the first pod of each zone. The first pod
@@ -168,12 +168,12 @@ fn context_key(basis: &Basis<'_>) -> EnvVar {
 
 /// The incarnations that left, as they are listed when the node starts. The node empties a disk that has one of them.
 /// The list does not exist before the first node has left.
-fn retired_lives(basis: &Basis<'_>) -> EnvVar {
+fn retired_incarnations(basis: &Basis<'_>) -> EnvVar {
     let (name, key) = (retired::config_map_name(&basis.resource()), retired::NODES_KEY.to_owned());
-    let lives = ConfigMapKeySelector { name, key, optional: Some(true) };
+    let incarnations = ConfigMapKeySelector { name, key, optional: Some(true) };
     EnvVar {
         name: "DYNAMO_NODE__CLUSTER__RETIRED".to_owned(),
-        value_from: Some(EnvVarSource { config_map_key_ref: Some(lives), ..EnvVarSource::default() }),
+        value_from: Some(EnvVarSource { config_map_key_ref: Some(incarnations), ..EnvVarSource::default() }),
         ..EnvVar::default()
     }
 }

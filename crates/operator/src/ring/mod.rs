@@ -56,7 +56,7 @@ pub struct Asker {
     links: Links,
     identities: Identities,
     /// Rotates which node is asked first.
-    turn: AtomicUsize,
+    next_node: AtomicUsize,
 }
 
 /// The nodes of one cluster that can be asked now.
@@ -92,7 +92,7 @@ pub enum ChangeError {
 impl Asker {
     /// Asks nodes at this port.
     pub fn new(port: u16) -> Asker {
-        Asker { port, links: Links::default(), identities: Identities::default(), turn: AtomicUsize::new(0) }
+        Asker { port, links: Links::default(), identities: Identities::default(), next_node: AtomicUsize::new(0) }
     }
 
     /// Sets the nodes' name for their cluster, once it is founded. From then on, answers from nodes of other clusters
@@ -165,7 +165,7 @@ impl Nodes<'_> {
     /// The order in which nodes are asked: ready ones first, beginning with another one each time.
     fn order(&self) -> Vec<&Target> {
         let (mut ready, others): (Vec<&Target>, Vec<&Target>) = self.targets.iter().partition(|target| target.ready);
-        let first = self.asker.turn.fetch_add(1, Ordering::Relaxed) % ready.len().max(1);
+        let first = self.asker.next_node.fetch_add(1, Ordering::Relaxed) % ready.len().max(1);
         ready.rotate_left(first);
         ready.into_iter().chain(others).collect()
     }

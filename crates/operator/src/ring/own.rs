@@ -86,9 +86,9 @@ mod tests {
     /// does not.
     #[test]
     fn no_authority_is_withdrawn_by_the_word_of_another_node() {
-        let life = |from_s| certificates::Life { from_s, until_s: from_s + 1000 };
+        let lifetime = |from_s| certificates::Lifetime { from_s, until_s: from_s + 1000 };
         let authorities = certificates::Authorities {
-            lives: [("old".to_owned(), life(1)), ("new".to_owned(), life(2))].into(),
+            lifetimes: [("old".to_owned(), lifetime(1)), ("new".to_owned(), lifetime(2))].into(),
             wall_s: 10,
             trusted: ["old", "new"].map(str::to_owned).into(),
             signing: Some("new".to_owned()),

@@ -49,9 +49,13 @@ pub(super) fn tls(told: &Told<'_>) -> Option<TlsStatus> {
 
 /// The newest trusted authorities whose lives are known.
 fn trusted(authorities: &Authorities) -> Vec<CertificateAuthorityStatus> {
-    let mut known: Vec<_> = authorities.lives.iter().filter(|(name, _)| authorities.trusted.contains(*name)).collect();
-    known.sort_by_key(|(name, life)| std::cmp::Reverse((life.from_s, (*name).clone())));
+    let mut known: Vec<_> =
+        authorities.lifetimes.iter().filter(|(name, _)| authorities.trusted.contains(*name)).collect();
+    known.sort_by_key(|(name, lifetime)| std::cmp::Reverse((lifetime.from_s, (*name).clone())));
     let told = known.into_iter().take(AUTHORITIES_MAX);
-    told.map(|(name, life)| CertificateAuthorityStatus { fingerprint: name.clone(), ends_at: time(life.until_s) })
-        .collect()
+    told.map(|(name, lifetime)| CertificateAuthorityStatus {
+        fingerprint: name.clone(),
+        ends_at: time(lifetime.until_s),
+    })
+    .collect()
 }

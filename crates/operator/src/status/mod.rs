@@ -220,13 +220,13 @@ fn summary(told: &Told<'_>, conditions: &[Condition]) -> (String, String) {
     let trouble = told.troubles.first().map(of_trouble);
     let asks = told.plan.waits.iter().find(|why| why.wants_a_person()).map(of_why);
     let waits = told.plan.waits.iter().find(|why| !why.is_notice()).map(of_why);
-    let turn = told.observed.turn.turn.as_ref().map(|turn| ("InTurn".to_owned(), turn.work.in_words()));
+    let slot = told.observed.slot.current.as_ref().map(|slot| ("InTurn".to_owned(), slot.work.in_words()));
     let change = told.observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
     let change = change.map(|change| ("RingChanges".to_owned(), change.in_words()));
     let pod_problems = told.pod_problems.first().map(of_trouble);
     let starts = conditions.iter().any(|condition| condition.reason == STARTING);
     let starts = starts.then(|| (STARTING.to_owned(), "waiting for the first nodes to start".to_owned()));
-    let known = trouble.or(asks).or(pod_problems).or(starts).or(waits).or(turn).or(change);
+    let known = trouble.or(asks).or(pod_problems).or(starts).or(waits).or(slot).or(change);
     let known = known.or_else(|| unsettled(conditions));
     let (reason, sentence) = known.unwrap_or_else(|| ("settled".to_owned(), "settled".to_owned()));
     (cut(&reason, 64), cut(&sentence, 256))

@@ -33,7 +33,7 @@ fn node(told: &Told<'_>, pod: &PodId) -> NodeStatus {
         kubernetes_node: host,
         state: state(told, pod, facts),
         tokens: facts.tokens,
-        incarnation: view.map(|view| view.incarnation).filter(|life| *life > 0),
+        incarnation: view.map(|view| view.incarnation).filter(|incarnation| *incarnation > 0),
         hints_about: view.map(|view| NodeStatus::about(view.hints)).unwrap_or_default(),
         receiving: view.map(|view| view.refilling).map(coarse).unwrap_or_default(),
         disk: facts.disk,

@@ -40,11 +40,11 @@ fn withheld(told: &Told<'_>) -> Vec<PlannedStep> {
     actions.enumerate().map(step).collect()
 }
 
-/// The turn that is under way. Actions outside of a turn are no steps, because they are done before anybody reads of
-/// them.
+/// The disruption slot that is under way. Actions outside of a slot are no steps, because they are done before anybody
+/// reads of them.
 fn under_way(told: &Told<'_>) -> Option<PlannedStep> {
-    let turn = told.observed.turn.turn.as_ref()?;
-    let what = cut(&turn.work.in_words(), WORDS_MAX);
+    let slot = told.observed.slot.current.as_ref()?;
+    let what = cut(&slot.work.in_words(), WORDS_MAX);
     Some(PlannedStep { what, state: StepState::UnderWay, waits_for: vec![] })
 }
 

@@ -4,8 +4,8 @@ use dynamo_crd::{
 };
 use dynamo_operator_planner::{
     Action, ChangeView, NODES_ABSENT, NodeView, PodView, Reclaim, RingView, StorageWanted, ZoneWanted,
-    certificates::{Authorities, Life},
-    turn::{Turn, Work},
+    certificates::{Authorities, Lifetime},
+    disruption_slot::{DisruptionSlot, Work},
 };
 
 use super::*;
@@ -250,7 +250,7 @@ fn what_a_list_shows_is_one_word_whatever_the_sentence_is() {
     assert_eq!(of(&given), STARTING);
     given.wall_s += 1000;
     assert_eq!(of(&given), NODES_ABSENT);
-    given.observed.turn.turn = Some(Turn { id: 7, work: Work::Ring });
+    given.observed.slot.current = Some(DisruptionSlot { id: 7, work: Work::Ring });
     assert_eq!(of(&given), "InTurn");
     let (action, message) = ("grow the disk of shop-a-0 to 2Gi".to_owned(), "no. ".repeat(300));
     given.plan.waits = vec![Why::Refused { reason: "Refused".to_owned(), action, message, others: 2 }];
@@ -282,7 +282,7 @@ fn why_pods_do_not_come_is_told_before_that_they_do_not_serve_and_behind_what_is
 #[test]
 fn the_plan_says_what_goes_on_and_what_each_other_step_waits_for() {
     let mut given = given();
-    given.observed.turn.turn = Some(Turn { id: 7, work: Work::Ring });
+    given.observed.slot.current = Some(DisruptionSlot { id: 7, work: Work::Ring });
     given.plan.waits = vec![
         Why::InTurn { what: "changing the ring".to_owned() },
         Why::HintsUndelivered { hints: 3 },
@@ -351,9 +351,9 @@ fn a_rollout_keeps_the_former_image_until_all_have_the_new_one() {
 #[test]
 fn a_rotation_is_told_by_phase_and_by_who_lacks_what_it_needs() {
     let mut given = given();
-    let life = |from_s| Life { from_s, until_s: from_s + 1000 };
+    let lifetime = |from_s| Lifetime { from_s, until_s: from_s + 1000 };
     let authorities = |trusted: &[&str], signing: &str| Authorities {
-        lives: [("old".to_owned(), life(1)), ("new".to_owned(), life(2))].into(),
+        lifetimes: [("old".to_owned(), lifetime(1)), ("new".to_owned(), lifetime(2))].into(),
         wall_s: 10,
         trusted: trusted.iter().map(|name| (*name).to_owned()).collect(),
         signing: Some(signing.to_owned()),

@@ -7,8 +7,8 @@ use serde_json::json;
 
 use crate::support::{OPERATOR, World, faults::Faults, patient};
 
-/// Runs `life` while the operator dies again and again.
-async fn while_it_dies(world: &World, life: impl Future<Output = ()>) {
+/// Runs `steps` while the operator dies again and again.
+async fn while_it_dies(world: &World, steps: impl Future<Output = ()>) {
     let faults = Faults::each(1);
     let client = world.client(OPERATOR, None, &faults).await;
     let deaths = async {
@@ -19,7 +19,7 @@ async fn while_it_dies(world: &World, life: impl Future<Output = ()>) {
     };
     tokio::select! {
         () = deaths => {}
-        () = life => {}
+        () = steps => {}
     }
 }
 

@@ -62,14 +62,14 @@ fn of(action: &Action) -> Option<(&'static str, Object)> {
         Action::MarkClaim { pod, .. } => ("MarkClaim", claim(pod)),
         Action::DeleteClaim { pod, .. } => ("DeleteClaim", claim(pod)),
         Action::GrowClaim { pod, .. } => ("GrowClaim", claim(pod)),
-        Action::TakeTurn { version: Some(_), .. } => ("TakeTurn", Object::Map("c-turn".to_owned())),
-        Action::EndTurn { .. } => ("EndTurn", Object::Map("c-turn".to_owned())),
+        Action::TakeSlot { version: Some(_), .. } => ("TakeSlot", Object::Map("c-turn".to_owned())),
+        Action::ReleaseSlot { .. } => ("ReleaseSlot", Object::Map("c-turn".to_owned())),
         _ => return None,
     })
 }
 
 /// The same write with the uid of another object of the same name.
-fn of_another_life(action: &Action) -> Option<Action> {
+fn with_another_uid(action: &Action) -> Option<Action> {
     let mut other = action.clone();
     match &mut other {
         Action::DeleteSet { uid, .. } | Action::DeletePod { uid, .. } | Action::DeleteClaim { uid, .. } => {
@@ -111,11 +111,11 @@ impl<'a> Led<'a> {
     }
 
     /// Works until each of these kinds of writes has met a changed object, and nothing is left to do.
-    async fn lives_through(&mut self, kinds: &[&'static str]) {
+    async fn runs_through(&mut self, kinds: &[&'static str]) {
         let began = tokio::time::Instant::now();
         loop {
             let (cluster, mut seen, plan) = self.look().await;
-            let rests = plan.actions.is_empty() && seen.observed.turn.turn.is_none();
+            let rests = plan.actions.is_empty() && seen.observed.slot.current.is_none();
             if rests && kinds.iter().all(|kind| self.met.contains(kind)) {
                 return;
             }
@@ -137,7 +137,7 @@ impl<'a> Led<'a> {
 
     /// Checks that a write based on an old object is refused, and changes nothing.
     async fn meets(&self, cluster: &DynamoCluster, seen: &mut Seen, action: &Action, object: &Object) {
-        if let Some(other) = of_another_life(action) {
+        if let Some(other) = with_another_uid(action) {
             let before = self.state(object).await;
             let done = self.act(cluster, seen, &[other]).await;
             assert!(matches!(done.dropped, Some(Dropped::Stale(_))), "of another life: {action:?}: {done:?}");
@@ -203,16 +203,16 @@ async fn what_has_changed_since_it_was_looked_at_is_not_written_to_stopped_or_de
     }
     let mut led = Led::start(&world).await;
     world.edit(json!({"image": "example.com/node:two"})).await;
-    led.lives_through(&["SetTemplate", "LowerPartition", "EndTurn"]).await;
+    led.runs_through(&["SetTemplate", "LowerPartition", "ReleaseSlot"]).await;
     world.edit(json!({"storage": {"size": "2Gi"}})).await;
-    led.lives_through(&["GrowClaim", "DeleteSet"]).await;
+    led.runs_through(&["GrowClaim", "DeleteSet"]).await;
     world.edit(json!({"replicas": 4})).await;
-    led.lives_through(&["RaiseSet", "TakeTurn"]).await;
+    led.runs_through(&["RaiseSet", "TakeSlot"]).await;
     world.edit(json!({"replicas": 3})).await;
-    led.lives_through(&["MarkClaim", "ShrinkSet", "DeleteClaim"]).await;
+    led.runs_through(&["MarkClaim", "ShrinkSet", "DeleteClaim"]).await;
     let claim = world.claims().await.into_iter().find(|claim| claim.name_any() == "data-c-b-0").unwrap();
     world.edit(json!({"maintenance": {"replace": [{"node": "c-b-0", "claimUid": claim.uid()}]}})).await;
-    led.lives_through(&["DeletePod"]).await;
+    led.runs_through(&["DeletePod"]).await;
     let after = world.claims().await.into_iter().find(|claim| claim.name_any() == "data-c-b-0").unwrap();
     assert_ne!(after.uid(), claim.uid(), "the disk was given up all the same");
 }

@@ -22,6 +22,6 @@ async fn what_is_watched_is_not_asked_for_at_each_look() {
     world.settles_at(6).await;
     let reads = world.plane.reads_since(mark);
     assert!(gets(&reads, "secrets").is_empty(), "{}", gets(&reads, "secrets"));
-    // The turn is read from the API server before each action that belongs to it.
+    // The disruption slot is read from the API server before each action that belongs to it.
     assert!(!gets(&reads, "configmaps").is_empty(), "reads are not logged: nothing is proven\n{reads}");
 }

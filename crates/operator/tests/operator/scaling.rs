@@ -45,10 +45,10 @@ async fn disks_that_are_kept_are_emptied_before_their_nodes_come_back() {
     let kept = world.claims().await.into_iter().find(|claim| claim.name_any() == "data-c-a-1").expect("it was kept");
     let mark = kept.annotations()["dynamo-k8s.io/left"].clone();
     assert!(mark.starts_with("left ") && mark.ends_with(" kept"), "{mark}");
-    let life = mark.split(' ').nth(1).unwrap().to_owned();
+    let incarnation = mark.split(' ').nth(1).unwrap().to_owned();
     patient("the nodes are told which life left", async || {
         let retired = world.config_map("c-retired").await.and_then(|map| map.data).unwrap_or_default();
-        retired.get("c-a-1") == Some(&life)
+        retired.get("c-a-1") == Some(&incarnation)
     })
     .await;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use dynamo_operator_planner::{
     PodId, Wanted,
-    turn::{NOTICED_S, VALID_S},
+    disruption_slot::{NOTICED_S, VALID_S},
 };
 
 use crate::{Harm, Store, World};
@@ -99,7 +99,7 @@ impl<S: Store> World<S> {
         let Wanted { replicas, template, storage, .. } = &self.wanted;
         let kube = &self.kube;
         let say = |what: &str| Err(what.to_owned());
-        if kube.turn.turn.is_some() || !self.nodes.is_quiet() {
+        if kube.slot.current.is_some() || !self.nodes.is_quiet() {
             return say("a turn, a change, or somebody hands over");
         }
         let members = self.nodes.members();

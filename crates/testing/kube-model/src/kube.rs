@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_operator_planner::{Founders, HostView, Mark, PodId, Uid, Version, turn::TurnRecord};
+use dynamo_operator_planner::{Founders, HostView, Mark, PodId, Uid, Version, disruption_slot::SlotRecord};
 
 use crate::{chance::Chance, sets::Set};
 
@@ -21,8 +21,8 @@ pub struct Kube {
     pub pods: BTreeMap<PodId, Pod>,
     /// Claims, by the pods that they are for.
     pub claims: BTreeMap<PodId, Claim>,
-    /// The record of the turn.
-    pub turn: TurnRecord,
+    /// The record of the disruption slot.
+    pub slot: SlotRecord,
     /// The disruption budget's `minAvailable`.
     pub budget: Option<u32>,
     /// The incarnations that left, as the nodes' configuration lists them.

@@ -3,7 +3,9 @@
 
 use std::collections::VecDeque;
 
-use dynamo_operator_planner::{Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, plan, turn::VALID_S};
+use dynamo_operator_planner::{
+    Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, disruption_slot::VALID_S, plan,
+};
 
 use crate::{Asked, Store, Told, World, kube::Kube};
 
@@ -27,7 +29,7 @@ pub struct Leader {
 struct Pending {
     actions: VecDeque<Action>,
     observed_at: u64,
-    /// When it read the turn for the next action.
+    /// When it read the disruption slot for the next action.
     checked_at: Option<u64>,
 }
 
@@ -96,7 +98,7 @@ impl<S: Store> World<S> {
             pods: pods.collect(),
             claims: claims.collect(),
             unbound: kube.claims.iter().filter(|(_, claim)| claim.host.is_none()).map(|(pod, _)| pod.clone()).collect(),
-            turn: kube.turn.clone(),
+            slot: kube.slot.clone(),
             budget: kube.budget,
             retired: kube.retired.clone(),
             expandable: Some(true),
@@ -193,9 +195,9 @@ impl<S: Store> World<S> {
     /// Handles a write that is refused for good, or was a moment ago. The rest of the plan goes on, except for
     /// actions that need it.
     fn refuse(&mut self, at: usize, action: &Action) {
-        let (turn, now, leader) = (self.kube.turn.turn.clone(), self.now, &mut self.leaders[at]);
+        let (slot, now, leader) = (self.kube.slot.current.clone(), self.now, &mut self.leaders[at]);
         if !leader.memory.rests(action, now) {
-            leader.memory.refuse(action, turn.as_ref(), ("Refused", "a quota is used up".to_owned()), now);
+            leader.memory.refuse(action, slot.as_ref(), ("Refused", "a quota is used up".to_owned()), now);
             self.log.push(format!("{now:>5} {action:?} refused"));
         }
         if let Some(pending) = &mut leader.pending {
@@ -218,7 +220,7 @@ impl<S: Store> World<S> {
         if let Some(under) = action.under() {
             match pending.checked_at {
                 None => {
-                    let stands = self.kube.turn.turn.as_ref().is_some_and(|turn| turn.id == under);
+                    let stands = self.kube.slot.current.as_ref().is_some_and(|slot| slot.id == under);
                     if !stands {
                         return drop_all(self);
                     }

@@ -218,7 +218,7 @@ impl<S: Store> World<S> {
         let told = self.log[last..].join("\n");
         panic!(
             "seed {}: not settled after {within} s: {why}\nwaits: {waits:?}\nturn {:?}\n{told}",
-            self.seed, self.kube.turn
+            self.seed, self.kube.slot
         );
     }
 

@@ -71,7 +71,7 @@ impl<S: Store> World<S> {
         let has_all = |(partition, homes): (usize, &Vec<PodId>)| homes.iter().all(|pod| self.disk_has(pod, partition));
         let enough = self.nodes.sources() < self.wanted.n;
         let claim = self.kube.claims.get(pod).is_some_and(|claim| !claim.deleting && claim.host.is_some());
-        let quiet = self.kube.turn.turn.is_none() && self.kube.claims.values().all(|claim| !claim.deleting);
+        let quiet = self.kube.slot.current.is_none() && self.kube.claims.values().all(|claim| !claim.deleting);
         let pinned =
             |host: &String| self.kube.claims.values().filter(|claim| claim.host.as_ref() == Some(host)).count();
         let host = self.kube.claims.get(pod).and_then(|claim| claim.host.clone());

@@ -53,7 +53,9 @@ impl<S: Store> World<S> {
                 });
                 self.nodes.found(pods.collect());
             }
-            Action::Retire(lives) => self.retired_before = std::mem::replace(&mut self.kube.retired, lives.clone()),
+            Action::Retire(incarnations) => {
+                self.retired_before = std::mem::replace(&mut self.kube.retired, incarnations.clone())
+            }
             Action::SetBudget(allowed) => self.kube.budget = Some(*allowed),
             Action::CheckSets(seen) => {
                 let now = self.kube.sets.iter().map(|(set, view)| (set.clone(), view.generation));
@@ -61,21 +63,21 @@ impl<S: Store> World<S> {
                     return Err(conflict());
                 }
             }
-            Action::TakeTurn { version, turn } => {
-                if self.kube.turn.version != *version || self.kube.turn.turn.is_some() {
+            Action::TakeSlot { version, slot } => {
+                if self.kube.slot.version != *version || self.kube.slot.current.is_some() {
                     return Err(conflict());
                 }
-                self.kube.turn.last = turn.id;
-                self.kube.turn.turn = Some(turn.clone());
-                self.kube.turn.version = Some(self.kube.fresh());
+                self.kube.slot.last = slot.id;
+                self.kube.slot.current = Some(slot.clone());
+                self.kube.slot.version = Some(self.kube.fresh());
             }
-            Action::EndTurn { version, id } => {
-                let stands = self.kube.turn.turn.as_ref().is_some_and(|turn| turn.id == *id);
-                if self.kube.turn.version.as_ref() != Some(version) || !stands {
+            Action::ReleaseSlot { version, id } => {
+                let stands = self.kube.slot.current.as_ref().is_some_and(|slot| slot.id == *id);
+                if self.kube.slot.version.as_ref() != Some(version) || !stands {
                     return Err(conflict());
                 }
-                self.kube.turn.turn = None;
-                self.kube.turn.version = Some(self.kube.fresh());
+                self.kube.slot.current = None;
+                self.kube.slot.version = Some(self.kube.fresh());
             }
             Action::ChangeRing { version, edits, fewer_zones, .. } => {
                 self.nodes.apply(operator, (*version, edits, *fewer_zones), self.now, &mut self.chance)?;

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_kube_model::{Chance, Store, Told};
-use dynamo_operator_planner::{ChangeView, Edit, NodeView, PodId, ReceiptView, RingView, Uid, turn::NOTICED_S};
+use dynamo_operator_planner::{
+    ChangeView, Edit, NodeView, PodId, ReceiptView, RingView, Uid, disruption_slot::NOTICED_S,
+};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 
 #[derive(Debug, Clone, Default)]
@@ -28,13 +30,13 @@ pub struct Nodes {
     pub down_since: BTreeMap<PodId, u64>,
     pub back_since: BTreeMap<PodId, u64>,
     /// The last known incarnation of each node.
-    pub last_life: BTreeMap<PodId, u64>,
-    pub lives: u64,
+    pub last_incarnation: BTreeMap<PodId, u64>,
+    pub incarnations: u64,
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
-    pub life: u64,
+    pub incarnation: u64,
     /// The partitions that it has completely.
     pub whole: BTreeSet<usize>,
 }
@@ -102,23 +104,23 @@ impl Nodes {
     pub fn start(&mut self, pod: &PodId, disk: &Uid, retired: Option<u64>, now: u64) -> bool {
         let new = !self.disks.contains_key(disk);
         if new {
-            self.lives += 1;
+            self.incarnations += 1;
             let first = self.members.contains_key(pod) && !self.down_since.contains_key(pod);
             let home = |(partition, homes): (usize, &Vec<PodId>)| homes.contains(pod).then_some(partition);
             let whole = if first { self.homes.iter().enumerate().filter_map(home).collect() } else { BTreeSet::new() };
-            self.disks.insert(disk.clone(), Disk { life: self.lives, whole });
+            self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, whole });
         }
-        let life = self.disks[disk].life;
-        if retired.is_some_and(|last| last >= life) {
+        let incarnation = self.disks[disk].incarnation;
+        if retired.is_some_and(|last| last >= incarnation) {
             let needed = self.members.contains_key(pod) || self.leavers.contains_key(pod);
             assert!(!needed, "{pod} is told to empty a disk that is needed");
-            self.lives += 1;
-            self.disks.insert(disk.clone(), Disk { life: self.lives, whole: BTreeSet::new() });
-        } else if self.gone.contains(&(pod.clone(), life)) && !self.leavers.contains_key(pod) {
+            self.incarnations += 1;
+            self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, whole: BTreeSet::new() });
+        } else if self.gone.contains(&(pod.clone(), incarnation)) && !self.leavers.contains_key(pod) {
             return false;
         }
         self.up.insert(pod.clone(), disk.clone());
-        self.last_life.insert(pod.clone(), self.disks[disk].life);
+        self.last_incarnation.insert(pod.clone(), self.disks[disk].incarnation);
         if self.down_since.remove(pod).is_some() {
             self.back_since.insert(pod.clone(), now);
         }
@@ -206,14 +208,14 @@ impl Nodes {
         if change.cancelled {
             return;
         }
-        self.turn(&change, now);
+        self.switch_epoch(&change, now);
     }
 
     /// Switches to the new ring. Every new home has all of its data by then.
-    fn turn(&mut self, change: &Change, now: u64) {
+    fn switch_epoch(&mut self, change: &Change, now: u64) {
         let old = std::mem::replace(&mut self.homes, change.homes_after.clone());
         for pod in self.members.keys().filter(|pod| !change.after.contains_key(*pod)) {
-            self.gone.extend(self.last_life.get(pod).map(|life| (pod.clone(), *life)));
+            self.gone.extend(self.last_incarnation.get(pod).map(|incarnation| (pod.clone(), *incarnation)));
             if !change.removes.contains(pod) {
                 self.leavers.insert(pod.clone(), now + 3);
             }
@@ -239,7 +241,7 @@ impl Nodes {
             match edit {
                 Edit::Join { pod, weight } => {
                     let disk = self.up.get(pod).ok_or_else(|| format!("{pod} does not answer"))?;
-                    if self.gone.contains(&(pod.clone(), self.disks[disk].life)) {
+                    if self.gone.contains(&(pod.clone(), self.disks[disk].incarnation)) {
                         return Err(format!("{pod} left with this disk"));
                     }
                     joins.insert(pod.clone());
@@ -301,7 +303,7 @@ impl Nodes {
         let disk = self.up.get(pod)?;
         let owes = self.members.contains_key(pod) || self.leavers.contains_key(pod);
         let missing = if owes { vec!["it is in the ring".to_owned()] } else { vec![] };
-        Some(ReceiptView { complete: !owes, incarnation: self.disks[disk].life, missing })
+        Some(ReceiptView { complete: !owes, incarnation: self.disks[disk].incarnation, missing })
     }
 
     fn last_gone(&self) -> BTreeMap<PodId, u64> {
@@ -316,13 +318,13 @@ impl Nodes {
         }
         let mut nodes = BTreeMap::new();
         for (pod, disk) in &self.up {
-            let (incarnation, refilling) = (self.disks[disk].life, self.lacks(pod) as u32);
+            let (incarnation, refilling) = (self.disks[disk].incarnation, self.lacks(pod) as u32);
             let hints = if self.members.contains_key(pod) { self.hints(now) } else { 0 };
             nodes.insert(pod.clone(), NodeView { up: true, incarnation, refilling, hints, ..NodeView::default() });
         }
         for (pod, since) in &self.down_since {
             let up = now < since + NOTICED_S;
-            let incarnation = self.last_life.get(pod).copied().unwrap_or(0);
+            let incarnation = self.last_incarnation.get(pod).copied().unwrap_or(0);
             nodes.entry(pod.clone()).or_insert(NodeView { up, incarnation, ..NodeView::default() });
         }
         let change = self.change.as_ref().map(|change| ChangeView {
@@ -431,6 +433,6 @@ impl Store for Nodes {
     }
 
     fn has_run(&self, pod: &PodId) -> bool {
-        self.last_life.contains_key(pod)
+        self.last_incarnation.contains_key(pod)
     }
 }

@@ -259,11 +259,11 @@ fn one_that_ends_while_its_follower_waits_for_nodes_is_followed_all_the_same() {
     let mut world = World::new();
     world.settle();
     let first = world.is_whole();
-    let life_s = u64::from(world.cluster.spec.tls.ca_days) * DAY_S;
-    world.wall_s += life_s / 10 * 9;
+    let lifetime_s = u64::from(world.cluster.spec.tls.ca_days) * DAY_S;
+    world.wall_s += lifetime_s / 10 * 9;
     while world.look(&world.read()) {}
     assert_eq!(world.read().signing(), Some(first.clone()), "no node has loaded the new one yet");
-    world.wall_s += life_s / 5;
+    world.wall_s += lifetime_s / 5;
     world.settle();
     assert_ne!(world.is_whole(), first);
 }

@@ -141,7 +141,7 @@ impl Machine {
                 let now = DeleteParams { grace_period_seconds: Some(0), preconditions, ..DeleteParams::default() };
                 let _ = self.api::<Pod>(cluster).delete(&pod.name_any(), &now).await;
             } else {
-                let retired = retired.get(&id.to_string()).and_then(|life| life.parse().ok());
+                let retired = retired.get(&id.to_string()).and_then(|incarnation| incarnation.parse().ok());
                 let _ = self.run(cluster, &id, &pod, retired).await;
             }
         }
@@ -199,7 +199,7 @@ impl Machine {
         let Some(zone) = zone else {
             return self.heard.machines.state().iter().map(|machine| machine.name_any()).find(takes);
         };
-        (0..3).map(|turn| format!("{zone}{}", (id.ordinal + turn) % 3)).find(takes)
+        (0..3).map(|offset| format!("{zone}{}", (id.ordinal + offset) % 3)).find(takes)
     }
 
     /// Creates a volume on this machine. The real controller binds it to the claim.

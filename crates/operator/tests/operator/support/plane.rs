@@ -280,10 +280,10 @@ impl World {
     }
 
     async fn what_is_not(&self, replicas: usize) -> Option<String> {
-        let turn = format!("{}-turn", self.cluster.id.name);
-        let turn = self.config_map(&turn).await.and_then(|map| map.data).unwrap_or_default();
+        let slot = format!("{}-turn", self.cluster.id.name);
+        let slot = self.config_map(&slot).await.and_then(|map| map.data).unwrap_or_default();
         let (pods, claims) = (self.pods().await, self.claims().await);
-        what_is_not(&self.cluster, replicas, (&pods, claims.len()), &turn, &self.resource().await)
+        what_is_not(&self.cluster, replicas, (&pods, claims.len()), &slot, &self.resource().await)
     }
 }
 
@@ -292,7 +292,7 @@ pub fn what_is_not(
     cluster: &Cluster,
     replicas: usize,
     (pods, claims): (&[impl Borrow<Pod>], usize),
-    turn: &BTreeMap<String, String>,
+    slot: &BTreeMap<String, String>,
     resource: &DynamoCluster,
 ) -> Option<String> {
     let members = cluster.members();
@@ -304,8 +304,8 @@ pub fn what_is_not(
             pods.len()
         ));
     }
-    if turn.contains_key("work") || cluster.is_moving() {
-        return Some(format!("turn {turn:?}"));
+    if slot.contains_key("work") || cluster.is_moving() {
+        return Some(format!("turn {slot:?}"));
     }
     let status = resource.status.clone().unwrap_or_default();
     let holds = |kind| status.condition(kind).is_some_and(|condition: &_| condition.status == "True");

@@ -355,7 +355,7 @@ fn answer(view: &RingView, cluster: &str) -> ViewResponse {
             .gone
             .iter()
             // The nodes do not remember the names of members that left.
-            .map(|(pod, life)| GoneLife { id: id(pod), name: String::new(), incarnation: *life })
+            .map(|(pod, incarnation)| GoneLife { id: id(pod), name: String::new(), incarnation: *incarnation })
             .collect(),
         quorum: view.quorum,
         sources: view.sources,

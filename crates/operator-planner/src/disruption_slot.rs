@@ -1,52 +1,54 @@
-//! Turns: only one kind of disruptive work runs at a time. Work is disruptive if it stops pods, moves data or deletes
-//! disks.
+//! Disruption slots: only one kind of disruptive work runs at a time. Work is disruptive if it stops pods, moves data
+//! or deletes disks.
 //!
 //! A Lease alone does not ensure this. An operator that lost the Lease may wake up with a write in hand, and send it.
-//! So each disruptive action belongs to a *turn*. One object records the turn, which begins and ends by
+//! So each disruptive action belongs to a *disruption slot*. One object records the slot, which begins and ends by
 //! compare-and-set on that object's version. Two rules follow:
 //!
-//! - Before the operator sends an action of a turn, it reads the object from the API server. It then sends the action
+//! - Before the operator sends an action of a slot, it reads the object from the API server. It then sends the action
 //!   within [`VALID_S`], or not at all.
-//! - The first action of a turn waits until this operator has seen the turn for [`QUARANTINE_S`].
+//! - The first action of a slot waits until this operator has seen the slot for [`QUARANTINE_S`].
 //!
-//! So every action of an earlier turn has happened, or never will, before anything of the next turn is decided.
-//! The next turn is then decided by what the operator observes after that.
+//! So every action of an earlier slot has happened, or never will, before anything of the next slot is decided.
+//! The next slot is then decided by what the operator observes after that.
+//!
+//! Users see a slot as a "turn": in the ConfigMap `<cluster>-turn`, and in the reasons `InTurn` and `TurnBegins`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::names::{PodId, Uid, Version};
 
-/// For how many seconds after reading the turn an action may still be sent.
+/// For how many seconds after reading the slot an action may still be sent.
 pub const VALID_S: u64 = 5;
 
 /// For how many seconds a node that is down may still be taken for up.
 pub const NOTICED_S: u64 = 5;
 
-/// For how many seconds a turn is only observed before its first action. By then the last write of an earlier turn
+/// For how many seconds a slot is only observed before its first action. By then the last write of an earlier slot
 /// has been sent, and its effect has been noticed.
 pub const QUARANTINE_S: u64 = VALID_S + NOTICED_S + 2;
 
-/// The object that records the turn.
+/// The object that records the slot.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct TurnRecord {
-    /// The object's version. `None`: the object does not exist, and the first turn creates it.
+pub struct SlotRecord {
+    /// The object's version. `None`: the object does not exist, and the first slot creates it.
     pub version: Option<Version>,
-    /// The last turn's number. It stays after the turn has ended.
+    /// The last slot's number. It stays after the slot has ended.
     pub last: u64,
-    /// The turn that is under way.
-    pub turn: Option<Turn>,
+    /// The slot that is under way.
+    pub current: Option<DisruptionSlot>,
 }
 
-/// A turn.
+/// A slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Turn {
-    /// Its number. No two turns have the same.
+pub struct DisruptionSlot {
+    /// Its number. No two slots have the same.
     pub id: u64,
     /// What it is for.
     pub work: Work,
 }
 
-/// What a turn is for.
+/// What a slot is for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Work {
     /// Recreates pods from another template.

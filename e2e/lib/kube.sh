@@ -45,7 +45,7 @@ keep_artefacts() {
     k logs --all-containers "$pod" >"$to/${pod##*/}.log" 2>&1
     k logs --all-containers --previous "$pod" >"$to/${pod##*/}.before.log" 2>/dev/null || rm -f "$to/${pod##*/}.before.log"
     case $pod in
-      pod/witness) k exec witness -- dynamo-e2e-client print /history/history >"$to/history" 2>/dev/null ;;
+      pod/e2e-client) k exec e2e-client -- dynamo-e2e-client print /history/history >"$to/history" 2>/dev/null ;;
       *) k exec "$pod" -- dynamo status >"$to/${pod##*/}.status" 2>&1 ||
         asked "${pod##*/}" status >"$to/${pod##*/}.status" 2>&1 ;;
     esac

@@ -56,19 +56,19 @@ spec:
   zones: [{name: a}, {name: b}, {name: c}]
   resources: {requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 512Mi}}
   config: {storage.cache_mib: "16", storage.memtable_mib: "8", storage.reserve_mib: "16"}
-  buckets: [{name: witness-sloppy}, {name: witness-strict, sloppy: false}]
+  buckets: [{name: e2e-sloppy}, {name: e2e-strict, sloppy: false}]
 $(sed 's/^/  /')
 Y
 }
 
 # cluster_begins NAME NODES: the operator is there, and a cluster with what standard input says of its spec; it serves, is
-# settled, and a witness writes from now on.
+# settled, and a test client writes from now on.
 cluster_begins() {
   # shellcheck disable=SC2119
   operator_is_there
   { echo "replicas: $2"; cat; } | cluster_applied "$1"
   wait_for 300 "$2 nodes serve, and nothing is left to do" has_nodes "$1" "$2"
-  witness_begins "$1"
+  client_begins "$1"
 }
 
 # cluster_edited NAME JSON: its spec is merged with that.

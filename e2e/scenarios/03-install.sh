@@ -27,9 +27,9 @@ for pod in shop-a-0 shop-b-0 shop-c-0; do
   is "$(k get pod "$pod" -o jsonpath='{.metadata.labels.dynamo-k8s\.io/zone}')" "$(cut -d- -f2 <<<"$pod")" "the zone of $pod"
 done
 
-begins "a witness writes and reads for a while"
-witness_begins shop
-witness_writes 300
-witness_ends
+begins "a test client writes and reads for a while"
+client_begins shop
+client_writes 300
+client_ends
 sloppy_holds 8 0
 is_settled shop >/dev/null || fails "the cluster is not settled: $(is_settled shop)"

@@ -6,7 +6,7 @@ has_another_disk() { # NODE CLAIM
   has_nodes shop 3
 }
 
-begins "three nodes, and a witness"
+begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'
 
 begins "a pod is deleted: it hands over, and comes back with its volume"
@@ -16,12 +16,12 @@ k delete pod shop-a-0 >/dev/null
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure deleted-pod-s $((SECONDS - began))
 is "$(claim_of shop-a-0)" "$claim" "the claim of shop-a-0"
-witness_writes 100
+client_writes 100
 
 begins "a pod is killed without a warning"
 began=$SECONDS
 k delete pod shop-b-0 --grace-period=0 --force >/dev/null 2>&1
-witness_writes 100
+client_writes 100
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure killed-pod-s $((SECONDS - began))
 
@@ -32,7 +32,7 @@ k delete pvc data-shop-c-0 --wait=false >/dev/null
 k delete pod shop-c-0 --wait=false >/dev/null
 wait_for 300 "shop-c-0 has another disk, and nothing is left to do" has_another_disk shop-c-0 "$claim"
 figure lost-disk-s $((SECONDS - began))
-witness_writes 100
+client_writes 100
 
-witness_ends
+client_ends
 sloppy_holds 8 2

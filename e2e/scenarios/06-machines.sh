@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # A machine is killed and comes back; then one is killed that never does, and its disk is given up.
 
-begins "three nodes, and a witness"
+begins "three nodes, and a test client"
 # A machine that is gone is noticed by who waits for its pods: sooner than by default, in tests.
 cluster_begins shop 3 <<'Y'
 storage: {size: 1Gi}
@@ -16,7 +16,7 @@ before=$(held)
 
 begins "the machine of zone b is killed, and comes back after a while"
 machine_dies "$b"
-witness_writes 300
+client_writes 300
 wait_for 120 "it is told that data is not safe" has_condition shop DataSafe False
 # It is only not ready: its disk is waited for, and nobody else gets its name or its disk.
 wait_for 180 "Kubernetes wants its pod to go" is_going
@@ -32,7 +32,7 @@ figure machine-back-to-settled-s $((SECONDS - began))
 
 begins "the machine of zone c is killed, and taken out of Kubernetes; another one of its zone is there"
 machine_dies "$c"
-witness_writes 200
+client_writes 200
 "$kubectl" delete node "$c" >/dev/null
 control=$("$kubectl" get nodes -l node-role.kubernetes.io/control-plane -o jsonpath='{.items[0].metadata.name}')
 undoes "machine_is_no_zone $control"
@@ -41,7 +41,7 @@ began=$SECONDS
 wait_for 400 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure machine-gone-to-settled-s $((SECONDS - began))
 is "$(k get pod shop-c-0 -o jsonpath='{.spec.nodeName}')" "$control" "where shop-c-0 is"
-witness_writes 100
+client_writes 100
 
-witness_ends
+client_ends
 sloppy_holds 8 2

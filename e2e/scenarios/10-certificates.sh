@@ -18,7 +18,7 @@ other_authority() { # BEFORE
 }
 restarts() { k get pods -l dynamo-k8s.io/cluster=shop -o json | jq -c '[.items[] | [.metadata.uid, .status.containerStatuses[].restartCount]] | sort'; }
 
-begins "three nodes, and a witness"
+begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'
 pods=$(restarts)
 
@@ -28,7 +28,7 @@ began=$SECONDS
 cluster_edited shop "{\"maintenance\": {\"certificatesRequestedAt\": \"$(date -u +%FT%TZ)\"}}"
 wait_for 300 "each node shows another certificate" other_certificates "$before"
 figure new-certificates-s $((SECONDS - began))
-witness_writes 100
+client_writes 100
 
 begins "another authority is asked for"
 before=$(fingerprints)
@@ -37,7 +37,7 @@ cluster_edited shop "{\"maintenance\": {\"caRequestedAt\": \"$(date -u +%FT%TZ)\
 wait_for 900 "the former authority is trusted by nobody" other_authority "$before"
 figure new-authority-s $((SECONDS - began))
 is "$(restarts)" "$pods" "pods and their restarts"
-witness_writes 100
+client_writes 100
 kd put after rotation >/dev/null
 
 begins "a node restarts while there is no operator"
@@ -49,5 +49,5 @@ is "$(asked shop-b-0 get after)" rotation "what shop-b-0 says"
 ks scale deployment dynamo-operator --replicas=1 >/dev/null
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 
-witness_ends
+client_ends
 sloppy_holds 8 0

@@ -7,7 +7,7 @@ is_ready() { # POD IMAGE
   [ "$said" = "$2 true" ] || { echo "$1: $said"; return 1; }
 }
 
-begins "six nodes, and a witness"
+begins "six nodes, and a test client"
 cluster_begins shop 6 <<<'storage: {size: 1Gi}'
 
 begins "the image is one that is not there"
@@ -25,7 +25,7 @@ done
 sleep 20
 is "$(not_ready)" 1 "pods that are not ready"
 wait_for 30 "every key can be read and written still" has_condition shop Available True
-witness_writes 100
+client_writes 100
 
 begins "the spec is set back"
 began=$SECONDS
@@ -33,5 +33,5 @@ began=$SECONDS
 wait_for 400 "six nodes serve, and nothing is left to do" has_nodes shop 6
 figure reverted-to-settled-s $((SECONDS - began))
 
-witness_ends
+client_ends
 sloppy_holds 8 0

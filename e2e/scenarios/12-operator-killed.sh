@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # The operator is killed again and again in the middle of a scale-down.
 
-begins "six nodes, and a witness"
+begins "six nodes, and a test client"
 cluster_begins shop 6 <<<'storage: {size: 1Gi}'
 
 begins "three, while the operator is killed every few seconds"
@@ -19,5 +19,5 @@ begins "six again"
 k scale dynamocluster shop --replicas=6 >/dev/null
 wait_for 400 "six nodes serve, and nothing is left to do" has_nodes shop 6
 
-witness_ends
+client_ends
 sloppy_holds 8 0

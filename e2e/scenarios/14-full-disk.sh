@@ -13,7 +13,7 @@ claims_want() { # SIZE
   [ "$want" = "$(numfmt --from=auto "$1") " ] || { echo "the claims want $want; $(k get dynamocluster shop -o jsonpath='{.status.summary}')"; return 1; }
 }
 
-begins "three nodes on small file systems, and a witness"
+begins "three nodes on small file systems, and a test client"
 small_volumes 600
 cluster_begins shop 3 <<<'storage: {size: 600Mi, storageClassName: e2e-small}'
 pods=$(k get pods -l dynamo-k8s.io/cluster=shop -o jsonpath='{.items[*].metadata.uid}')
@@ -24,7 +24,7 @@ wait_for 120 "it is told, with what to do" degraded_for shop DiskRefuses "the di
 wait_for 60 "an event says so" event_told shop DiskFull shop-b-0
 is "$(k get dynamocluster shop -o jsonpath="{.status.nodes[?(@.disk!='Ok')].name}")" shop-b-0 "nodes whose disk is not well"
 told "$(k get dynamocluster shop -o jsonpath='{.status.summary}')"
-witness_writes 200
+client_writes 200
 
 begins "the spec says 900Mi"
 began=$SECONDS
@@ -37,7 +37,7 @@ wait_for 60 "an event says that it is well again" event_told shop DiskOk shop-b-
 figure grown-s $((SECONDS - began))
 is "$(k get pods -l dynamo-k8s.io/cluster=shop -o jsonpath='{.items[*].metadata.uid}')" "$pods" "the pods: none was restarted"
 is "$(k get statefulset shop-b -o jsonpath='{.spec.volumeClaimTemplates[0].spec.resources.requests.storage}' | numfmt --from=auto)" "$(numfmt --from=auto 900Mi)" "what the StatefulSet says of claims"
-witness_writes 100
+client_writes 100
 
-witness_ends
+client_ends
 sloppy_holds 8 0

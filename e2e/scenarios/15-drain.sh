@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # Two workers are drained at once: one pod is evicted at a time, and no quorum is lost.
 
-begins "six nodes, and a witness"
+begins "six nodes, and a test client"
 cluster_begins shop 6 <<<'storage: {size: 1Gi}'
 b=$(worker_of b) c=$(worker_of c)
 
@@ -30,12 +30,12 @@ told "pods of zone $seen were away, and of no other one"
 grep -q "violate the pod's disruption budget" "$DYNAMO_E2E_ARTEFACTS/drain" || fails "no eviction was refused: $(tail -n 3 "$DYNAMO_E2E_ARTEFACTS/drain")"
 wait_for 60 "an event says that evictions are held" event_told shop Waiting "no pod may be evicted now"
 wait "$drain" || told "the drain does not get through while what was evicted has nowhere to go, as it must be"
-witness_writes 100
+client_writes 100
 
 begins "both are uncordoned"
 "$kubectl" uncordon "$b" "$c" >/dev/null
 wait_for 300 "six nodes serve, and nothing is left to do" has_nodes shop 6
 figure drained-to-settled-s $((SECONDS - began))
 
-witness_ends
+client_ends
 sloppy_holds 8 0

@@ -37,19 +37,19 @@ Y
   "$kubectl" wait --for=condition=Established crd/servicemonitors.monitoring.coreos.com --timeout=60s >/dev/null
 }
 
-begins "three nodes that keep their data, and a witness; they want a ServiceMonitor, and nobody serves such"
+begins "three nodes that keep their data, and a test client; they want a ServiceMonitor, and nobody serves such"
 operator_is_there
 spec() { printf 'replicas: 3\nserviceMonitor: true\nstorage: {size: 1Gi, reclaim: {onDelete: %s}}\n' "$1" | cluster_applied shop; }
 spec Retain
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
-witness_begins shop
+client_begins shop
 kd put greeting hello >/dev/null
 
 begins "the operator is uninstalled: the nodes go on"
 "$helm" uninstall dynamo-operator --namespace "$system" --wait >/dev/null
 k get dynamocluster shop >/dev/null || fails "the cluster went with the operator"
 wait_for 60 "what was written is read" reads hello greeting
-witness_writes 100
+client_writes 100
 # As docs/INSTALL.md says: what it made itself, and nothing else.
 is "$(ks get secrets,leases -o name | grep -v sh.helm | sort | tr '\n' ' ')" "lease.coordination.k8s.io/dynamo-operator secret/dynamo-operator-signer " "what the operator left"
 ks delete secret/dynamo-operator-signer lease/dynamo-operator >/dev/null
@@ -61,7 +61,7 @@ monitors_are_served
 operator_is_there
 wait_for 120 "there is a ServiceMonitor" is_there servicemonitor/shop
 wait_for 120 "three nodes serve, and nothing is left to do" has_nodes shop 3
-witness_writes 100
+client_writes 100
 
 begins "the cluster is deleted: its volumes stay"
 k delete dynamocluster shop >/dev/null
@@ -74,11 +74,11 @@ spec Retain
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure taken-up-again-s $((SECONDS - began))
 wait_for 60 "what was written is read" reads hello greeting
-witness_writes 100
+client_writes 100
 # Between the two there was nobody to write to: what was under way has an unknown end.
-witness_ends
+client_ends
 is "$(jq '.lost | length' <<<"$report")" 0 "acknowledged writes that were lost"
-k delete pod witness --grace-period=0 --force >/dev/null 2>&1
+k delete pod e2e-client --grace-period=0 --force >/dev/null 2>&1
 
 begins "the definition is deleted, and all clusters with it; and this one leaves nothing"
 cluster_edited shop '{"storage": {"reclaim": {"onDelete": "Delete"}}}'

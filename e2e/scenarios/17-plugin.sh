@@ -22,7 +22,7 @@ all_serve() {
   [ "$nodes, $seen up" = "shop-a-0 Serving, shop-b-0 Serving, shop-c-0 Serving, 3 up" ]
 }
 
-begins "three nodes, and a witness"
+begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'
 
 begins "how it is, in words and for programs"
@@ -32,7 +32,7 @@ wait_for 60 "why: nothing waits" tells "nothing waits: settled" kd why
 wait_for 60 "plan: nothing is to be done" tells "nothing is to be done" kd plan
 wait_for 10 "the ring is settled, as the nodes say" tells settled kd ring status
 is "$(kd ring --key greeting -o json | jq '.preference_list // .nodes | length')" 3 "homes of a key"
-wait_for 10 "the buckets of the spec are there" tells witness-strict kd bucket list
+wait_for 10 "the buckets of the spec are there" tells e2e-strict kd bucket list
 refused 2 "administrator" kd bucket create another
 refused 1 "no DynamoCluster carts" kd -c carts status
 
@@ -74,7 +74,7 @@ kd resume >/dev/null
 wait_for 400 "all pods are others, and nothing is left to do" all_are_others "$pods"
 figure restart-of-3-s $((SECONDS - began))
 wait_for 30 "an event says so" event_told shop Restarting
-witness_writes 100
+client_writes 100
 
 begins "plan only: what an edit would do is told, and not done"
 cluster_edited shop '{"maintenance": {"planOnly": true}, "replicas": 4}'
@@ -127,7 +127,7 @@ kd drain "$c" --yes >/dev/null
 wait_for 300 "shop-c-0 has another disk, and nothing is left to do" has_another_disk shop-c-0 "$claim"
 figure drained-machine-s $((SECONDS - began))
 is "$(k get pod shop-c-0 -o jsonpath='{.spec.nodeName}')" "$control" "where shop-c-0 is"
-witness_writes 100
+client_writes 100
 
-witness_ends
+client_ends
 sloppy_holds 8 0

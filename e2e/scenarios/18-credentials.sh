@@ -20,18 +20,18 @@ each_answers() { # TOKEN
 }
 
 papers_are_made
-for token in witness person next admin; do token_made $token; done
+for token in load person next admin; do token_made $token; done
 
-begins "three nodes whose clients show a token, and a witness that does"
+begins "three nodes whose clients show a token, and a test client that does"
 operator_is_there
-tokens_applied client.witness=witness client.person=person admin=admin
+tokens_applied client.load=load client.person=person admin=admin
 cluster_applied vault <<'Y'
 replicas: 3
 storage: {size: 1Gi}
 tls: {clientAuth: Token, tokensSecretName: vault-tokens}
 Y
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes vault 3
-witness_token=vault-tokens/client.witness witness_begins vault
+client_token=vault-tokens/client.load client_begins vault
 pods=$(lives vault)
 
 begins "who shows none gets nothing, and a sentence; who shows one gets what it is for"
@@ -43,11 +43,11 @@ with_token admin bucket create another >/dev/null
 wait_for 10 "the administrator's bucket is there" tells another with_token person bucket list
 
 begins "a token is changed in the Secret: no node restarts for it"
-tokens_applied client.witness=witness client.person=next admin=admin
+tokens_applied client.load=load client.person=next admin=admin
 wait_for 180 "each node takes the new token" each_answers next
 refused 2 "token" with_token person get greeting
 is "$(lives vault)" "$pods" "pods and their restarts"
-witness_writes 100
+client_writes 100
 
 begins "three nodes with certificates of somebody else's: they wait until there are some, and that is told"
 cluster_applied shop <<'Y'
@@ -150,5 +150,5 @@ is "$(cat "$papers/refusals")" "" "what the client was refused"
 for number in $(seq "$(cat "$papers/last")"); do is "$(person get "key-$number")" "value-$number" "key-$number"; done
 told "$(cat "$papers/last") writes, none refused"
 
-witness_ends
+client_ends
 sloppy_holds 8 0

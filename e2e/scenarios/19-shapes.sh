@@ -26,7 +26,7 @@ wait_for 60 "what was written is read" reads hello greeting -c dev
 k delete -f "$e2e/../manifests/examples/single-node.yaml" >/dev/null
 wait_for 180 "it has left nothing" nothing_of dev
 
-begins "three zones, of which one weighs twice as much, and a witness"
+begins "three zones, of which one weighs twice as much, and a test client"
 cluster_applied mixed <<'Y' 2>/dev/null
 replicas: 3
 storage: {size: 1Gi}
@@ -35,20 +35,20 @@ Y
 cluster_edited mixed '{"zones": [{"name": "a", "weight": 2}, {"name": "b"}, {"name": "c"}]}'
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes mixed 3
 is "$(tokens_of mixed-a-0)" "$(($(tokens_of mixed-b-0) + $(tokens_of mixed-c-0)))" "tokens of mixed-a-0, and of both others"
-witness_begins mixed
+client_begins mixed
 
 begins "zone c is taken out: its node hands over and goes, with its volume and its StatefulSet"
 cluster_edited mixed '{"zones": [{"name": "a", "weight": 2}, {"name": "b"}]}'
 wait_for 300 "nothing of zone c is left, and three nodes serve" zone_is_gone c
 wait_for 30 "an event says so" event_told mixed ZoneRemoved
 is "$(k get pods -l dynamo-k8s.io/cluster=mixed -o json | jq -r '[.items[].metadata.name] | sort | join(" ")')" "mixed-a-0 mixed-a-1 mixed-b-0" "the pods"
-witness_writes 100
+client_writes 100
 
 begins "a zone whose storage class is not there: told, and the others go on"
 cluster_edited mixed '{"zones": [{"name": "a", "weight": 2}, {"name": "b"},
   {"name": "d", "nodeLabelValue": "c", "storage": {"size": "2Gi", "storageClassName": "not-there"}}]}'
 wait_for 180 "it is told which class is missing" degraded_for mixed StorageClassMissing not-there
-witness_writes 100
+client_writes 100
 wait_for 30 "every key can be read and written still" has_condition mixed Available True
 
 begins "another zone in its place, with a class that is there and larger volumes"
@@ -73,9 +73,9 @@ no_room() { k get dynamocluster mixed -o jsonpath='{.status.conditions[?(@.type=
 wait_for 240 "it is told what is short" tells "nsufficient memory" no_room
 [[ $(no_room) == True* ]] || fails "Degraded is $(no_room)"
 is "$(k get pods -l dynamo-k8s.io/cluster=mixed -o json | jq '[.items[] | select(.status.phase == "Pending")] | length')" 1 "pods that have no machine"
-witness_writes 100
+client_writes 100
 cluster_edited mixed '{"resources": {"requests": {"memory": "64Mi"}, "limits": {"memory": "512Mi"}}}'
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes mixed 3
 
-witness_ends
+client_ends
 sloppy_holds 8 0

@@ -26,15 +26,15 @@ spec:
   storage: {size: 1Gi}
   resources: {requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 512Mi}}
   config: {storage.cache_mib: "16", storage.memtable_mib: "8", storage.reserve_mib: "16"}
-  buckets: [{name: witness-sloppy}, {name: witness-strict, sloppy: false}]
+  buckets: [{name: e2e-sloppy}, {name: e2e-strict, sloppy: false}]
 Y
 wait_for 120 "it wants the zones named" degraded_for shop NoZone spec.zones
 is "$(k get statefulsets -o name)" "" "StatefulSets before that"
 
-begins "it does: three nodes, and a witness; then four"
+begins "it does: three nodes, and a test client; then four"
 cluster_edited shop '{"zones": [{"name": "a"}, {"name": "b"}, {"name": "c"}]}'
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
-witness_begins shop
+client_begins shop
 k scale dynamocluster shop --replicas=4 >/dev/null
 wait_for 300 "four nodes serve, and nothing is left to do" has_nodes shop 4
 
@@ -46,7 +46,7 @@ told "$(k get dynamocluster shop -o jsonpath='{.status.summary}')"
 # Status is as old as the last look that succeeded.
 is "$(k get dynamocluster shop -o jsonpath='{.status.conditions[?(@.type=="Available")].status}')" True "Available"
 is "$(k get pods -l dynamo-k8s.io/cluster=shop -o name | wc -l)" 4 "pods"
-witness_writes 100
+client_writes 100
 
 begins "it is given back"
 role_has statefulsets get list watch create update patch delete
@@ -57,7 +57,7 @@ role_has pods delete
 ks rollout restart deployment dynamo-operator >/dev/null
 ks rollout status deployment dynamo-operator --timeout=120s >/dev/null || told "it is not ready without that right"
 wait_for 180 "it names what it may not look at" degraded_for shop Forbidden pods
-witness_writes 100
+client_writes 100
 role_has pods get list watch patch delete
 wait_for 240 "five nodes serve, and nothing is left to do" has_nodes shop 5
 
@@ -66,7 +66,7 @@ k scale dynamocluster shop --replicas=3 >/dev/null
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
 is "$(k get pvc -l dynamo-k8s.io/cluster=shop -o name | wc -l)" 3 "volume claims"
 
-witness_ends
+client_ends
 sloppy_holds 8 0
 
 begins "the operator without a right outside of its namespace: certificates are somebody else's then"

@@ -5,7 +5,7 @@ is_there_anew() { # NODE CLAIM: for wait_for
   has_nodes shop 3
 }
 
-begins "three nodes, and a witness"
+begins "three nodes, and a test client"
 cluster_begins shop 3 <<'Y'
 storage: {size: 1Gi}
 replaceAfterSeconds: 10
@@ -17,7 +17,7 @@ machine_dies "$c"
 wait_for 180 "Kubernetes has noticed" machine_is_not_ready "$c"
 sleep 20
 is "$(claim_of shop-c-0)" "$claim" "the claim of shop-c-0, whose machine may return"
-witness_writes 100
+client_writes 100
 
 begins "a taint says that the machine will not: its disk is given up, for another machine of the zone"
 control=$("$kubectl" get nodes -l node-role.kubernetes.io/control-plane -o jsonpath='{.items[0].metadata.name}')
@@ -29,7 +29,7 @@ began=$SECONDS
 wait_for 300 "shop-c-0 has another disk, and nothing is left to do" is_there_anew shop-c-0 "$claim"
 figure given-up-to-settled-s $((SECONDS - began))
 is "$(k get pod shop-c-0 -o jsonpath='{.spec.nodeName}')" "$control" "where shop-c-0 is"
-witness_writes 100
+client_writes 100
 
 begins "it returns all the same: nobody minds"
 machine_returns "$c"
@@ -39,5 +39,5 @@ sleep 15
 wait_for 120 "three nodes serve, and nothing is left to do" has_nodes shop 3
 is "$(k get pods -l dynamo-k8s.io/cluster=shop,dynamo-k8s.io/zone=c -o jsonpath='{.items[*].spec.nodeName}')" "$control" "where pods of zone c are"
 
-witness_ends
+client_ends
 sloppy_holds 8 1

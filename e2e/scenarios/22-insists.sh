@@ -6,7 +6,7 @@ restarted() { # LIFE...: none of these is there any more. For wait_for.
 }
 all_restarted() { restarted "$@" && has_nodes shop 3; }
 
-begins "three nodes, and a witness"
+begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'
 a=$(life_of shop-a-0) b=$(life_of shop-b-0) c=$(life_of shop-c-0)
 kd put before insisting >/dev/null
@@ -17,7 +17,7 @@ wait_for 120 "Kubernetes has noticed" machine_is_not_ready "$(worker_of c)"
 kd restart >/dev/null
 wait_for 300 "it is told what would come of it" tells "would leave ranges without their quorum while shop-c-0 can't serve" kd why
 is "$(life_of shop-a-0) $(life_of shop-b-0)" "$a $b" "the pods of the other zones, while it waits"
-witness_writes 100
+client_writes 100
 
 begins "somebody insists"
 began=$SECONDS
@@ -29,8 +29,8 @@ begins "the machine returns: what is left of it goes on by itself"
 heal
 wait_for 400 "all have restarted, and nothing is left to do" all_restarted "$a" "$b" "$c"
 wait_for 60 "what was written is read" reads insisting before
-witness_writes 100
+client_writes 100
 
-witness_ends
+client_ends
 # With one node away and another restarting there are ranges that nobody can write to.
 is "$(jq '.lost | length' <<<"$report")" 0 "acknowledged writes that were lost"

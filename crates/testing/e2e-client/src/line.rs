@@ -1,7 +1,7 @@
 //! The lines of a history file: one JSON document each, in the order of events.
 //!
 //! A write is recorded before it is sent, so the store never has a value that the file does not know. Times are
-//! microseconds of the machine's monotonic clock. All processes of a machine share that clock, so a witness that is
+//! microseconds of the machine's monotonic clock. All processes of a machine share that clock, so a test client that is
 //! restarted on the same machine continues with the same time.
 
 use dynamo_history::{Bucket, WriteId};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "is")]
 pub enum Line {
-    /// A witness starts, or starts again.
+    /// A test client starts, or starts again.
     Begins {
         at: u64,
         /// A part of the keys' names, so that two histories on one cluster use different keys.
@@ -35,7 +35,7 @@ pub enum Line {
     Read { at: u64, began: u64, client: u8, key: u16, found: Vec<WriteId>, strange: Vec<String> },
     /// A read failed.
     Unread { at: u64, began: u64, client: u8, key: u16, failed: Failed },
-    /// The witness has stopped, and none of its requests is under way.
+    /// The test client has stopped, and none of its requests is under way.
     Ends { at: u64 },
     /// The final values of a key, and the number of nodes that they were read through. `differs` says how the nodes'
     /// answers differ.

@@ -2,8 +2,8 @@
 //! and saw in a history file. The simulator's checkers (`crates/testing/history`) then judge that history.
 //!
 //! A client does not see deletes, nor what became of a write without an answer. The simulator knows the truth, but
-//! the witness can only conclude it from outside (`record.rs`). So it may miss a fault, but never reports one that is
-//! none.
+//! the test client can only conclude it from outside (`record.rs`). So it may miss a fault, but never reports one that
+//! is none.
 
 mod line;
 mod record;
@@ -40,7 +40,7 @@ enum Command {
         /// Where the history is kept
         history: PathBuf,
     },
-    /// Stops a running witness, reads every key through every node until all tell the same, and judges
+    /// Stops a running test client, reads every key through every node until all tell the same, and judges
     Finish {
         #[command(flatten)]
         endpoint: Endpoint,
@@ -49,7 +49,7 @@ enum Command {
         /// How long it may take until all nodes tell the same of all keys
         #[arg(long, default_value_t = 180, value_name = "SECONDS")]
         settle_within: u64,
-        /// The history of the running witness
+        /// The history of the running test client
         history: PathBuf,
     },
     /// Judges a history. Exit code 1: something is wrong, and the report says what
@@ -104,7 +104,7 @@ enum Format {
     Json,
 }
 
-/// Exit codes: 0 if nothing is wrong, 1 if something is, and 2 if the witness itself failed.
+/// Exit codes: 0 if nothing is wrong, 1 if something is, and 2 if the test client itself failed.
 #[tokio::main]
 async fn main() -> ExitCode {
     let code = match carry_out(Cli::parse().command).await {

@@ -21,12 +21,12 @@ use crate::line::{Failed, Line, now_us};
 pub const VALUE_BYTES: u32 = 64;
 /// The most siblings of a key, by the nodes' defaults.
 const SIBLINGS_MAX: u16 = 100;
-/// How long a witness may take to stop: the time limit of its requests, and some more.
+/// How long a test client may take to stop: the time limit of its requests, and some more.
 const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
 /// The name of a key in the cluster.
 pub fn name(run: &str, key: u16) -> Bytes {
-    format!("witness/{run}/{key}").into()
+    format!("e2e/{run}/{key}").into()
 }
 
 /// A history that is being written.
@@ -98,12 +98,12 @@ impl Inner {
     fn say(&mut self, line: &Line) -> io::Result<()> {
         let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
-        // Write the line in one piece. So if a witness is killed, only its last line can be incomplete.
+        // Write the line in one piece. So if a test client is killed, only its last line can be incomplete.
         self.file.write_all(&text)
     }
 }
 
-/// Turns values into the numbers of their writes. Values that no witness wrote are returned separately.
+/// Turns values into the numbers of their writes. Values that no test client wrote are returned separately.
 pub fn told(values: &[Bytes]) -> (Vec<WriteId>, Vec<String>) {
     let (mut found, mut strange) = (Vec::new(), Vec::new());
     for value in values {
@@ -117,20 +117,20 @@ pub fn told(values: &[Bytes]) -> (Vec<WriteId>, Vec<String>) {
     (found, strange)
 }
 
-/// The file by which a running witness is told to stop.
+/// The file by which a running test client is told to stop.
 pub fn stop_file(history: &Path) -> PathBuf {
     let mut name = history.as_os_str().to_owned();
     name.push(".stop");
     name.into()
 }
 
-/// Tells the witness of this history to stop, and waits until it has.
+/// Tells the test client of this history to stop, and waits until it has.
 pub async fn stop(history: &Path) -> anyhow::Result<()> {
     File::create(stop_file(history)).with_context(|| stop_file(history).display().to_string())?;
     let until = tokio::time::Instant::now() + STOPS_WITHIN;
     while !matches!(last_line(history)?, Some(Line::Ends { .. } | Line::Stands { .. })) {
         if tokio::time::Instant::now() > until {
-            bail!("the witness of {} does not stop: does it run?", history.display());
+            bail!("the test client of {} does not stop: does it run?", history.display());
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -160,7 +160,7 @@ pub struct Past {
     pub buckets: Vec<(String, Bucket)>,
     pub history: History,
     pub terms: Terms,
-    /// When each witness started, and its last recorded moment, in microseconds.
+    /// When each test client started, and its last recorded moment, in microseconds.
     pub lives: Vec<(u64, u64)>,
     pub failures: Vec<Failure>,
     /// The final values of each key, if it was read back.
@@ -198,7 +198,7 @@ impl Past {
             taken.with_context(|| format!("{}:{}", at.display(), number + 1))?;
         }
         if past.lives.is_empty() {
-            bail!("{}: no witness has begun here", at.display());
+            bail!("{}: no test client has begun here", at.display());
         }
         past.infer();
         Ok(past)
@@ -323,7 +323,7 @@ impl Past {
     }
 }
 
-/// The complete lines of a file. A witness that was killed may have left an incomplete one.
+/// The complete lines of a file. A test client that was killed may have left an incomplete one.
 fn whole_lines(bytes: &[u8]) -> &[u8] {
     let end = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
     &bytes[..end]

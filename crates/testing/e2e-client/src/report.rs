@@ -117,7 +117,7 @@ fn writes(past: &Past, bucket: usize) -> Writes {
     of_bucket
 }
 
-/// The longest time without an acknowledgement while a witness was running, and when it began. It counts only from
+/// The longest time without an acknowledgement while a test client was running, and when it began. It counts only from
 /// the first acknowledgement on, because there may be no cluster before that.
 fn longest_pause(acknowledged: &[u64], lives: &[(u64, u64)]) -> (u64, u64) {
     let mut longest = (0, 0);
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_witness_that_was_killed_goes_on_after_its_last_whole_line() {
+    fn a_client_that_was_killed_goes_on_after_its_last_whole_line() {
         let folder = tempfile::tempdir().unwrap();
         let at = folder.path().join("history");
         said(&at, Bucket::STRICT, &[write(0, &[], false), written(0, None)]);

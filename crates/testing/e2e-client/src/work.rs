@@ -1,4 +1,4 @@
-//! The load of a witness: several writers share keys. They read, write with and without a context, merge siblings,
+//! The load of a test client: several writers share keys. They read, write with and without a context, merge siblings,
 //! and delete. Failed requests are not repeated here, because the tests look at how the client library handles
 //! faults.
 
@@ -32,7 +32,7 @@ use crate::{
 
 /// The buckets. Keys are distributed over them in turn.
 fn buckets() -> Vec<(String, Bucket)> {
-    vec![("witness-sloppy".into(), Bucket::DEFAULT), ("witness-strict".into(), Bucket::STRICT)]
+    vec![("e2e-sloppy".into(), Bucket::DEFAULT), ("e2e-strict".into(), Bucket::STRICT)]
 }
 
 /// How much is written.
@@ -55,7 +55,7 @@ pub struct Load {
     timeout_ms: u64,
 }
 
-/// Writes and reads until the witness is told to stop.
+/// Writes and reads until the test client is told to stop.
 pub async fn run(mut config: Config, load: &Load, at: &Path) -> anyhow::Result<()> {
     config.timeout = Duration::from_millis(load.timeout_ms);
     let run = match at.metadata().is_ok_and(|file| file.len() > 0) {

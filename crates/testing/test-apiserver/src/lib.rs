@@ -39,10 +39,12 @@ use kube::{
 use process::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
-/// A control plane takes about 400 MiB, and a core while it starts. So a process runs only one at a time.
-static TURN: Mutex<()> = Mutex::const_new(());
+/// A control plane takes about 400 MiB, so a process runs only a few at a time.
+static RUNNING: Semaphore = Semaphore::const_new(6);
+/// A control plane takes a whole core while it starts. One starts at a time, so that running tests get theirs.
+static STARTING: Mutex<()> = Mutex::const_new(());
 
 /// How often a part is asked whether it is ready, and how many times.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -72,7 +74,7 @@ pub struct ControlPlane {
     server: Process,
     etcd: Process,
     dir: TempDir,
-    _turn: MutexGuard<'static, ()>,
+    _permit: SemaphorePermit<'static>,
 }
 
 impl ControlPlane {
@@ -90,12 +92,13 @@ impl ControlPlane {
     /// A part does not start. The message has the end of its log.
     pub async fn start_with_reads_of(users: &[&str], test: &str, controllers: Controllers) -> Option<Self> {
         let binaries = Binaries::find(test, controllers != Controllers::None)?;
-        let turn = TURN.lock().await;
+        let permit = RUNNING.acquire().await.expect("the semaphore is never closed");
+        let _starting = STARTING.lock().await;
         let dir = tempfile::tempdir().expect("a folder for the control plane");
         let authority = Authority::new(dir.path(), users);
         let (url, etcd, server) = start_server(&binaries, &authority, dir.path(), controllers).await;
         let admin = client(&authority.kubeconfig(&url, ADMIN, Some(MASTERS))).await;
-        let mut started = Self { url, authority, admin, _manager: None, server, etcd, dir, _turn: turn };
+        let mut started = Self { url, authority, admin, _manager: None, server, etcd, dir, _permit: permit };
         if let (Controllers::AllBut(without), Some(manager)) = (controllers, &binaries.manager) {
             started.start_controllers(manager, without).await;
         }

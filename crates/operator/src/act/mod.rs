@@ -5,21 +5,21 @@
 //! with the others.
 //!
 //! *Invariants:*
-//! - An action of a turn is sent within five seconds of reading the turn from the API server, or not at all.
+//! - An action of a disruption slot is sent within five seconds of reading the slot from the API server, or not at all.
 //! - Nothing is sent that was planned more than five seconds ago.
 //! - No write is repeated automatically.
 //! - Nothing is written for a resource that is being deleted.
 //!
 //! `sets`, `claims` and `records` write the kinds of objects. `tend` undoes edits by others that could cost data,
-//! which needs no plan. `hasten` lets kubelets bring new certificates sooner.
+//! which needs no plan. `refresh_mounts` lets kubelets bring new certificates sooner.
 
 mod claims;
 mod failure;
-mod hand;
-mod hasten;
+mod ownership;
 mod records;
+mod refresh_mounts;
 mod sets;
-mod tend;
+mod write;
 
 use std::{
     collections::BTreeSet,
@@ -27,7 +27,7 @@ use std::{
 };
 
 use dynamo_crd::DynamoCluster;
-use dynamo_operator_planner::{Action, Plan, PodId, turn::VALID_S};
+use dynamo_operator_planner::{Action, Plan, PodId, disruption_slot::VALID_S};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
 
@@ -40,12 +40,12 @@ use crate::{
 
 use failure::Failure;
 pub use failure::{ActError, Dropped, right_that_lacks, said};
-use hand::{Hand, once};
-pub use hasten::ANNOTATION_TRUST;
+pub use refresh_mounts::ANNOTATION_TRUST;
+use write::{Writer, once};
 
 /// How long observations may be acted on.
 const VALID: Duration = Duration::from_secs(VALID_S);
-/// How long a write may take that belongs to no turn.
+/// How long a write may take that belongs to no slot.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How much of a plan was carried out.
@@ -66,7 +66,7 @@ pub struct Done {
     /// Whether some nodes have not loaded the present certificates yet.
     pub certificates_load: bool,
     /// Why the operator could not write to all pods that have old certificates. These pods get the new ones later.
-    pub not_hastened: Option<ActError>,
+    pub mounts_not_refreshed: Option<ActError>,
 }
 
 /// Carries out a plan. If `rendered` is false, objects that pods refer to are missing, and no StatefulSet is written
@@ -81,14 +81,14 @@ pub async fn carry_out(
     plan: &Plan,
     rendered: bool,
 ) -> Result<Done, ActError> {
-    let hand = Hand::new(context, cluster, seen);
-    let mut done = hand.tend().await?;
+    let writer = Writer::new(context, cluster, seen);
+    let mut done = writer.restore_ownership().await?;
     if done.written > 0 {
         // The writes changed the versions that the plan was made on.
         done.dropped = Some(Dropped::Mended);
         return Ok(done);
     }
-    if !plan.actions.is_empty() && !hand.is_wanted().await? {
+    if !plan.actions.is_empty() && !writer.is_wanted().await? {
         done.dropped = Some(Dropped::Deleted);
         return Ok(done);
     }
@@ -98,25 +98,31 @@ pub async fn carry_out(
             Action::ShrinkSet { set, .. } | Action::DeleteSet { set, .. } => done.off.contains(set),
             _ => false,
         };
-        if is_off || refused.iter().any(|earlier| action.needs(earlier)) || hand.rests(action) {
+        if is_off || refused.iter().any(|earlier| action.needs(earlier)) || writer.rests(action) {
             refused.push(action);
             continue;
         }
         let outcome = match before(seen, action, rendered) {
             Some(dropped) => Err(Failure::Dropped(dropped)),
-            None => hand.act(action).await,
+            None => writer.act(action).await,
         };
         match outcome {
             Ok(()) => {
-                hand.accepted(action);
+                writer.accepted(action);
                 if !matches!(action, Action::CheckSets(_)) {
-                    tracing::info!(namespace = hand.namespace(), cluster = hand.cluster_name(), ?action, "done");
+                    tracing::info!(namespace = writer.namespace(), cluster = writer.cluster_name(), ?action, "done");
                     done.written += 1;
                     done.actions.push(action.clone());
                 }
             }
             Err(Failure::Dropped(dropped)) => {
-                tracing::info!(namespace = hand.namespace(), cluster = hand.cluster_name(), ?action, %dropped, "not done");
+                tracing::info!(
+                    namespace = writer.namespace(),
+                    cluster = writer.cluster_name(),
+                    ?action,
+                    %dropped,
+                    "not done"
+                );
                 if dropped == Dropped::NotRendered {
                     refused.push(action);
                     continue;
@@ -125,7 +131,7 @@ pub async fn carry_out(
                 break;
             }
             Err(Failure::Error(error)) => {
-                hand.refused(action, &error);
+                writer.refused(action, &error);
                 if error.is_unreached() {
                     done.dropped = Some(Dropped::Late);
                     break;
@@ -135,11 +141,11 @@ pub async fn carry_out(
             }
         }
     }
-    let behind = hand.behind();
+    let behind = writer.behind();
     done.certificates_load = !behind.is_empty();
-    match hand.hasten(&behind).await {
+    match writer.refresh_mounts(&behind).await {
         Ok(written) => done.written += written,
-        Err(error) => done.not_hastened = Some(error),
+        Err(error) => done.mounts_not_refreshed = Some(error),
     }
     Ok(done)
 }
@@ -154,7 +160,7 @@ fn before(seen: &Seen, action: &Action, rendered: bool) -> Option<Dropped> {
     (refers && !rendered).then_some(Dropped::NotRendered)
 }
 
-impl Hand<'_> {
+impl Writer<'_> {
     /// Asks the API server whether the resource exists and is not being deleted. The garbage collector deletes
     /// objects whose owner is gone, but objects that are created while the owner is being deleted may stay behind.
     async fn is_wanted(&self) -> Result<bool, ActError> {
@@ -182,7 +188,7 @@ impl Hand<'_> {
     fn refused(&self, action: &Action, error: &ActError) {
         tracing::warn!(namespace = self.namespace(), cluster = self.cluster_name(), ?action, %error, "refused");
         metrics::failed(error.reason());
-        let (turn, now_s) = (self.seen.observed.turn.turn.as_ref(), self.context.clock.now_s());
+        let (slot, now_s) = (self.seen.observed.slot.current.as_ref(), self.context.clock.now_s());
         let advice = match action {
             Action::GrowClaim { .. } if !error.is_unreached() => {
                 "; raise what limits it, or set spec.storage.size back"
@@ -190,15 +196,15 @@ impl Hand<'_> {
             _ => "",
         };
         let why = (error.reason(), format!("{error}{advice}"));
-        self.context.memories.with(self.cluster, |memory| memory.refuse(action, turn, why, now_s));
+        self.context.memories.with(self.cluster, |memory| memory.refuse(action, slot, why, now_s));
     }
 
     async fn act(&self, action: &Action) -> Result<(), Failure> {
         let patience = match action.under() {
             None => PATIENCE,
-            Some(turn) => {
+            Some(slot) => {
                 let read = Instant::now();
-                once(VALID, self.stands(turn)).await?;
+                once(VALID, self.stands(slot)).await?;
                 VALID.saturating_sub(read.elapsed())
             }
         };
@@ -208,14 +214,14 @@ impl Hand<'_> {
         once(patience, self.write(action)).await
     }
 
-    /// Checks with the API server, not the cache, that the turn is still under way.
+    /// Checks with the API server, not the cache, that the slot is still under way.
     async fn stands(&self, id: u64) -> Result<(), Failure> {
-        let name = observe::turn_name(&self.cluster_name());
+        let name = observe::slot_name(&self.cluster_name());
         let object = self.api::<ConfigMap>().get_opt(&name).await;
         let object = object.map_err(|error| self.failed("get", "configmaps", &name, error))?;
-        let record = observe::turn(object.as_ref()).map_err(|error| ActError::Record(error.to_string()))?;
-        let stands = record.turn.is_some_and(|turn| turn.id == id);
-        if stands { Ok(()) } else { Err(Dropped::TurnIsOver.into()) }
+        let record = observe::slot(object.as_ref()).map_err(|error| ActError::Record(error.to_string()))?;
+        let stands = record.current.is_some_and(|slot| slot.id == id);
+        if stands { Ok(()) } else { Err(Dropped::SlotIsOver.into()) }
     }
 
     async fn write(&self, action: &Action) -> Result<(), Failure> {
@@ -239,9 +245,9 @@ impl Hand<'_> {
             Action::MarkClaim { pod, version, mark, .. } => self.mark_claim(pod, version, *mark).await,
             Action::DeleteClaim { pod, uid, version, .. } => self.delete_claim(pod, uid, version).await,
             Action::GrowClaim { pod, version, to_bytes } => self.grow_claim(pod, version, *to_bytes).await,
-            Action::Retire(lives) => self.retire(lives).await,
-            Action::TakeTurn { version, turn } => self.write_turn(version.as_deref(), turn.id, Some(turn)).await,
-            Action::EndTurn { version, id } => self.write_turn(Some(version), *id, None).await,
+            Action::Retire(incarnations) => self.retire(incarnations).await,
+            Action::TakeSlot { version, slot } => self.write_slot(version.as_deref(), slot.id, Some(slot)).await,
+            Action::ReleaseSlot { version, id } => self.write_slot(Some(version), *id, None).await,
             Action::SetBudget(allowed) => self.set_budget(*allowed).await,
             Action::ChangeRing { .. } | Action::CancelChange { .. } => self.change_ring(action).await,
             Action::Certificates(step) => self.certificates(step).await,

@@ -1,8 +1,8 @@
 //! What this engine relies on in fjall and lsm-tree, each as a test.
 //!
-//! [`journal`](super::journal), `ahead`, `renew`, `slices` and `presence` work directly on fjall's files. Another
-//! version of fjall could change these files without changing its interface, and nodes would then lose acknowledged
-//! writes. So `Cargo.toml` names exact versions. To upgrade:
+//! [`journal`](super::journal), `preallocate`, `new_journal`, `gradual_sync` and `presence` work directly on fjall's
+//! files. Another version of fjall could change these files without changing its interface, and nodes would then lose
+//! acknowledged writes. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
 //! 2. Run these tests and `tests/storage/recovery.rs`.
@@ -10,7 +10,7 @@
 //!
 //! Two more assumptions are tested where they are used: the format of a journal
 //! (`journal::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
-//! (`renew::tests::what_is_written_behind_a_filling_is_found_again`).
+//! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -53,8 +53,8 @@ fn the_engine_is_of_the_versions_that_were_read() {
     }
 }
 
-/// `presence` looks for these files, and `slices` follows the tables. In fjall: `file.rs`, `Database::create_new`; in
-/// lsm-tree: `file.rs`, `Tree::create_new`.
+/// `presence` looks for these files, and `gradual_sync` follows the tables. In fjall: `file.rs`,
+/// `Database::create_new`; in lsm-tree: `file.rs`, `Tree::create_new`.
 #[test]
 fn files_have_the_names_that_are_looked_for() {
     let dir = tempfile::tempdir().unwrap();
@@ -69,7 +69,7 @@ fn files_have_the_names_that_are_looked_for() {
     assert!(tables.len() == 1 && tables[0].parse::<u64>().is_ok(), "{tables:?}");
 }
 
-/// `journal::SEALED_LENGTH_MIN`, `renew` and `ahead` rely on both lengths. In fjall: `worker_pool.rs`,
+/// `journal::SEALED_LENGTH_MIN`, `new_journal` and `preallocate` rely on both lengths. In fjall: `worker_pool.rs`,
 /// `WorkerMessage::Flush`; `journal/writer.rs`, `PRE_ALLOCATED_BYTES`.
 #[test]
 fn a_journal_has_its_length_from_the_start_and_a_successor_beyond_64_million_bytes() {

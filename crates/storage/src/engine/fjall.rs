@@ -19,10 +19,10 @@
 //!   flusher for good. The committing thread would hang. So [`FjallEngine`] waits before the commit, where it can
 //!   notice this and give up.
 
+use super::gradual_sync::GradualSync;
 use super::journal::{self, JournalSync};
-use super::slices::Slices;
 use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
-use super::{presence, renew};
+use super::{new_journal, presence};
 use crate::directory::sync_folder;
 use crate::space::{SpaceProbe, disk_probe};
 use bytes::Bytes;
@@ -94,7 +94,7 @@ impl FjallSettings {
 
 struct Open {
     // Fields are dropped in this order. The handles must go before the database, whose drop waits for its threads.
-    _slices: Slices,
+    _gradual_sync: GradualSync,
     keyspace: Keyspace,
     journal: JournalSync,
     database: Database,
@@ -180,10 +180,12 @@ fn open_checked(settings: &FjallSettings) -> Result<Open, EngineError> {
         // fjall syncs the content of the tree's folder, but not the entry that names the folder.
         sync_folder(keyspace.path())?;
     }
-    let slices = Slices::follow([settings.path.clone(), keyspace.path().join("tables")], settings.files_open_max / 8)?;
-    let open = Open { _slices: slices, keyspace, journal: JournalSync::new(&settings.path), database };
+    let gradual_sync =
+        GradualSync::follow([settings.path.clone(), keyspace.path().join("tables")], settings.files_open_max / 8)?;
+    let open = Open { _gradual_sync: gradual_sync, keyspace, journal: JournalSync::new(&settings.path), database };
     if was_there && open.may_flush(settings)? {
-        renew::begin_new_journal(&settings.path, &open.keyspace).map_err(|error| damaged_at(&settings.path, error))?;
+        new_journal::begin_new_journal(&settings.path, &open.keyspace)
+            .map_err(|error| damaged_at(&settings.path, error))?;
     }
     Ok(open)
 }

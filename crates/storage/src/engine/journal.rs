@@ -9,7 +9,7 @@
 //! - A new journal has its full length from the start, filled with zeroes.
 
 use super::EngineError;
-use super::ahead::Ahead;
+use super::preallocate::Preallocator;
 use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -36,7 +36,7 @@ pub(super) struct JournalSync {
     /// The active journal's number, readable without waiting for the lock on `active`. It lags for a moment after a
     /// new journal was started.
     active_id: AtomicU64,
-    ahead: Mutex<Option<Ahead>>,
+    preallocator: Mutex<Option<Preallocator>>,
     failed: AtomicBool,
 }
 
@@ -76,7 +76,7 @@ impl JournalSync {
             folder: folder.to_path_buf(),
             active: Mutex::new(None),
             active_id: AtomicU64::new(NONE),
-            ahead: Mutex::new(None),
+            preallocator: Mutex::new(None),
             failed: AtomicBool::new(false),
         }
     }
@@ -93,24 +93,24 @@ impl JournalSync {
     }
 
     /// Prepares disk blocks for this many bytes. The caller appends them before it drops the returned guard.
-    pub(super) fn prepare(&self, bytes: usize) -> MutexGuard<'_, Option<Ahead>> {
-        let mut ahead = self.ahead.lock();
+    pub(super) fn prepare(&self, bytes: usize) -> MutexGuard<'_, Option<Preallocator>> {
+        let mut preallocator = self.preallocator.lock();
         let id = self.active_id.load(Ordering::Relaxed);
         if id != NONE
-            && let Err(error) = self.prepare_one(id, &mut ahead, bytes as u64)
+            && let Err(error) = self.prepare_one(id, &mut preallocator, bytes as u64)
         {
             // Without preparation, syncs only take longer. If the disk is full, the batch itself will fail.
             debug!(%error, journal = id, "the journal could not be prepared");
-            *ahead = None;
+            *preallocator = None;
         }
-        ahead
+        preallocator
     }
 
-    fn prepare_one(&self, id: u64, ahead: &mut Option<Ahead>, bytes: u64) -> io::Result<()> {
-        if ahead.as_ref().is_none_or(|ahead| ahead.id != id) {
-            *ahead = Some(Ahead::open(&path_of(&self.folder, id), id)?);
+    fn prepare_one(&self, id: u64, preallocator: &mut Option<Preallocator>, bytes: u64) -> io::Result<()> {
+        if preallocator.as_ref().is_none_or(|preallocator| preallocator.id != id) {
+            *preallocator = Some(Preallocator::open(&path_of(&self.folder, id), id)?);
         }
-        ahead.as_mut().map_or(Ok(()), |ahead| ahead.prepare(bytes))
+        preallocator.as_mut().map_or(Ok(()), |preallocator| preallocator.prepare(bytes))
     }
 
     /// When this returns, everything is durable that was written to any journal before the call.

@@ -8,21 +8,21 @@
 //!
 //! An engine knows no record format, checks no record checksums, and does not decide what happens on a full disk.
 
-mod ahead;
 #[cfg(test)]
 mod assumptions;
 mod fjall;
+mod gradual_sync;
 mod journal;
 mod memory;
+mod new_journal;
+mod preallocate;
 mod presence;
-mod recent;
-mod renew;
-mod slices;
+mod record_cache;
 
 pub use fjall::{FjallEngine, FjallSettings};
 pub use memory::MemoryEngine;
 pub(crate) use presence::clear_unfinished;
-pub use recent::{Recent, RecentStats};
+pub use record_cache::{Recent, RecentStats};
 
 use bytes::Bytes;
 use rustix::io::Errno;

@@ -7,7 +7,7 @@
 //!
 //! Zeroes replace only zeroes, so no reader can see a difference, wherever the journal ends. Nothing may append
 //! meanwhile: a commit holds the lock on this state until it is done. The file never becomes longer either. fjall
-//! appends to the end of a journal that it has reopened, and soon starts a new one ([`super::renew`]).
+//! appends to the end of a journal that it has reopened, and soon starts a new one ([`super::new_journal`]).
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -18,7 +18,7 @@ use std::path::Path;
 const STEP: usize = 256 << 10;
 
 /// A journal, and how far it is prepared.
-pub(super) struct Ahead {
+pub(super) struct Preallocator {
     /// The journal's number.
     pub(super) id: u64,
     file: File,
@@ -29,16 +29,16 @@ pub(super) struct Ahead {
     buffer: Vec<u8>,
 }
 
-impl Ahead {
+impl Preallocator {
     /// Opens a journal of which nothing is prepared yet.
-    pub(super) fn open(path: &Path, id: u64) -> io::Result<Ahead> {
+    pub(super) fn open(path: &Path, id: u64) -> io::Result<Preallocator> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let length = file.metadata()?.len();
         // A batch ends with a byte that is not zero. If the file ends with one, it has no room left except behind its
         // end.
         let mut last = [0];
         let is_full = length == 0 || file.read_at(&mut last, length - 1)? == 0 || last != [0];
-        Ok(Ahead { id, file, ready: if is_full { u64::MAX } else { 0 }, end: 0, buffer: Vec::new() })
+        Ok(Preallocator { id, file, ready: if is_full { u64::MAX } else { 0 }, end: 0, buffer: Vec::new() })
     }
 
     /// Prepares space for the next `bytes`. Nothing may append to the journal until this returns.
@@ -83,19 +83,19 @@ mod tests {
     const LENGTH: u64 = 4 << 20;
 
     /// A file of `LENGTH` bytes that begins with `data` and has a hole behind it.
-    fn journal(data: &[u8]) -> (tempfile::NamedTempFile, Ahead) {
+    fn journal(data: &[u8]) -> (tempfile::NamedTempFile, Preallocator) {
         let file = tempfile::NamedTempFile::new().unwrap();
         file.as_file().set_len(LENGTH).unwrap();
         file.as_file().write_all_at(data, 0).unwrap();
-        let ahead = Ahead::open(file.path(), 7).unwrap();
-        (file, ahead)
+        let preallocator = Preallocator::open(file.path(), 7).unwrap();
+        (file, preallocator)
     }
 
     #[test]
     fn what_was_written_stays_as_it_is_and_there_are_blocks_for_what_is_next() {
         let data: Vec<u8> = (0..700_001u32).map(|at| (at % 251) as u8).chain([1]).collect();
-        let (file, mut ahead) = journal(&data);
-        ahead.prepare(1000).unwrap();
+        let (file, mut preallocator) = journal(&data);
+        preallocator.prepare(1000).unwrap();
         let mut read = std::fs::read(file.path()).unwrap();
         assert_eq!(read.len() as u64, LENGTH);
         assert!(read.split_off(data.len()).iter().all(|byte| *byte == 0) && read == data);
@@ -117,14 +117,14 @@ mod tests {
 
     #[test]
     fn a_file_is_never_made_longer() {
-        let (file, mut ahead) = journal(b"data");
-        (0..100).for_each(|_| ahead.prepare(100_000).unwrap());
+        let (file, mut preallocator) = journal(b"data");
+        (0..100).for_each(|_| preallocator.prepare(100_000).unwrap());
         assert_eq!(file.as_file().metadata().unwrap().len(), LENGTH);
         let full = tempfile::NamedTempFile::new().unwrap();
         for data in [&b""[..], b"data"] {
             std::fs::write(full.path(), data).unwrap();
-            let mut ahead = Ahead::open(full.path(), 7).unwrap();
-            ahead.prepare(100_000).unwrap();
+            let mut preallocator = Preallocator::open(full.path(), 7).unwrap();
+            preallocator.prepare(100_000).unwrap();
             assert_eq!(std::fs::read(full.path()).unwrap(), data);
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! fjall would append to the old journal. Its file then grows with each batch, and a sync also has to write the new
 //! length and the new blocks. On ext4 that takes three to four disk requests in sequence. A new journal needs two,
-//! because it has its length from the start, and zeroes on disk ahead of its end ([`super::ahead`]).
+//! because it has its length from the start, and zeroes on disk ahead of its end ([`super::preallocate`]).
 //!
 //! fjall starts a new journal only when a memtable is flushed and the old journal has more than 64 MB. On a node with
 //! few writes, that is days after each restart. So this module fills the rest of the old journal with batches that
@@ -124,7 +124,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         for key in 0..8 {
             let ended = std::process::Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "engine::renew::tests::child_writes_and_ends_at_once", "--test-threads=1"])
+                .args(["--exact", "engine::new_journal::tests::child_writes_and_ends_at_once", "--test-threads=1"])
                 .env(CHILD, format!("{key} {}", folder.path().display()))
                 .output()
                 .unwrap();

@@ -30,15 +30,15 @@ const IDLE: Duration = Duration::from_millis(20);
 const COMPLETE_AFTER_LOOKS: u32 = 100;
 
 /// The thread. It ends when this is dropped.
-pub(super) struct Slices {
+pub(super) struct GradualSync {
     thread: Option<(SyncSender<()>, JoinHandle<()>)>,
 }
 
-impl Slices {
+impl GradualSync {
     /// Follows the files in these folders that have a number as their name. Newer files have higher numbers. In each
     /// folder it follows only the newest `held_max`, because these grow, and most of them are merged soon. Each takes
     /// a file handle.
-    pub(super) fn follow(folders: impl IntoIterator<Item = PathBuf>, held_max: usize) -> io::Result<Slices> {
+    pub(super) fn follow(folders: impl IntoIterator<Item = PathBuf>, held_max: usize) -> io::Result<GradualSync> {
         let folders = folders.into_iter().map(|folder| Folder::new(folder, held_max)).collect();
         let mut followed = Followed { folders, leaving: VecDeque::new() };
         let (stop, stopped) = sync_channel(0);
@@ -48,11 +48,11 @@ impl Slices {
                 wait = if followed.look() { BUSY } else { IDLE };
             }
         })?;
-        Ok(Slices { thread: Some((stop, thread)) })
+        Ok(GradualSync { thread: Some((stop, thread)) })
     }
 }
 
-impl Drop for Slices {
+impl Drop for GradualSync {
     fn drop(&mut self) {
         if let Some((stop, thread)) = self.thread.take() {
             drop(stop);
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn the_thread_ends_with_its_owner() {
         let dir = tempfile::tempdir().unwrap();
-        let slices = Slices::follow([dir.path().to_owned()], HELD_MAX).unwrap();
+        let slices = GradualSync::follow([dir.path().to_owned()], HELD_MAX).unwrap();
         write(&dir.path().join("1"), 2);
         std::thread::sleep(IDLE * 3);
         drop(slices);

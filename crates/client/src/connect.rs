@@ -17,9 +17,9 @@ use tokio::{
 use tonic::transport::Endpoint;
 
 use crate::{
+    channel::NodeChannel,
     config::host_and_port,
     error::{Code, Error, cause_of, no_node},
-    line::Line,
     map::{describe, describe_over},
     one_connection::Dial,
     session::Session,
@@ -130,16 +130,16 @@ impl Connector {
 
     /// Opens a connection for gRPC calls. Once the client knows its cluster, it first asks the node for its own: a
     /// node of release 0.1.0 does not compare the names.
-    pub(crate) async fn line(&self, address: &str) -> Result<Line, Error> {
-        let line = self.unchecked_line(address).await?;
+    pub(crate) async fn channel(&self, address: &str) -> Result<NodeChannel, Error> {
+        let channel = self.unchecked_channel(address).await?;
         if self.cluster.get().is_some() {
-            describe_over(&line, self, address, self.timeout).await?;
+            describe_over(&channel, self, address, self.timeout).await?;
         }
-        Ok(line)
+        Ok(channel)
     }
 
     /// The same, without a check of the node's cluster.
-    pub(crate) async fn unchecked_line(&self, address: &str) -> Result<Line, Error> {
+    pub(crate) async fn unchecked_channel(&self, address: &str) -> Result<NodeChannel, Error> {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|_| bad_endpoint(address))?;
         let (host, port) = host_and_port(address).ok_or_else(|| bad_endpoint(address))?;
         let endpoint = endpoint
@@ -155,7 +155,7 @@ impl Connector {
                 Some(why) => untrusted(address, &why),
                 None => unreachable(address, &cause_of(&error)),
             })?;
-        Ok(Line::new(channel, connection, self.caller.clone(), self.wanted()))
+        Ok(NodeChannel::new(channel, connection, self.caller.clone(), self.wanted()))
     }
 }
 

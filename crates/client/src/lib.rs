@@ -6,8 +6,8 @@
 //! - `attempt`: decides whether a request may go to another node
 //! - `admin`: buckets, status and ring changes
 //! - `session` and `pending`: one connection per node for all requests to it
-//! - `alone`: requests that are too large for that
-//! - `connect` and `line`: connections and credentials
+//! - `large`: requests that are too large for that
+//! - `connect` and `channel`: connections and credentials
 //! - `nodes`: which nodes to use, and which to avoid
 //! - `map`: the ring
 //! - [`Error`]: what can go wrong
@@ -17,21 +17,21 @@
 #![forbid(unsafe_code)]
 
 mod admin;
-mod alone;
 mod ask;
 mod attempt;
+mod channel;
 mod client;
 mod config;
 mod connect;
 mod error;
-mod line;
+mod large;
+mod liveness;
 mod map;
 mod nodes;
 mod one_connection;
 mod pending;
 mod requests;
 mod session;
-mod signs;
 
 pub use admin::ring::RingChanges;
 pub use client::Client;

@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::{
+    channel::NodeChannel,
     connect::{Connector, unreachable, untrusted},
     error::{Code, Error, cause_of, no_node},
-    line::Line,
 };
 
 /// After this time the client reads the map again, so that it also learns of changes that cause no errors.
@@ -97,8 +97,8 @@ pub(crate) async fn describe(
     within: Duration,
 ) -> Result<DescribeRingResponse, Error> {
     let asking = async {
-        let line = connector.unchecked_line(address).await?;
-        describe_over(&line, connector, address, within).await
+        let channel = connector.unchecked_channel(address).await?;
+        describe_over(&channel, connector, address, within).await
     };
     timeout(within, asking).await.unwrap_or_else(|_| Err(silent(address)))
 }
@@ -108,12 +108,12 @@ pub(crate) async fn describe(
 /// # Errors
 /// Among others: the node belongs to another cluster than the client.
 pub(crate) async fn describe_over(
-    line: &Line,
+    channel: &NodeChannel,
     connector: &Connector,
     address: &str,
     within: Duration,
 ) -> Result<DescribeRingResponse, Error> {
-    let mut client = KvClient::new(line.clone()).max_decoding_message_size(DESCRIPTION_BYTES);
+    let mut client = KvClient::new(channel.clone()).max_decoding_message_size(DESCRIPTION_BYTES);
     let described = timeout(within, client.describe_ring(DescribeRingRequest {})).await.map_err(|_| silent(address))?;
     let described = described.map_err(|status| not_described(&status, address))?.into_inner();
     connector.check(address, &described.cluster)?;

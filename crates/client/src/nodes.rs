@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::{
+    channel::NodeChannel,
     connect::{Connector, unreachable},
     error::{Code, Error},
-    line::Line,
     session::Session,
 };
 
@@ -207,8 +207,8 @@ impl Nodes {
     }
 
     /// Opens a new connection for gRPC calls to a node.
-    pub(crate) async fn line(&self, address: &str) -> Result<Line, Error> {
-        self.connector.line(address).await
+    pub(crate) async fn channel(&self, address: &str) -> Result<NodeChannel, Error> {
+        self.connector.channel(address).await
     }
 }
 

@@ -24,13 +24,13 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    alone::{self, LARGE, bytes_of},
     attempt::{Failed, Kind, Next, Patience},
+    channel::NodeChannel,
     connect::{Connector, unreachable},
     error::cause_of,
-    line::Line,
+    large::{self, LARGE, bytes_of},
+    liveness::Liveness,
     pending::{Outcome, Pending, Waiting},
-    signs::Signs,
 };
 
 /// No node sends a larger answer. A silent node is pinged, and the connection ends if it does not answer that either.
@@ -39,12 +39,12 @@ const LIMITS: Limits = Limits { message_bytes: 256 << 20, silence: Duration::fro
 /// An open session.
 pub(crate) struct Session {
     pending: Arc<Pending>,
-    signs: Arc<Signs>,
+    liveness: Arc<Liveness>,
     task: AbortHandle,
     node: String,
     connector: Connector,
     /// The connection for large requests. It is opened for the first of them, and replaced after it was lost.
-    line: Mutex<Arc<OnceCell<Line>>>,
+    channel: Mutex<Arc<OnceCell<NodeChannel>>>,
 }
 
 impl Session {
@@ -53,8 +53,8 @@ impl Session {
     where
         T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let (pending, signs) = (Arc::new(Pending::new()), Arc::new(Signs::new()));
-        let answers = Answers { pending: pending.clone(), signs: signs.clone() };
+        let (pending, liveness) = (Arc::new(Pending::new()), Arc::new(Liveness::new()));
+        let answers = Answers { pending: pending.clone(), liveness: liveness.clone() };
         let exchange = Exchange::new(opened, LIMITS, answers, Requests(pending.clone()));
         let run = {
             let pending = pending.clone();
@@ -64,7 +64,7 @@ impl Session {
             }
         };
         let task = tokio::spawn(run).abort_handle();
-        Self { pending, signs, task, node: node.to_owned(), connector, line: Mutex::default() }
+        Self { pending, liveness, task, node: node.to_owned(), connector, channel: Mutex::default() }
     }
 
     /// Whether the session still takes requests.
@@ -74,7 +74,7 @@ impl Session {
 
     /// Whether the node sends nothing, although requests wait for it.
     pub(crate) fn is_silent(&self) -> bool {
-        self.signs.is_silent()
+        self.liveness.is_silent()
     }
 
     /// The number of requests without an answer.
@@ -86,7 +86,7 @@ impl Session {
     pub(crate) async fn ask(&self, request: Request, patience: Patience) -> Result<Response, Failed> {
         let kind = Kind::of(&request);
         let answer = if bytes_of(&request) > LARGE {
-            self.ask_alone(request, patience).await?
+            self.ask_large(request, patience).await?
         } else {
             let waiting = self.pending.enter(request).map_err(|why| Failed::closed_before(&self.node, &why))?;
             let outcome = self.wait(waiting, kind, patience).await?;
@@ -101,39 +101,39 @@ impl Session {
 
     /// Sends a large request. The connection of the last one may have ended since. Then nothing was sent, and this
     /// opens a new one.
-    async fn ask_alone(&self, request: Request, patience: Patience) -> Result<Response, Failed> {
-        let line = self.line(patience).await?;
-        match alone::ask(&line, &self.node, request.clone(), patience).await {
-            Err(Failed { next: Next::Elsewhere, .. }) if line.has_ended() => {
-                alone::ask(&self.line(patience).await?, &self.node, request, patience).await
+    async fn ask_large(&self, request: Request, patience: Patience) -> Result<Response, Failed> {
+        let channel = self.channel(patience).await?;
+        match large::ask(&channel, &self.node, request.clone(), patience).await {
+            Err(Failed { next: Next::Elsewhere, .. }) if channel.has_ended() => {
+                large::ask(&self.channel(patience).await?, &self.node, request, patience).await
             }
             asked => asked,
         }
     }
 
-    async fn line(&self, patience: Patience) -> Result<Line, Failed> {
+    async fn channel(&self, patience: Patience) -> Result<NodeChannel, Failed> {
         let cell = {
-            let mut cell = self.line.lock();
-            if cell.get().is_some_and(Line::has_ended) {
+            let mut cell = self.channel.lock();
+            if cell.get().is_some_and(NodeChannel::has_ended) {
                 *cell = Arc::default();
             }
             cell.clone()
         };
-        let connecting = cell.get_or_try_init(|| self.connector.line(&self.node));
+        let connecting = cell.get_or_try_init(|| self.connector.channel(&self.node));
         match timeout_at(patience.to_send, connecting).await {
-            Ok(line) => line.cloned().map_err(Failed::unsent),
+            Ok(channel) => channel.cloned().map_err(Failed::unsent),
             Err(_) => Err(Failed::unsent(unreachable(&self.node, "not connected in time"))),
         }
     }
 
     async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, patience: Patience) -> Result<Outcome, Failed> {
         loop {
-            let (heard, look) = (self.signs.count(), Instant::now() + patience.silence);
+            let (heard, look) = (self.liveness.count(), Instant::now() + patience.silence);
             if let Ok(outcome) = timeout_at(look.min(patience.to_answer), &mut waiting.outcome).await {
                 return Ok(outcome.expect(GIVEN));
             }
             let now = Instant::now();
-            let is_silent = now >= look && self.signs.none_since(heard);
+            let is_silent = now >= look && self.liveness.none_since(heard);
             if (is_silent || now >= patience.to_send) && waiting.take_back() {
                 return Err(Failed::stalled(&self.node));
             }
@@ -180,7 +180,7 @@ impl Stream for Requests {
 /// Gives each answer to its caller.
 struct Answers {
     pending: Arc<Pending>,
-    signs: Arc<Signs>,
+    liveness: Arc<Liveness>,
 }
 
 impl Incoming for Answers {
@@ -191,7 +191,7 @@ impl Incoming for Answers {
     }
 
     fn heard(&mut self) {
-        self.signs.heard();
+        self.liveness.heard();
     }
 
     fn take(&mut self, SessionResponse { id, response }: SessionResponse) {

@@ -6,7 +6,7 @@ use dynamo_wire::v1::{
 };
 use tonic::Response;
 
-use crate::{client::Client, error::Error, line::Line};
+use crate::{channel::NodeChannel, client::Client, error::Error};
 
 impl Client {
     /// Creates a bucket. Returns its settings, and whether it is new. It may have existed already with the same
@@ -16,8 +16,9 @@ impl Client {
     /// The bucket exists with other settings, or its settings are invalid.
     pub async fn create_bucket(&self, bucket: v1::Bucket) -> Result<(v1::Bucket, bool), Error> {
         let request = CreateBucketRequest { bucket: Some(bucket) };
-        let create =
-            async |mut admin: AdminClient<Line>| admin.create_bucket(request.clone()).await.map(Response::into_inner);
+        let create = async |mut admin: AdminClient<NodeChannel>| {
+            admin.create_bucket(request.clone()).await.map(Response::into_inner)
+        };
         let response = self.admin(create).await?;
         Ok((response.bucket.unwrap_or_default(), response.created))
     }
@@ -27,7 +28,7 @@ impl Client {
     /// # Errors
     /// No node answers.
     pub async fn list_buckets(&self) -> Result<Vec<v1::Bucket>, Error> {
-        let list = async |mut admin: AdminClient<Line>| {
+        let list = async |mut admin: AdminClient<NodeChannel>| {
             admin.list_buckets(ListBucketsRequest {}).await.map(Response::into_inner)
         };
         Ok(self.admin(list).await?.buckets)
@@ -39,8 +40,9 @@ impl Client {
     /// No bucket has this name.
     pub async fn describe_bucket(&self, name: &str) -> Result<v1::Bucket, Error> {
         let request = DescribeBucketRequest { name: name.to_owned() };
-        let describe =
-            async |mut admin: AdminClient<Line>| admin.describe_bucket(request.clone()).await.map(Response::into_inner);
+        let describe = async |mut admin: AdminClient<NodeChannel>| {
+            admin.describe_bucket(request.clone()).await.map(Response::into_inner)
+        };
         Ok(self.admin(describe).await?.bucket.unwrap_or_default())
     }
 }

@@ -9,9 +9,9 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
 use crate::{
+    channel::NodeChannel,
     client::Client,
     error::{Code, Error},
-    line::Line,
     map::describe,
 };
 
@@ -25,7 +25,7 @@ impl Client {
     /// No node answers.
     pub async fn status(&self) -> Result<v1::StatusResponse, Error> {
         let status =
-            async |mut admin: AdminClient<Line>| admin.status(StatusRequest {}).await.map(Response::into_inner);
+            async |mut admin: AdminClient<NodeChannel>| admin.status(StatusRequest {}).await.map(Response::into_inner);
         self.admin(status).await
     }
 
@@ -48,7 +48,7 @@ impl Client {
     }
 
     /// Asks one node after the other. Only for calls that can be repeated.
-    async fn admin<T>(&self, call: impl AsyncFn(AdminClient<Line>) -> Result<T, Status>) -> Result<T, Error> {
+    async fn admin<T>(&self, call: impl AsyncFn(AdminClient<NodeChannel>) -> Result<T, Status>) -> Result<T, Error> {
         let until = self.shared.deadline();
         let mut last = nobody();
         for address in self.shared.everyone() {
@@ -79,9 +79,10 @@ impl Client {
     async fn admin_one<T>(
         &self,
         address: &str,
-        call: &impl AsyncFn(AdminClient<Line>) -> Result<T, Status>,
+        call: &impl AsyncFn(AdminClient<NodeChannel>) -> Result<T, Status>,
     ) -> Result<T, Error> {
-        let client = AdminClient::new(self.shared.nodes.line(address).await?).max_decoding_message_size(ANSWER_BYTES);
+        let client =
+            AdminClient::new(self.shared.nodes.channel(address).await?).max_decoding_message_size(ANSWER_BYTES);
         call(client).await.map_err(|status| Error::from_status(&status, address))
     }
 }

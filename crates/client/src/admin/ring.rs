@@ -14,13 +14,13 @@ use tonic::{Response, Status};
 use super::{ANSWER_BYTES, nobody};
 use crate::{
     ask::Shared,
+    channel::NodeChannel,
     client::Client,
     connect::unreachable,
     error::{Code, Error, cause_of},
-    line::Line,
 };
 
-type Admin = RingAdminClient<Line>;
+type Admin = RingAdminClient<NodeChannel>;
 
 /// Changes of a cluster's ring, from [`Client::ring_changes`].
 #[derive(Clone, Copy)]
@@ -205,15 +205,15 @@ impl RingChanges<'_> {
         call: &impl AsyncFn(Admin) -> Result<Response<T>, Status>,
     ) -> Asked<T> {
         let nodes = &self.shared.nodes;
-        let line = match timeout_at(to_connect, nodes.line(address)).await {
-            Ok(Ok(line)) => line,
+        let channel = match timeout_at(to_connect, nodes.channel(address)).await {
+            Ok(Ok(channel)) => channel,
             failed => {
                 nodes.failed(address);
                 let in_time = failed.unwrap_or_else(|_| Err(unreachable(address, "not connected in time")));
                 return Asked::Elsewhere(in_time.err().unwrap_or_else(nobody));
             }
         };
-        let admin = RingAdminClient::new(line).max_decoding_message_size(ANSWER_BYTES);
+        let admin = RingAdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
         let ended = match timeout_at(to_answer, call(admin)).await {
             Ok(Ok(response)) => Asked::Answered(response.into_inner()),
             Ok(Err(status)) => refused(&status, address),

@@ -4,14 +4,14 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Counts what a connection receives, so that no clock has to be read each time.
-pub(crate) struct Signs {
+pub(crate) struct Liveness {
     /// How often data has arrived.
     heard: AtomicU64,
     /// The value of `heard` when the node was found silent.
     silent_at: AtomicU64,
 }
 
-impl Signs {
+impl Liveness {
     pub(crate) fn new() -> Self {
         Self { heard: AtomicU64::new(0), silent_at: AtomicU64::new(u64::MAX) }
     }
@@ -47,14 +47,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_was_found_to_be_silent_is_so_until_something_comes() {
-        let signs = Signs::new();
-        assert!(!signs.is_silent());
-        let before = signs.count();
-        signs.heard();
-        assert!(!signs.none_since(before) && !signs.is_silent());
-        assert!(signs.none_since(signs.count()) && signs.is_silent());
-        signs.heard();
-        assert!(!signs.is_silent());
+    fn a_node_counts_as_silent_until_data_arrives() {
+        let liveness = Liveness::new();
+        assert!(!liveness.is_silent());
+        let before = liveness.count();
+        liveness.heard();
+        assert!(!liveness.none_since(before) && !liveness.is_silent());
+        assert!(liveness.none_since(liveness.count()) && liveness.is_silent());
+        liveness.heard();
+        assert!(!liveness.is_silent());
     }
 }

@@ -15,14 +15,14 @@ use crate::one_connection::Connection;
 
 /// A connection to a node.
 #[derive(Clone)]
-pub(crate) struct Line {
+pub(crate) struct NodeChannel {
     channel: Channel,
     connection: Connection,
     caller: Option<Arc<Caller>>,
     cluster: Option<HeaderValue>,
 }
 
-impl Line {
+impl NodeChannel {
     /// Adds headers to the calls over `channel`. Without a caller they have no token, and without a cluster no name.
     pub(crate) fn new(
         channel: Channel,
@@ -39,7 +39,7 @@ impl Line {
     }
 }
 
-impl Service<Request<Body>> for Line {
+impl Service<Request<Body>> for NodeChannel {
     type Response = <Channel as Service<Request<Body>>>::Response;
     type Error = <Channel as Service<Request<Body>>>::Error;
     type Future = <Channel as Service<Request<Body>>>::Future;

@@ -7,8 +7,8 @@ use tonic::Status;
 
 use crate::{
     attempt::{Failed, Kind, Next, Patience},
+    channel::NodeChannel,
     error::{Code, Error, cause_of, no_node},
-    line::Line,
     one_connection::was_not_sent,
 };
 
@@ -21,12 +21,17 @@ const ANSWER_BYTES: usize = 256 << 20;
 const REQUEST_BYTES: usize = 80 << 20;
 
 /// Sends the request, and waits for the answer.
-pub(crate) async fn ask(line: &Line, node: &str, request: Request, patience: Patience) -> Result<Response, Failed> {
+pub(crate) async fn ask(
+    channel: &NodeChannel,
+    node: &str,
+    request: Request,
+    patience: Patience,
+) -> Result<Response, Failed> {
     let (kind, bytes) = (Kind::of(&request), bytes_of(&request));
     if bytes > REQUEST_BYTES {
         return Err(Failed::refused(too_large(bytes, "no node takes more than 64 MiB")));
     }
-    let client = KvClient::new(line.clone())
+    let client = KvClient::new(channel.clone())
         .max_decoding_message_size(ANSWER_BYTES)
         .max_encoding_message_size(REQUEST_BYTES + 1024);
     match timeout_at(patience.to_answer, call(client, request)).await {
@@ -46,7 +51,7 @@ pub(crate) fn bytes_of(request: &Request) -> usize {
     }
 }
 
-async fn call(mut client: KvClient<Line>, request: Request) -> Result<Response, Status> {
+async fn call(mut client: KvClient<NodeChannel>, request: Request) -> Result<Response, Status> {
     Ok(match request {
         Request::Get(get) => Response::Get(client.get(get).await?.into_inner()),
         Request::Put(put) => Response::Put(client.put(put).await?.into_inner()),

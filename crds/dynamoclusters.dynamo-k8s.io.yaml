@@ -174,7 +174,7 @@ spec:
                 additionalProperties:
                   type: string
                 description: |-
-                  Other keys of the nodes' configuration, such as limits.value_bytes: "4194304"; docs/CONFIGURATION.md has them all. Up
+                  Other keys of the nodes' configuration, such as limits.value_bytes: "4194304"; docs/operating/CONFIGURATION.md has them all. Up
                   to 64. Changing one restarts the nodes, a safe set at a time, and stops at the first that does not come back.
                 maxProperties: 64
                 type: object

@@ -1,4 +1,4 @@
-# Each key is one of the resource's spec (docs/DYNAMOCLUSTER.md, kubectl explain dynamocluster.spec --recursive), with the
+# Each key is one of the resource's spec (docs/operating/DYNAMOCLUSTER.md, kubectl explain dynamocluster.spec --recursive), with the
 # same default. What is not given here is not written, so what others set stays theirs: leave `replicas` out where
 # `kubectl scale` or an autoscaler decides, and an upgrade by helm does not fight it.
 #

@@ -50,7 +50,7 @@ begins "the operator is uninstalled: the nodes go on"
 k get dynamocluster shop >/dev/null || fails "the cluster went with the operator"
 wait_for 60 "what was written is read" reads hello greeting
 witness_writes 100
-# As docs/INSTALL.md says: what it made itself, and nothing else.
+# As docs/operating/INSTALL.md says: what it made itself, and nothing else.
 is "$(ks get secrets,leases -o name | grep -v sh.helm | sort | tr '\n' ' ')" "lease.coordination.k8s.io/dynamo-operator secret/dynamo-operator-signer " "what the operator left"
 ks delete secret/dynamo-operator-signer lease/dynamo-operator >/dev/null
 is "$(ks get all,serviceaccounts,roles,rolebindings -o name | grep -v serviceaccount/default || true)" "" "what else there is of it"

@@ -1,4 +1,4 @@
-# A client of the cluster `shop`: docs/CONNECT.md. The cluster has to list it:
+# A client of the cluster `shop`: docs/using/CONNECT.md. The cluster has to list it:
 #
 #   kubectl patch dc shop --type merge -p '{"spec": {"tls": {"clients": [{"name": "web"}]}}}'
 #   kubectl apply -f manifests/examples/client.yaml

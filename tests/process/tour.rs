@@ -1,4 +1,4 @@
-//! What docs/TOUR.md shows, as a program sees it: exit codes, JSON, siblings, and carts.
+//! What docs/using/TOUR.md shows, as a program sees it: exit codes, JSON, siblings, and carts.
 
 use crate::cluster::Cluster;
 

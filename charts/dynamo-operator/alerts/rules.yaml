@@ -1,5 +1,5 @@
 # Prometheus rules. The chart makes a PrometheusRule of them (metrics.prometheusRule.create), and any
-# Prometheus reads this file as it is. docs/OPERATIONS.md says what to do about each alert.
+# Prometheus reads this file as it is. docs/operating/OPERATIONS.md says what to do about each alert.
 groups:
   # Of the operator's metrics. Its gauges go away when they have not been set for five minutes.
   - name: dynamo-clusters
@@ -159,7 +159,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses requests: {{ $labels.code }}"
           description: >-
-            Clients get this code as an error. docs/PROTOCOL.md has all codes.
+            Clients get this code as an error. docs/internals/PROTOCOL.md has all codes.
       # 50 ms is the default of spec.slo.p99Ms. With another one, disable this alert and write your own.
       - alert: DynamoRequestsSlow
         expr: >-

@@ -293,7 +293,7 @@ tests:
               summary: >-
                 prod/shop-a-0 refuses requests: ERROR_CODE_DISK_FULL
               description: >-
-                Clients get this code as an error. docs/PROTOCOL.md has all codes.
+                Clients get this code as an error. docs/internals/PROTOCOL.md has all codes.
   - name: DynamoRequestsSlow
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-//! Writes and reads a key with the operator's Secret for clients (docs/CONNECT.md).
+//! Writes and reads a key with the operator's Secret for clients (docs/using/CONNECT.md).
 //!
 //!     cargo run -p dynamo-client --example connect -- /etc/dynamo
 

@@ -185,7 +185,7 @@ pub struct DynamoClusterSpec {
     /// Additions to the nodes' pods.
     #[serde(default)]
     pub pod_template: PodOverrides,
-    /// Other keys of the nodes' configuration, such as limits.value_bytes: "4194304"; docs/CONFIGURATION.md has them all. Up
+    /// Other keys of the nodes' configuration, such as limits.value_bytes: "4194304"; docs/operating/CONFIGURATION.md has them all. Up
     /// to 64. Changing one restarts the nodes, a safe set at a time, and stops at the first that does not come back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]

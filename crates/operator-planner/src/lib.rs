@@ -6,7 +6,7 @@
 //! `operator` observes, carries the actions out, and decides nothing. [`Plan`], [`Action`] and [`turn`] say which
 //! rules it has to follow.
 //!
-//! There is one file for each subject, in the order in which [`plan`] calls them. docs/OPERATOR.md lists the
+//! There is one file for each subject, in the order in which [`plan`] calls them. docs/internals/OPERATOR.md lists the
 //! invariants, and where each is kept.
 
 #![forbid(unsafe_code)]

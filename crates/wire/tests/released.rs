@@ -1,5 +1,5 @@
 //! Checks that released messages and services stay as they are, so that programs built with them keep working
-//! (docs/COMPATIBILITY.md).
+//! (docs/using/COMPATIBILITY.md).
 //!
 //! `released-0.1.0.txt` lists each field, enum value and call of that release, one per line. With each release, write
 //! the output of [`present`] to a new file.

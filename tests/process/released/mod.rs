@@ -1,5 +1,5 @@
-//! Checks that what was released keeps working (docs/COMPATIBILITY.md). Nodes of release 0.1.0 run beside nodes of
-//! this build. This build is used with the release's data, configuration, command lines and clients.
+//! Checks that what was released keeps working (docs/using/COMPATIBILITY.md). Nodes of release 0.1.0 run beside nodes
+//! of this build. This build is used with the release's data, configuration, command lines and clients.
 //!
 //! `.ci/released` builds the release. If it is missing, these tests print that they did not run. With
 //! `DYNAMO_REQUIRE_RELEASED=1`, that is a failure.

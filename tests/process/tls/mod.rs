@@ -1,5 +1,5 @@
 //! TLS between real processes: which callers are accepted, and what happens when certificates, authorities and tokens
-//! change in a running cluster (docs/SECURITY.md).
+//! change in a running cluster (docs/operating/SECURITY.md).
 
 mod local;
 mod pki;

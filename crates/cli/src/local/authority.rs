@@ -2,7 +2,7 @@
 //! for the owner of the directory.
 //!
 //! It is meant for one machine: its key is stored beside the certificates, and nothing expires. For managed
-//! certificates see `tls.signer_url` (docs/SECURITY.md).
+//! certificates see `tls.signer_url` (docs/operating/SECURITY.md).
 
 use std::{fs, io};
 

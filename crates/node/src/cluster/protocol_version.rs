@@ -70,7 +70,7 @@ impl Versions {
 
 /// The newest version that all these nodes know. The cluster does not use features of later versions yet, neither
 /// between nodes nor on disk. A node that does not know such a feature would misread it, and could not go back to its
-/// former release (docs/COMPATIBILITY.md).
+/// former release (docs/using/COMPATIBILITY.md).
 ///
 /// Pass all members, also those that are down: a member that was not heard of yet counts as one of the first release.
 /// An older node can still join later. So a feature that stays on for ever has to be noted in the ring configuration,

@@ -25,7 +25,7 @@ pub use load::{ENV_PREFIX, Setting, load};
 pub use sizes::Taken;
 pub use tls::{ClientAuth, TlsConfig, TlsMode};
 
-/// All of it. See `docs/CONFIGURATION.md`, which is made from these comments' facts.
+/// All of it. See `docs/operating/CONFIGURATION.md`, which is made from these comments' facts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default, expecting = "sections such as `cluster:` and `node:`")]
 pub struct Config {

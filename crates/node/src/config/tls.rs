@@ -1,4 +1,4 @@
-//! TLS: whether it is spoken, with which files, and who may ask what (docs/SECURITY.md).
+//! TLS: whether it is spoken, with which files, and who may ask what (docs/operating/SECURITY.md).
 
 use std::path::PathBuf;
 

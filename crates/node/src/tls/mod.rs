@@ -1,4 +1,5 @@
-//! The node's TLS credentials. They are loaded from files, and loaded again when the files change (docs/SECURITY.md).
+//! The node's TLS credentials. They are loaded from files, and loaded again when the files change
+//! (docs/operating/SECURITY.md).
 //!
 //! An open connection keeps the credentials with which it was opened. New connections, in both directions, use those
 //! that were loaded last. So no restart is needed for a new certificate, authority or token. If changed files can't be

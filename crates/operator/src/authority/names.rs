@@ -60,7 +60,7 @@ fn host_of(address: &str) -> Option<String> {
     (!host.is_empty()).then(|| host.to_owned())
 }
 
-/// The URI `dynamo:/CLUSTER/ROLE/NAME`, as in docs/SECURITY.md.
+/// The URI `dynamo:/CLUSTER/ROLE/NAME`, as in docs/operating/SECURITY.md.
 pub(super) fn uri(cluster: &str, role: &str, name: &str) -> String {
     format!("dynamo:/{}/{role}/{}", escape(cluster), escape(name))
 }

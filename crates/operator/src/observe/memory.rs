@@ -13,7 +13,7 @@ const MEMTABLES: u64 = 4;
 pub fn short(spec: &DynamoClusterSpec) -> Option<MemoryShort> {
     let limits = spec.resources.as_ref().and_then(|resources| resources.limits.as_ref())?;
     let limit_bytes = quantity::bytes(&limits.get("memory")?.0).ok()?;
-    // If a setting is missing or 0, the node chooses it like this (docs/CONFIGURATION.md).
+    // If a setting is missing or 0, the node chooses it like this (docs/operating/CONFIGURATION.md).
     let setting = |key: &str, part: u64, least: u64, most: u64| {
         let set = spec.config.get(key).and_then(|value| value.parse::<u64>().ok()).filter(|mib| *mib > 0);
         set.map_or_else(|| (limit_bytes / part).clamp(least * MIB, most * MIB), |mib| mib.saturating_mul(MIB))

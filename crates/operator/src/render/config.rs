@@ -30,8 +30,8 @@ pub(super) fn config_map(basis: &Basis<'_>) -> ConfigMap {
     }
 }
 
-/// The configuration that all nodes share, in the order of docs/CONFIGURATION.md. What differs from node to node is
-/// in the pods' environment, and so is the key that seals contexts.
+/// The configuration that all nodes share, in the order of docs/operating/CONFIGURATION.md. What differs from node to
+/// node is in the pods' environment, and so is the key that seals contexts.
 #[derive(Debug, Serialize)]
 struct Node {
     cluster: Cluster,

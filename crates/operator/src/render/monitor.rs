@@ -1,7 +1,7 @@
 //! The ServiceMonitor, which tells the Prometheus operator where metrics are.
 //!
 //! Without TLS they are on the HTTP port. With TLS they are on the clients' port, for clients that may see them
-//! (docs/SECURITY.md).
+//! (docs/operating/SECURITY.md).
 
 use dynamo_crd::{ClientAuth, TlsMode, names};
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! The NetworkPolicy: who may reach which port, if the cluster's network enforces it.
 //!
 //! Only the cluster's own pods reach the port for nodes. The clients' port is open, because the node checks the
-//! rights of each call there. The HTTP port is open, because a policy can't name the kubelet. docs/SECURITY.md says
-//! what that port reveals.
+//! rights of each call there. The HTTP port is open, because a policy can't name the kubelet.
+//! docs/operating/SECURITY.md says what that port reveals.
 
 use dynamo_crd::names;
 use k8s_openapi::{

@@ -11,7 +11,7 @@
 //!    than what the homes agreed on.
 //! 5. The owners have the homes remove what they agreed on, at any later time.
 //!
-//! The proof is in docs/PROTOCOL.md.
+//! The proof is in docs/internals/PROTOCOL.md.
 //!
 //! No answer in a round is stored on disk. If a member restarts, it is another process, and the round is void.
 

@@ -1,5 +1,5 @@
 //! The simulator: runs whole clusters in one thread under virtual time, with a simulated network and simulated disks.
-//! It checks what clients saw. docs/SIMULATOR.md describes its use.
+//! It checks what clients saw. docs/internals/SIMULATOR.md describes its use.
 //!
 //! It drives the same protocol crates as `dynamo-node`. The same seed gives the same run, byte for byte: no part of a
 //! run depends on a real clock, a thread, or the order of a hash map.

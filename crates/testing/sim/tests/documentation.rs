@@ -1,4 +1,4 @@
-//! Checks that docs/SIMULATOR.md matches the crate.
+//! Checks that docs/internals/SIMULATOR.md matches the crate.
 
 use std::{fs, path::Path};
 
@@ -8,7 +8,7 @@ use dynamo_sim::Scenario;
 fn the_page_names_each_scenario_and_each_checker() {
     let sim = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| fs::read_to_string(sim.join(path)).expect("it is in the repository");
-    let page = read("../../../docs/SIMULATOR.md");
+    let page = read("../../../docs/internals/SIMULATOR.md");
     let named = |name: &str| page.contains(&format!("`{name}`"));
     for scenario in Scenario::all() {
         assert!(named(scenario.name), "{} is not there", scenario.name);

@@ -29,7 +29,7 @@ pub fn all() -> Vec<Made> {
     vec![
         Made { path: "crds/dynamoclusters.dynamo-k8s.io.yaml", text: yaml(&definition) },
         Made { path: "crds/kustomization.yaml", text: kustomization(&["dynamoclusters.dynamo-k8s.io.yaml"]) },
-        Made { path: "docs/DYNAMOCLUSTER.md", text: reference::page(&definition) },
+        Made { path: "docs/operating/DYNAMOCLUSTER.md", text: reference::page(&definition) },
         Made { path: "charts/dynamo-operator/templates/crds.yaml", text: charts::definition_template(&definition) },
         Made { path: "charts/dynamo-cluster/values.schema.json", text: charts::cluster_values(&definition) },
     ]

@@ -1,4 +1,5 @@
-//! Generates `docs/DYNAMOCLUSTER.md` from the custom resource definition: every key, and every value that is refused.
+//! Generates `docs/operating/DYNAMOCLUSTER.md` from the custom resource definition: every key, and every value that is
+//! refused.
 
 use std::fmt::Write;
 
@@ -12,7 +13,7 @@ const HEAD: &str = "\
 
 `dynamo-k8s.io/v1alpha1`, short `dc`. The same is in `kubectl explain dynamocluster.spec --recursive`. Every key has a
 default: `spec: {}` is three nodes over the zones that there are. Whole examples are in
-[manifests/examples](../manifests/examples).
+[manifests/examples](../../manifests/examples).
 ";
 
 /// Kubernetes' own types. The page names them, but does not list their keys.

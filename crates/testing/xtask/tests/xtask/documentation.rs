@@ -46,17 +46,17 @@ fn every_dependency_is_some_crates() {
     let manifests = manifests();
     let unused = dependencies(&text("Cargo.toml"));
     let unused: Vec<_> = unused.iter().filter(|name| !manifests.contains(&format!("\n{name}"))).collect();
-    assert!(unused.is_empty(), "no crate takes {unused:?}: remove them, here and from docs/DEPENDENCIES.md");
+    assert!(unused.is_empty(), "no crate takes {unused:?}: remove them, here and from docs/internals/DEPENDENCIES.md");
 }
 
 #[test]
 fn every_dependency_has_its_reason_and_no_absent_one_is_listed() {
-    let (there, listed) = (dependencies(&text("Cargo.toml")), documented(&text("docs/DEPENDENCIES.md")));
+    let (there, listed) = (dependencies(&text("Cargo.toml")), documented(&text("docs/internals/DEPENDENCIES.md")));
     assert!(there.len() > 30, "the manifest was not understood: {there:?}");
     let missing: Vec<_> = there.difference(&listed).collect();
     let absent: Vec<_> = listed.difference(&there).collect();
-    assert!(missing.is_empty(), "docs/DEPENDENCIES.md gives no reason for {missing:?}");
-    assert!(absent.is_empty(), "docs/DEPENDENCIES.md lists what Cargo.toml does not have: {absent:?}");
+    assert!(missing.is_empty(), "docs/internals/DEPENDENCIES.md gives no reason for {missing:?}");
+    assert!(absent.is_empty(), "docs/internals/DEPENDENCIES.md lists what Cargo.toml does not have: {absent:?}");
 }
 
 /// The source files that a page names in backticks with their folder.
@@ -77,22 +77,22 @@ fn is_there(name: &str) -> bool {
 #[test]
 fn every_file_that_a_page_names_is_there() {
     for page in [
-        "docs/ARCHITECTURE.md",
-        "docs/PROTOCOL.md",
-        "docs/SIMULATOR.md",
+        "docs/internals/ARCHITECTURE.md",
+        "docs/internals/PROTOCOL.md",
+        "docs/internals/SIMULATOR.md",
         "docs/BENCHMARKS.md",
-        "docs/SECURITY.md",
-        "docs/OPERATIONS.md",
-        "docs/KIND.md",
-        "docs/KUBECTL.md",
+        "docs/operating/SECURITY.md",
+        "docs/operating/OPERATIONS.md",
+        "docs/operating/KIND.md",
+        "docs/operating/KUBECTL.md",
         "CONTRIBUTING.md",
         "README.md",
-        "docs/TOUR.md",
+        "docs/using/TOUR.md",
     ] {
         let missing: Vec<_> = named_files(&text(page)).into_iter().filter(|name| !is_there(name)).collect();
         assert!(missing.is_empty(), "{page} names {missing:?}");
     }
-    assert!(named_files(&text("docs/PROTOCOL.md")).len() > 10);
+    assert!(named_files(&text("docs/internals/PROTOCOL.md")).len() > 10);
 }
 
 /// The string literals of a source file that are single words in CamelCase, without those of its tests.
@@ -109,7 +109,7 @@ fn reasons(path: &str) -> BTreeSet<String> {
 
 #[test]
 fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
-    let page = text("docs/OPERATIONS.md");
+    let page = text("docs/operating/OPERATIONS.md");
     let why = text("crates/operator-planner/src/why.rs");
     let (_, variants) = why.split_once("pub enum Why {\n").expect("the waits");
     let (variants, _) = variants.split_once("\n}\n").expect("their end");
@@ -123,5 +123,5 @@ fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     let unsaid = ["True", "NotHeardYet"];
     let missing: Vec<_> =
         names.iter().filter(|name| !unsaid.contains(&name.as_str()) && !page.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "docs/OPERATIONS.md does not say what {missing:?} mean");
+    assert!(missing.is_empty(), "docs/operating/OPERATIONS.md does not say what {missing:?} mean");
 }

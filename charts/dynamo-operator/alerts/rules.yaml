@@ -1,5 +1,5 @@
 # Prometheus rules. The chart makes a PrometheusRule of them (metrics.prometheusRule.create), and any
-# Prometheus reads this file as it is. docs/operating/OPERATIONS.md says what to do about each alert.
+# Prometheus reads this file as it is. docs/operating/SIGNALS.md says what to do about each alert.
 groups:
   # Of the operator's metrics. Its gauges go away when they have not been set for five minutes.
   - name: dynamo-clusters

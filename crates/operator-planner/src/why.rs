@@ -119,7 +119,7 @@ impl fmt::Display for Why {
             Why::DiskGoes { pod } => write!(f, "the volume of the earlier {pod} is being deleted before there is another {pod}"),
             Why::LeaverIsDown { pod } => write!(f, "{pod} is to leave and does not answer: start it, so that it hands over what it has, or give its disk up with `kubectl dynamo replace {pod}`"),
             Why::TooFewWouldStay { members, n } => write!(f, "{members} {} would stay, and each key has {n} replicas: leaving waits for those that are to join", said_of(*members, "node", "nodes")),
-            Why::RemovalWouldLose { pod } => write!(f, "{pod} is gone for good, but without it too few whole replicas of some ranges are left: waiting for the others; if they will not return, accept the loss with `dynamo node remove {pod} --accept-loss`, as docs/operating/OPERATIONS.md shows"),
+            Why::RemovalWouldLose { pod } => write!(f, "{pod} is gone for good, but without it too few whole replicas of some ranges are left: waiting for the others; if they will not return, accept the loss with `dynamo node remove {pod} --accept-loss`, as docs/operating/tasks/LOST-NODES.md shows"),
             Why::StillMember { pod } => write!(f, "{pod} is still in the ring"),
             Why::HandsOver { pod } => write!(f, "{pod} has left the ring and still hands over what it has"),
             Why::NoReceipt { pod, missing } => write!(f, "{pod} has no receipt yet: {}", listed(missing)),

@@ -76,19 +76,8 @@ fn is_there(name: &str) -> bool {
 
 #[test]
 fn every_file_that_a_page_names_is_there() {
-    for page in [
-        "docs/internals/ARCHITECTURE.md",
-        "docs/internals/PROTOCOL.md",
-        "docs/internals/SIMULATOR.md",
-        "docs/BENCHMARKS.md",
-        "docs/operating/SECURITY.md",
-        "docs/operating/OPERATIONS.md",
-        "docs/operating/KIND.md",
-        "docs/operating/KUBECTL.md",
-        "CONTRIBUTING.md",
-        "README.md",
-        "docs/using/TOUR.md",
-    ] {
+    for page in crate::style::files("*.md") {
+        let page = page.to_str().unwrap();
         let missing: Vec<_> = named_files(&text(page)).into_iter().filter(|name| !is_there(name)).collect();
         assert!(missing.is_empty(), "{page} names {missing:?}");
     }
@@ -109,7 +98,7 @@ fn reasons(path: &str) -> BTreeSet<String> {
 
 #[test]
 fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
-    let page = text("docs/operating/OPERATIONS.md");
+    let page = text("docs/operating/SIGNALS.md");
     let why = text("crates/operator-planner/src/why.rs");
     let (_, variants) = why.split_once("pub enum Why {\n").expect("the waits");
     let (variants, _) = variants.split_once("\n}\n").expect("their end");
@@ -123,5 +112,5 @@ fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     let unsaid = ["True", "NotHeardYet"];
     let missing: Vec<_> =
         names.iter().filter(|name| !unsaid.contains(&name.as_str()) && !page.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "docs/operating/OPERATIONS.md does not say what {missing:?} mean");
+    assert!(missing.is_empty(), "docs/operating/SIGNALS.md does not say what {missing:?} mean");
 }

@@ -15,7 +15,7 @@ fn top() -> PathBuf {
 }
 
 /// The files of the repository that git knows.
-fn files(pattern: &str) -> Vec<PathBuf> {
+pub(crate) fn files(pattern: &str) -> Vec<PathBuf> {
     let listed = Command::new("git").args(["ls-files", "--", pattern]).current_dir(top()).output().unwrap();
     assert!(listed.status.success(), "git can't list the files of {}", top().display());
     let names = String::from_utf8(listed.stdout).unwrap();

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Replication, rules};
 
-/// A bucket that is created once the cluster is there. What it is cannot change afterwards. Taking it out of the list
-/// leaves the bucket and its data as they are.
+/// A bucket that the operator creates once the cluster runs. Its settings cannot change afterwards. If you remove it
+/// from the list, the bucket and its data stay.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::BUCKET_IS_NOT_DEFAULT)]
@@ -15,8 +15,8 @@ pub struct Bucket {
     /// Its name: 1 to 64 characters of a-z A-Z 0-9 _ . and -
     #[schemars(length(min = 1, max = 64), regex(pattern = "^[A-Za-z0-9_.-]+$"))]
     pub name: String,
-    /// What becomes of concurrent writes to a key: `siblings` (the default) keeps all of them for the client to
-    /// reconcile, `last-write-wins` keeps the latest.
+    /// How concurrent writes to a key are resolved. `siblings` (the default) keeps all of them for the client to merge.
+    /// `last-write-wins` keeps the latest.
     #[serde(default)]
     pub mode: BucketMode,
     /// How many replicas a read waits for: 1 to replication.factor. Default: replication.r.
@@ -32,7 +32,7 @@ pub struct Bucket {
     pub sloppy: Option<bool>,
 }
 
-/// What becomes of concurrent writes to a key.
+/// How concurrent writes to a key are resolved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum BucketMode {
@@ -43,21 +43,21 @@ pub enum BucketMode {
     LastWriteWins,
 }
 
-/// What a bucket is created with: nothing is left to a default.
+/// The settings of a bucket, with all defaults filled in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BucketSettings {
-    /// What becomes of concurrent writes.
+    /// How concurrent writes are resolved.
     pub mode: BucketMode,
     /// Replicas that a read waits for.
     pub r: u8,
     /// Replicas that a write waits for.
     pub w: u8,
-    /// Whether home replicas alone count.
+    /// Whether only home replicas count.
     pub strict: bool,
 }
 
 impl Bucket {
-    /// Its settings, with what the cluster's replication says where it says nothing itself.
+    /// The bucket's settings. Missing ones come from `replication`.
     pub fn settings(&self, replication: &Replication) -> BucketSettings {
         let majority = replication.majority();
         BucketSettings {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules;
 
-/// The Service for clients, and what nodes say where they are.
+/// The Service for clients, and the addresses that nodes advertise.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Clients {
@@ -19,10 +19,10 @@ pub struct Clients {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub service_annotations: BTreeMap<String, String>,
-    /// The address that each node gives its clients for direct requests: host:port, in which {pod} stands for the name of
-    /// the node's pod and {zone} for its zone, such as {pod}.dynamo.example.com:7400. Default: an address
-    /// that is known in this Kubernetes cluster only; clients outside go through the Service then, at one hop more.
-    /// Changing it restarts the nodes.
+    /// The address that each node advertises to clients for direct requests, as host:port. {pod} stands for the name of
+    /// the node's pod and {zone} for its zone, as in {pod}.dynamo.example.com:7400. The default address works only
+    /// inside this Kubernetes cluster. Clients outside then use the Service, which costs one more hop. Changing it
+    /// restarts the nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = rules::ADVERTISED_NAMES_POD)]
@@ -42,7 +42,7 @@ pub enum ServiceType {
 }
 
 impl Clients {
-    /// What the node in this pod tells its clients, if that is to be another address than the pod's own.
+    /// The address that the node in this pod advertises. `None` means the pod's own address.
     pub fn advertised(&self, pod: &str, zone: &str) -> Option<String> {
         self.advertise.as_ref().map(|pattern| pattern.replace("{pod}", pod).replace("{zone}", zone))
     }

@@ -13,7 +13,8 @@ use crate::{
     rules,
 };
 
-/// What is wanted of the cluster. Everything has a default: an empty spec is three nodes over the zones that there are.
+/// The desired state of the cluster. Every key has a default. An empty spec gives three nodes, spread over the existing
+/// zones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "dynamo-k8s.io",
@@ -111,15 +112,15 @@ use crate::{
     validation = rules::BUCKETS_ARE_FIXED
 )]
 pub struct DynamoClusterSpec {
-    /// How many nodes the whole cluster has; they are spread evenly over the zones. 1 to 1000 and at least
-    /// replication.factor, default 3. More: the new nodes join once they run. Fewer: nodes hand over all they have, then go.
-    /// `kubectl scale` and autoscalers change it.
+    /// The number of nodes in the whole cluster, spread evenly over the zones. 1 to 1000 and at least
+    /// replication.factor, default 3. If you raise it, the new nodes join once they run. If you lower it, nodes hand
+    /// over their data before they are removed. `kubectl scale` and autoscalers change it.
     #[serde(default = "three")]
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: u32,
-    /// The zones that the nodes are spread over, up to 16. Default: those that the label topology.kubernetes.io/zone of the
-    /// Kubernetes nodes shows when the cluster is created. To take one out hands over what its nodes have, then removes
-    /// them.
+    /// The zones that the nodes are spread over, up to 16. Default: the values of the label topology.kubernetes.io/zone
+    /// on the Kubernetes nodes when the cluster is created. If you remove a zone, its nodes hand over their data and
+    /// are then removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -127,95 +128,96 @@ pub struct DynamoClusterSpec {
     /// How many nodes keep each key, and how many of them a read and a write wait for.
     #[serde(default)]
     pub replication: Replication,
-    /// Into how many partitions the keys are divided: a power of two up to 65536, at least one for each node that the
-    /// cluster will ever have, default 256. Take 1024 for a cluster meant to grow past 64 nodes. Fixed when the
-    /// cluster is created.
+    /// The number of partitions of the key space: a power of two up to 65536, default 256. The cluster can never have
+    /// more nodes than partitions. Use 1024 if it will grow past 64 nodes. Fixed when the cluster is created.
     #[serde(default = "partitions")]
     #[schemars(range(min = 1, max = 65536))]
     pub partitions: u32,
-    /// What an acknowledged write has survived. `fsync` (the default): w replicas have it on stable storage. `one-fsync`:
-    /// one has, the others have it in memory of the operating system; a crash of any node loses nothing, a power
-    /// cut of all together with the loss of one disk may. `interval`: all have it in memory and write it out ten times a
-    /// second; a power cut may lose the last moment. Changing it restarts the nodes, and holds once all have.
+    /// How durable a write is when it is acknowledged. `fsync` (the default): w replicas have it on stable storage.
+    /// `one-fsync`: one replica has it on stable storage, and the others in the operating system's buffers. A node's
+    /// crash loses nothing, but a power failure of all replicas together with the loss of one disk may. `interval`: the
+    /// replicas have it in buffers, which they sync ten times a second. A power failure may lose the latest writes.
+    /// Changing it restarts the nodes, and takes full effect once all have restarted.
     #[serde(default)]
     pub durability: Durability,
     /// The volume that each node keeps its data on.
     #[serde(default)]
     pub storage: Storage,
-    /// The image of the nodes. Default: that of the release in `version`. Changing it restarts the nodes, a safe set at a
-    /// time, and stops at the first that does not come back.
+    /// The image of the nodes. Default: the image of the release in `version`. Changing it starts a rolling restart,
+    /// which stops at the first node that does not come back.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
-    /// The release that the nodes run, such as 0.1.0. Default: the operator's when the cluster is created; an operator
-    /// that is upgraded later leaves the nodes at theirs. Changing it restarts the nodes, a safe set at a time.
+    /// The release that the nodes run, such as 0.1.0. Default: the operator's release when the cluster is created.
+    /// Upgrading the operator does not upgrade the nodes. Changing it starts a rolling restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128), regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9_.-]*$"))]
     pub version: Option<String>,
-    /// Processor time and memory of each node, as of any container. Default: no requests and no limits. A node fits its
-    /// threads and caches to its limits. Changing it restarts the nodes, a safe set at a time.
+    /// The CPU and memory of each node's container. Default: no requests and no limits. A node fits its threads and
+    /// caches to its limits. Changing it starts a rolling restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
-    /// Who may talk to the nodes, and how it is kept from others.
+    /// Encryption and authentication.
     #[serde(default)]
     pub tls: Tls,
-    /// Requests of the people who run the cluster.
+    /// Maintenance requests to the operator, such as a pause or a restart.
     #[serde(default)]
     pub maintenance: Maintenance,
-    /// Seconds for which the machine of a volume has to be gone for good (its Kubernetes node deleted, or tainted as
-    /// out of service) before the volume is given up and its node is filled anew on another machine. 0 to 604800 (a week),
-    /// default 600. A machine that is only not ready is waited for without end.
+    /// How many seconds the operator waits before it gives up a volume whose machine is gone for good. The node is then
+    /// filled again on another machine. A machine is gone for good if its Kubernetes node is deleted or tainted as out
+    /// of service. 0 to 604800 (a week), default 600. The operator never gives up a machine that is only not ready.
     #[serde(default = "ten_minutes")]
     #[schemars(range(min = 0, max = 604_800))]
     pub replace_after_seconds: u32,
-    /// What clients are promised; background work yields to it.
+    /// The latency target for client requests. Background work slows down to meet it.
     #[serde(default)]
     pub slo: Slo,
     /// How clients reach the nodes.
     #[serde(default)]
     pub clients: Clients,
-    /// Whether NetworkPolicies let only the cluster's own nodes reach the port that nodes use among
-    /// themselves. Default true. The clients' port is open to all pods either way.
+    /// Whether NetworkPolicies limit the peer port to the cluster's own nodes. Default true. The client port is always
+    /// open to all pods.
     #[serde(default = "yes")]
     pub network_policies: bool,
-    /// Whether a ServiceMonitor tells the Prometheus operator to collect the nodes' metrics. Default false. Where that
-    /// operator is not installed nothing is made.
+    /// Whether a ServiceMonitor tells the Prometheus operator to collect the nodes' metrics. Default false. It has no
+    /// effect if the Prometheus operator is not installed.
     #[serde(default)]
     pub service_monitor: bool,
     /// Additions to the nodes' pods.
     #[serde(default)]
     pub pod_template: PodOverrides,
-    /// Other keys of the nodes' configuration, such as limits.value_bytes: "4194304"; docs/operating/CONFIGURATION.md has them all. Up
-    /// to 64. Changing one restarts the nodes, a safe set at a time, and stops at the first that does not come back.
+    /// Up to 64 other keys of the nodes' configuration, such as limits.value_bytes: "4194304".
+    /// docs/operating/CONFIGURATION.md lists them all. Changing one starts a rolling restart, which stops at the first
+    /// node that does not come back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub config: BTreeMap<String, String>,
-    /// Buckets that are created once the cluster is there, up to 64.
+    /// Buckets that the operator creates once the cluster runs, up to 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub buckets: Vec<Bucket>,
 }
 
-/// What an acknowledged write has survived.
+/// How durable a write is when it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Durability {
     /// W replicas have it on stable storage.
     #[default]
     Fsync,
-    /// One of them has, the others have it in their operating system's buffers (§6.1).
+    /// One replica has it on stable storage, and the others in the operating system's buffers (§6.1).
     OneFsync,
-    /// All have it in buffers; synced at an interval.
+    /// The replicas have it in buffers, which they sync at an interval.
     Interval,
 }
 
-/// What clients are promised.
+/// The latency target for client requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Slo {
-    /// Milliseconds within which 99 of 100 requests are to be answered, 1 to 60000, default 50. While it takes longer,
-    /// transfers and comparisons slow down. Changing it restarts the nodes.
+    /// The target for the 99th percentile of request latency, in milliseconds. 1 to 60000, default 50. Transfers and
+    /// comparisons slow down while latency is above it. Changing it restarts the nodes.
     #[serde(default = "fifty")]
     #[schemars(range(min = 1, max = 60000))]
     pub p99_ms: u32,
@@ -277,24 +279,24 @@ impl DynamoClusterSpec {
     /// Bytes of the volumes in a zone.
     ///
     /// # Errors
-    /// The size is none. The API server refuses such a resource, so it was stored before this rule was there.
+    /// The size is invalid. Only a resource that was stored before the API server checked sizes can have one.
     pub fn volume_bytes(&self, zone: &Zone) -> Result<u64, QuantityError> {
         let own = zone.storage.as_ref().and_then(|storage| storage.size.as_deref());
         quantity::bytes(own.unwrap_or(&self.storage.size))
     }
 
-    /// The storage class of the volumes in a zone; nothing: the default one.
+    /// The storage class of the volumes in a zone. `None` means the default class.
     pub fn storage_class<'a>(&'a self, zone: &'a Zone) -> Option<&'a str> {
         let own = zone.storage.as_ref().and_then(|storage| storage.storage_class_name.as_deref());
         own.or(self.storage.storage_class_name.as_deref())
     }
 
-    /// The settings of a bucket, with what the cluster says where it says nothing itself.
+    /// The settings of a bucket. Missing ones come from the cluster's replication.
     pub fn bucket_settings(&self, bucket: &Bucket) -> BucketSettings {
         bucket.settings(&self.replication)
     }
 
-    /// How many nodes each of these zones gets, in their order: as even as can be, the first ones get one more.
+    /// How many nodes each zone gets, in the order of the zones. The first zones get one more if the split is uneven.
     pub fn nodes_by_zone(&self, zones: usize) -> Vec<u32> {
         let zones = u32::try_from(zones).expect("at most 16 zones");
         (0..zones).map(|zone| self.replicas / zones + u32::from(zone < self.replicas % zones)).collect()

@@ -1,7 +1,7 @@
 //! The custom resource definition, as it is installed.
 //!
-//! What `kube` derives is right but for what only the API server minds; that is mended here, in the one place through which
-//! the definition is got ([`DynamoCluster::crd`](kube::CustomResourceExt::crd) gives it unmended).
+//! The schema that `kube` derives needs a few corrections for the API server. This module makes them, so always get the
+//! definition here. [`DynamoCluster::crd`](kube::CustomResourceExt::crd) returns it uncorrected.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
@@ -9,11 +9,11 @@ use serde_json::{Map, Value, json};
 
 use crate::{DynamoCluster, DynamoClusterSpec};
 
-/// Formats of whole numbers that Kubernetes does not know and warns of. The bounds beside them say the same.
+/// Integer formats that Kubernetes does not know and warns about. The schema's bounds already express them.
 const UNKNOWN_FORMATS: [&str; 9] = ["uint8", "uint16", "uint32", "uint64", "uint", "int8", "int16", "int", "double"];
 
-/// Large types of Kubernetes' own: without their descriptions the definition is small enough for `kubectl apply`, which keeps all of it
-/// in an annotation. `kubectl explain pod.spec` has them.
+/// Large Kubernetes types whose descriptions are left out. With them the definition would not fit the annotation in
+/// which `kubectl apply` stores it. `kubectl explain pod.spec` shows them.
 const UNDESCRIBED: [&str; 6] =
     ["containers", "volumes", "volumeMounts", "env", "securityContext", "containerSecurityContext"];
 
@@ -22,16 +22,15 @@ pub fn definition() -> CustomResourceDefinition {
     serde_json::from_value(definition_yaml_value()).expect("a definition that was mended is one")
 }
 
-/// The definition as a document with its keys in alphabetical order, whichever way this build's JSON maps go: it is
-/// compared with what is kept in the repository.
+/// The definition as a document. Its keys are sorted, so that every build generates the file that is in the repository.
 pub fn definition_yaml_value() -> Value {
     let mut document = serde_json::to_value(DynamoCluster::crd()).expect("a definition can be written");
     for version in document["spec"]["versions"].as_array_mut().expect("versions") {
         let schema = &mut version["schema"]["openAPIV3Schema"];
         mend(schema);
         let properties = schema["properties"].as_object_mut().expect("properties");
-        // An empty spec is fine, so none at all is. The default is written out, since the API server holds it against
-        // the rules before it fills in what it leaves out.
+        // A missing spec is as valid as an empty one. The default is written out in full, because the API server checks
+        // it against the rules before it fills in missing keys.
         properties["spec"]["default"] = json!(DynamoClusterSpec::default());
         if let Some(required) = schema.get_mut("required").and_then(Value::as_array_mut) {
             required.retain(|name| name != "spec");
@@ -47,12 +46,12 @@ pub fn definition_yaml_value() -> Value {
     sorted(document)
 }
 
-/// Takes out what Kubernetes does not know or would do otherwise than meant, everywhere in a schema.
+/// Removes the keywords that Kubernetes does not know or would misread, everywhere in a schema.
 fn mend(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
             if is_schema(object) {
-                // `null` then means that the key is not given, instead of a value that rules stumble over.
+                // `null` then means that the key is not set, so the rules never see it as a value.
                 object.remove("nullable");
                 // A Rust type's name says nothing to a user.
                 object.remove("title");
@@ -73,7 +72,7 @@ fn is_schema(object: &Map<String, Value>) -> bool {
     object.get("type").is_some_and(Value::is_string) || object.contains_key("x-kubernetes-int-or-string")
 }
 
-/// Of a schema or of a map of them: texts, as a property may be called `description`.
+/// Removes the descriptions from a schema or a map of schemas. A property named `description` stays.
 fn drop_descriptions(part: &mut Value) {
     match part {
         Value::Object(object) => {
@@ -91,7 +90,7 @@ fn drop_empty(schema: &mut Value, key: &str) {
     }
 }
 
-/// The same with the keys of all its maps in alphabetical order, so that it is written the same each time.
+/// Sorts the keys of all maps in a value, so that it is always written the same way.
 pub fn sorted(value: Value) -> Value {
     match value {
         Value::Object(map) => {
@@ -156,7 +155,7 @@ mod tests {
             assert!(there.contains(&message), "{} is checked nowhere", check.name);
         }
         let count = there.matches("\"messageExpression\"").count() + there.matches("\"rule\":").count();
-        // One stands in two places.
+        // One rule is used in two places.
         assert_eq!(count, rules::ALL.len() + 1, "a rule stands in the definition and not in rules::ALL");
     }
 
@@ -182,7 +181,7 @@ mod tests {
 
     #[test]
     fn nothing_is_called_what_yaml_reads_as_something_else() {
-        // Kubernetes reads YAML 1.1: unquoted, these are no texts, not even as keys.
+        // Kubernetes reads YAML 1.1, where these words are not strings unless quoted, even as keys.
         const TAKEN: [&str; 10] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "~"];
         for (path, schema) in schemas() {
             let keys = schema["properties"].as_object().into_iter().flatten().map(|(name, _)| name.as_str());
@@ -218,7 +217,7 @@ mod tests {
             if schema["type"] != "array" || schema["items"]["type"] != "object" {
                 continue;
             }
-            // Their order counts and nobody else writes them; or they are Kubernetes' own.
+            // These lists are ordered and have a single writer, or are Kubernetes' own.
             if path == ".status.plan.steps" || path.starts_with(".spec.podTemplate.") {
                 continue;
             }

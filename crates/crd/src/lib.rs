@@ -1,11 +1,11 @@
-//! `DynamoCluster` (`dynamo-k8s.io/v1alpha1`), as people write it and as the operator answers.
+//! The custom resource `DynamoCluster` (`dynamo-k8s.io/v1alpha1`).
 //!
-//! [`DynamoClusterSpec`] is what is wanted, [`DynamoClusterStatus`] what is; the comments of their fields are the
-//! descriptions that `kubectl explain dynamocluster` shows, so they are written for users. [`rules`] holds every rule
-//! that the API server checks, [`definition()`] the whole custom resource definition, [`names`] what the operator calls
-//! the objects of a cluster, and [`quantity`] sizes.
+//! [`DynamoClusterSpec`] is the desired state, and [`DynamoClusterStatus`] the observed one. Write the comments of
+//! their fields for users: `kubectl explain dynamocluster` shows them. [`rules`] has the validation rules, and
+//! [`definition()`] returns the custom resource definition. [`names`] names the objects of a cluster, and [`quantity`]
+//! parses sizes.
 //!
-//! Nothing here talks to Kubernetes: a pure planner takes these types, and no client comes with them.
+//! This crate has no Kubernetes client, so that the pure planner can use its types.
 
 #![forbid(unsafe_code)]
 

@@ -1,15 +1,14 @@
-//! What the objects of a cluster are called, and how they are labelled: one place for the operator, its planner and the
-//! command line.
+//! The names and labels of a cluster's objects. The operator, its planner and the command line share them.
 //!
-//! A cluster `shop` with the zones `a` and `b` has the StatefulSets `shop-a` and `shop-b`, the pods (and nodes) `shop-a-0`,
-//! `shop-b-0` and so on, the Services `shop` for clients and `shop-nodes` for the nodes among themselves.
+//! A cluster `shop` with the zones `a` and `b` has the StatefulSets `shop-a` and `shop-b`, the pods (and nodes)
+//! `shop-a-0`, `shop-b-0` and so on, the Services `shop` for clients and `shop-nodes` for the nodes among themselves.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
 
-/// Who applies the fields of these objects.
+/// The field manager for server-side apply.
 pub const FIELD_MANAGER: &str = "dynamo-operator";
 /// The label that names the cluster.
 pub const LABEL_CLUSTER: &str = "dynamo-k8s.io/cluster";
@@ -21,7 +20,7 @@ pub const LABEL_NODE_ZONE: &str = "topology.kubernetes.io/zone";
 pub const CLUSTER_MAX: usize = 28;
 /// The longest name of a zone in the name of a StatefulSet.
 pub const ZONE_MAX: usize = 23;
-/// The longest name that nodes take for their cluster.
+/// The longest cluster name that nodes accept.
 pub const INNER_MAX: usize = 64;
 
 /// The StatefulSet of a zone.
@@ -54,17 +53,17 @@ pub fn disruption_budget(cluster: &str) -> String {
     cluster.to_owned()
 }
 
-/// The ConfigMap with what the nodes start from.
+/// The ConfigMap with the nodes' configuration.
 pub fn config(cluster: &str) -> String {
     format!("{cluster}-config")
 }
 
-/// The ConfigMap with what was decided at the founding and can never be worked out again.
+/// The ConfigMap with the decisions made when the cluster was founded. They can't be computed again.
 pub fn founders(cluster: &str) -> String {
     format!("{cluster}-founders")
 }
 
-/// The Secret with the certificate authority's key: the operator's alone, mounted nowhere.
+/// The Secret with the certificate authority's key. Only the operator reads it, and no pod mounts it.
 pub fn authority(cluster: &str) -> String {
     format!("{cluster}-ca")
 }
@@ -99,10 +98,11 @@ pub fn host(cluster: &str, namespace: &str, pod: &str) -> String {
     format!("{pod}.{}.{namespace}.svc", nodes_service(cluster))
 }
 
-/// What the nodes call their cluster, so that nodes and disks of two are never mixed: with a part of the resource's uid, since
-/// another may have had its name before. A namespace that is too long is cut, and told apart by a digest.
+/// The cluster name that the nodes use. It keeps the nodes and disks of two clusters apart. It contains a part of the
+/// resource's uid, because an earlier resource may have had the same name. A long namespace is shortened and gets a
+/// digest.
 ///
-/// It is worked out once, when a cluster is founded, and kept from then on: disks know it.
+/// Disks store this name, so the operator computes it only once, when it founds the cluster.
 pub fn inner(namespace: &str, cluster: &str, uid: &str) -> String {
     let life: String = uid.chars().take(8).collect();
     let whole = format!("{namespace}/{cluster}/{life}");
@@ -117,7 +117,7 @@ pub fn inner(namespace: &str, cluster: &str, uid: &str) -> String {
 /// An object: its kind and its name.
 pub type Object = (&'static str, String);
 
-/// The objects of a cluster with these zones whose names another cluster's might have, too.
+/// The objects of a cluster whose names could clash with those of another cluster.
 pub fn objects(cluster: &str, zones: &[&str]) -> BTreeSet<Object> {
     let sets = zones.iter().map(|zone| ("StatefulSet", stateful_set(cluster, zone)));
     let named = [
@@ -153,8 +153,8 @@ impl fmt::Display for Clash {
     }
 }
 
-/// What a cluster and another one of its namespace, each with its zones, both want: `a` with the zone `b-c` and `a-b` with
-/// the zone `c` have one StatefulSet between them. (No rule can see two resources.)
+/// Finds an object name that two clusters of one namespace both need. For example, `a` with the zone `b-c` and `a-b`
+/// with the zone `c` need the same StatefulSet. A validation rule can't find this, because it sees only one resource.
 pub fn clash(cluster: &str, zones: &[&str], other: &str, other_zones: &[&str]) -> Option<Clash> {
     if cluster == other {
         return None;
@@ -164,7 +164,7 @@ pub fn clash(cluster: &str, zones: &[&str], other: &str, other_zones: &[&str]) -
     Some(Clash { object: shared, other: other.to_owned() })
 }
 
-/// What selects the pods of a cluster, of all its zones.
+/// The label selector for the pods of a cluster, in all zones.
 pub fn selector(cluster: &str) -> BTreeMap<String, String> {
     [
         ("app.kubernetes.io/name", "dynamo"),
@@ -175,7 +175,7 @@ pub fn selector(cluster: &str) -> BTreeMap<String, String> {
     .into()
 }
 
-/// The same as the scale subresource has it.
+/// The label selector as text, for the scale subresource.
 pub fn selector_text(cluster: &str) -> String {
     let pairs: Vec<_> = selector(cluster).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
     pairs.join(",")
@@ -196,9 +196,9 @@ pub fn zone_labels(cluster: &str, zone: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// A zone's name as a part of names: what a label of Kubernetes nodes may say (capitals, `_`, `.`, up to 63 characters)
-/// becomes a DNS label of at most [`ZONE_MAX`]. A name that is one already stays as it is; what is changed
-/// ends with a digest of what it was, so that two zones stay two.
+/// Turns a zone's label value (capitals, `_`, `.`, up to 63 characters) into a DNS label of at most [`ZONE_MAX`]
+/// characters. A valid name stays as it is. A changed name ends with a digest of the original, so that different zones
+/// keep different names.
 pub fn dns_safe(zone: &str) -> String {
     let is_safe = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let is_label = (1..=ZONE_MAX).contains(&zone.len())
@@ -218,7 +218,7 @@ pub fn dns_safe(zone: &str) -> String {
     }
 }
 
-/// The 32 bits of FNV-1a: names are told apart by it, and nobody gains by two that are not.
+/// 32-bit FNV-1a. It only tells names apart, so it need not resist attacks.
 fn fnv1a(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn two_clusters_share_a_stateful_set_or_nothing() {
-        // Such as the rules take, and zones that begin or end like what clusters are called.
+        // Valid cluster names, and zones that begin or end like them.
         let clusters =
             ["a", "a-b", "a-b-c", "a-config", "a-ca", "a-node", "a-secret", "a-trust", "a-founders", "nodes-a"];
         let zones = ["b-c", "c", "b", "nodes", "ca", "0"];
@@ -306,7 +306,7 @@ mod tests {
         assert!(shared.contains(&("a", "a-b")) && !shared.contains(&("a", "nodes-a")), "{shared:?}");
         let said = clash("a", &["b-c"], "a-b", &["c"]).unwrap().to_string();
         assert!(said.contains("StatefulSet a-b-c") && said.contains("DynamoCluster a-b,"), "{said}");
-        // What the rule about the end of a name keeps out.
+        // The rule against names that end with `-nodes` prevents this clash.
         assert_eq!(clash("a", &[], "a-nodes", &[]).unwrap().object, ("Service", "a-nodes".into()));
     }
 }

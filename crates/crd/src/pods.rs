@@ -1,4 +1,4 @@
-//! What people may want of the nodes' pods that the operator does not decide.
+//! The settings that users can add to the nodes' pods.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules;
 
-/// Additions to the nodes' pods. Changing any of them restarts the nodes, a safe set at a time.
+/// Additions to the nodes' pods. Changing any of them starts a rolling restart.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -38,12 +38,12 @@ pub struct PodOverrides {
         "type": "string", "maxLength": 63, "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$",
     }))]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints that do not matter.
+    /// The taints that the pods tolerate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub tolerations: Vec<Toleration>,
-    /// Affinities, beside the operator's own: it keeps the nodes of a zone on different machines.
+    /// Additional affinities. The operator's own keep the nodes of a zone on different machines.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
     /// How the pods spread over the Kubernetes nodes, beside the operator's own affinities. A constraint without a
@@ -61,12 +61,12 @@ pub struct PodOverrides {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub image_pull_secrets: Vec<LocalObjectReference>,
-    /// The security context of the pods. Default: user, group and fsGroup 65532. When this is given, even as `{}`, the pods
-    /// have only the users and groups that it names: OpenShift chooses them itself and refuses fixed ones. runAsNonRoot,
-    /// seccompProfile and fsGroupChangePolicy keep the operator's values unless it names others.
+    /// The security context of the pods. Default: user, group and fsGroup 65532. When this is given, even as `{}`, the
+    /// pods have only the users and groups that it names: OpenShift chooses them itself and refuses fixed ones.
+    /// runAsNonRoot, seccompProfile and fsGroupChangePolicy keep the operator's values unless it names others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_context: Option<PodSecurityContext>,
-    /// The security context of the node's container. What it does not name stays as it is by default: no privilege
+    /// The security context of the node's container. Fields that you leave out keep their defaults: no privilege
     /// escalation, no capabilities, a read-only root file system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container_security_context: Option<SecurityContext>,
@@ -90,8 +90,8 @@ pub struct PodOverrides {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub volume_mounts: Vec<VolumeMount>,
-    /// Seconds that a node has to finish its requests and to hand over what it holds for others before it is killed. 10 to
-    /// 3600, default 60.
+    /// How many seconds a node has to finish its requests and hand over its hints before it is killed. 10 to 3600,
+    /// default 60.
     #[serde(default = "a_minute")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: u32,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A text that is no size.
+/// A text that is not a valid size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuantityError {
     text: String,
@@ -36,7 +36,7 @@ const UNITS: [(&str, u128, u32); 13] = [
 /// More digits than a size of 8 EiB has, before and after the point together.
 const DIGITS_MAX: usize = 30;
 
-/// The bytes that a quantity stands for; parts of a byte count as one, as Kubernetes rounds them.
+/// The number of bytes of a quantity. Fractions are rounded up, as in Kubernetes.
 ///
 /// ```
 /// use dynamo_crd::quantity::bytes;
@@ -47,7 +47,7 @@ const DIGITS_MAX: usize = 30;
 /// ```
 ///
 /// # Errors
-/// It is no quantity, negative, in thousandths, or 8 EiB and more.
+/// The text is not a quantity, or it is negative, in thousandths, or at least 8 EiB.
 pub fn bytes(text: &str) -> Result<u64, QuantityError> {
     parse(text).ok_or_else(|| QuantityError { text: text.to_owned() })
 }
@@ -86,8 +86,8 @@ const DECIMAL: [(&str, u32); 10] =
 /// Binary suffixes with the powers of 1024.
 const BINARY: [(&str, u32); 6] = [("Ei", 6), ("Pi", 5), ("Ti", 4), ("Gi", 3), ("Mi", 2), ("Ki", 1)];
 
-/// One text for all that say the same amount, such as `500m` for `0.5` and `1Gi` for `1024Mi`. It is the shorter one of
-/// the two that Kubernetes itself would write. A text that is no quantity stays as it is.
+/// The canonical spelling of a quantity, such as `500m` for `0.5` and `1Gi` for `1024Mi`. It is the shorter of the two
+/// that Kubernetes would write. A text that is not a quantity stays as it is.
 ///
 /// ```
 /// use dynamo_crd::quantity::normal;

@@ -1,4 +1,4 @@
-//! N, R and W (§4.5), as the resource has them.
+//! The resource's settings for N, R and W (§4.5).
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -16,19 +16,19 @@ pub struct Replication {
     #[serde(rename = "factor", default = "three")]
     #[schemars(range(min = 1, max = 16))]
     pub n: u8,
-    /// R: how many replicas a read waits for, in the buckets of this resource that do not say it themselves. 1 to factor;
-    /// default: a majority of factor. The bucket `default`, which every cluster has, always takes a majority.
+    /// R: how many replicas a read waits for, in the buckets of this resource that do not set r. 1 to factor, default a
+    /// majority of factor. The built-in bucket `default` always uses a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 16))]
     pub r: Option<u8>,
-    /// W: how many replicas a write waits for, in the buckets of this resource that do not say it themselves. 1 to factor;
-    /// default: a majority of factor. The bucket `default`, which every cluster has, always takes a majority.
+    /// W: how many replicas a write waits for, in the buckets of this resource that do not set w. 1 to factor, default
+    /// a majority of factor. The built-in bucket `default` always uses a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 16))]
     pub w: Option<u8>,
-    /// Whether another node may stand in for a replica that does not answer, in the buckets that do not say it
-    /// themselves. With true (the default) reads and writes go on while any nodes are there. With false only the key's
-    /// own replicas count: a read sees every acknowledged write if r + w is more than factor, and requests fail when too few
+    /// Whether another node may stand in for a replica that does not answer, in the buckets that do not set sloppy. If
+    /// true (the default), any nodes that are up can serve reads and writes. If false, only the key's own replicas
+    /// count. A read then sees every acknowledged write if r + w is more than factor, and requests fail when too few
     /// replicas answer.
     #[serde(default = "yes")]
     pub sloppy: bool,

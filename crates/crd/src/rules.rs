@@ -1,10 +1,13 @@
-//! Every rule that the API server checks beyond types and bounds: in CEL, with what a person is told who breaks it.
+//! The validation rules that the API server checks beyond types and bounds. Each has a CEL expression and a message.
 //!
-//! A rule sees one object, and no other. Only where a change may be taken back as long as it has not come about does
-//! one read the status; without a status it is stricter. One that compares with what was there before stands where
-//! both sides always are (at the spec, whose parts have defaults), so that taking a key out and putting another value
-//! in later is caught as well as changing it. Lists have bounds, for the API server estimates what a rule may cost at
-//! worst and refuses the whole definition when that is too much.
+//! A rule sees only one object. It reads the status only to let users take back a change that has not happened yet.
+//! Without a status such a rule is stricter.
+//!
+//! A rule that compares with the old value is attached to the spec, which always exists because it has defaults. So it
+//! also catches a user who removes a key and later adds another value.
+//!
+//! All lists have bounds. The API server estimates the worst cost of each rule, and refuses the whole definition if
+//! that is too high.
 
 use kube::core::{Reason, Rule};
 
@@ -15,11 +18,11 @@ pub struct Check {
     pub name: &'static str,
     /// What has to hold, in CEL.
     pub rule: &'static str,
-    /// What is wrong otherwise, why, and what to do.
+    /// The error message: what is wrong, why, and what to do.
     pub message: &'static str,
-    /// The field below the place of the rule that is blamed; empty: that place.
+    /// The field that the error names, relative to the rule's place. Empty means the place itself.
     pub field: &'static str,
-    /// Whether it compares with what was there before.
+    /// Whether the rule compares with the old value.
     pub transition: bool,
 }
 
@@ -83,7 +86,7 @@ pub const ALL: &[Check] = &[
 
 // At the root.
 
-/// Pods are called CLUSTER-ZONE-ORDINAL, and a revision label of theirs has 11 characters more than CLUSTER-ZONE, of 63.
+/// Pods are named CLUSTER-ZONE-ORDINAL. Their revision label is CLUSTER-ZONE plus 11 characters, and may have 63.
 pub const CLUSTER_NAME: Check = always(
     "cluster name",
     "",
@@ -92,7 +95,7 @@ pub const CLUSTER_NAME: Check = always(
      with a letter and does not end with -",
 );
 
-/// The Services of the clusters `a` and `a-nodes` would be one.
+/// The clusters `a` and `a-nodes` would need the same Service.
 pub const CLUSTER_NAME_OF_NODES: Check = always(
     "cluster name of nodes",
     "",
@@ -103,7 +106,7 @@ pub const CLUSTER_NAME_OF_NODES: Check = always(
 
 // At the spec: numbers that have to fit each other.
 
-/// N different nodes.
+/// N replicas need N different nodes.
 pub const N_NEEDS_REPLICAS: Check = always(
     "n needs replicas",
     ".replicas",
@@ -112,7 +115,7 @@ pub const N_NEEDS_REPLICAS: Check = always(
      new cluster of one node needs replication.factor: 1)",
 );
 
-/// A member without a token is none.
+/// Each member needs at least one token.
 pub const REPLICAS_NEED_PARTITIONS: Check = always(
     "replicas need partitions",
     ".replicas",
@@ -129,7 +132,7 @@ pub const ZONES_NEED_REPLICAS: Check = always(
     "each zone gets a node, and there are more zones than replicas: raise replicas, or list fewer zones",
 );
 
-/// Zones that are one place do not spread replicas. (Those that are anywhere are not meant to.)
+/// Two zones with the same label value do not spread replicas. Zones with an empty value are exempt.
 pub const ZONES_DIFFER: Check = always(
     "zones differ",
     ".zones",
@@ -150,7 +153,7 @@ pub const ZONE_STAYS_WHERE_IT_IS: Check = on_change(
      name and the new nodeLabelValue, and take this one out",
 );
 
-/// Majorities would not meet if some counted with another N.
+/// Majorities would not overlap if nodes used different values of N.
 pub const N_IS_FIXED: Check = on_change(
     "n is fixed",
     ".replication.factor",
@@ -159,7 +162,7 @@ pub const N_IS_FIXED: Check = on_change(
      and copy the data",
 );
 
-/// §6.2, strategy 3: Q is the ring's.
+/// §6.2, strategy 3: the ring has Q equal partitions.
 pub const PARTITIONS_ARE_A_POWER_OF_TWO: Check = always(
     "partitions are a power of two",
     ".partitions",
@@ -175,7 +178,7 @@ pub const PARTITIONS_ARE_FIXED: Check = on_change(
     "partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy the data",
 );
 
-/// One says which image.
+/// Only one key may choose the image.
 pub const IMAGE_OR_VERSION: Check = always(
     "image or version",
     ".image",
@@ -183,8 +186,8 @@ pub const IMAGE_OR_VERSION: Check = always(
     "image names a whole image, version only its release: give one of them",
 );
 
-/// What the operator sets is not set twice. (What is no key of the node's at all is found by the operator: a regular
-/// expression over keys, whose length has no bound, may cost more than a rule is allowed to.)
+/// Users may not set the keys that the operator sets. Unknown keys are left to the operator to find: keys have no
+/// length limit, so a regular expression over them could exceed a rule's cost limit.
 pub const CONFIG_OF_OTHERS: Check = always(
     "config of others",
     ".config",
@@ -194,8 +197,8 @@ pub const CONFIG_OF_OTHERS: Check = always(
      durability and slo.p99Ms what tls.*, storage.durability and background.p99_target_ms would",
 );
 
-// At the root: volumes, before and after. A size that not all volumes have yet may be taken back, and only the status
-// says what they have.
+// At the root: changes of volumes. A user may take back a size that not all volumes have yet, and only the status has
+// their actual size.
 
 /// Kubernetes grows volumes and never shrinks them.
 pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
@@ -208,7 +211,7 @@ pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
      volumes list a new zone with a smaller storage.size of its own and take the old zone out",
 );
 
-/// The same for what zones say, whether they were listed or discovered, before and after.
+/// The same for the sizes of zones, whether the zones are listed or discovered.
 pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "zone volumes do not shrink",
     ".spec.zones",
@@ -245,7 +248,7 @@ pub const CLASS_IS_FIXED: Check = on_change(
      a new zone with a storage.storageClassName of its own and take the old zone out",
 );
 
-/// The same for what zones say.
+/// The same for the storage classes of zones.
 pub const ZONE_CLASS_IS_FIXED: Check = on_change(
     "zone class is fixed",
     ".zones",
@@ -263,7 +266,7 @@ pub const ZONE_CLASS_IS_FIXED: Check = on_change(
 
 // At the spec: plaintext and buckets, before and after.
 
-/// Nodes that speak differently do not understand each other.
+/// A node with TLS can't talk to a node without it.
 pub const PLAINTEXT_IS_FIXED: Check = on_change(
     "plaintext is fixed",
     ".tls.mode",
@@ -272,7 +275,7 @@ pub const PLAINTEXT_IS_FIXED: Check = on_change(
      or create another cluster with the mode that you want and copy the data",
 );
 
-/// Known in every cluster, with settings that are never told to anybody.
+/// Every cluster has the bucket `default`, and nodes never exchange its settings.
 pub const BUCKET_IS_NOT_DEFAULT: Check = always(
     "bucket is not default",
     ".name",
@@ -299,7 +302,7 @@ pub const BUCKET_W_WITHIN_N: Check = always(
      replication.factor",
 );
 
-/// What an acknowledged write was promised is kept. What a bucket does not say comes from `replication`, so that counts.
+/// The guarantees of acknowledged writes must not change. The rule includes the defaults from `replication`.
 pub const BUCKETS_ARE_FIXED: Check = on_change(
     "buckets are fixed",
     ".buckets",
@@ -376,7 +379,7 @@ pub const CLIENT_AUTH_NEEDS_TLS: Check = always(
      tls.clientAuth out",
 );
 
-/// Tokens that nobody has let nobody in.
+/// Without a Secret of tokens, no client could authenticate with one.
 pub const TOKENS_ARE_NAMED: Check = always(
     "tokens are named",
     ".tokensSecretName",
@@ -384,7 +387,7 @@ pub const TOKENS_ARE_NAMED: Check = always(
     "tls.clientAuth Token takes tokens from a Secret: say which in tls.tokensSecretName",
 );
 
-/// Tokens that are not asked for let nobody in.
+/// Tokens have no effect in the other modes.
 pub const TOKENS_ARE_FOR_MODE_TOKEN: Check = always(
     "tokens are for client authentication by token",
     ".tokensSecretName",
@@ -392,7 +395,7 @@ pub const TOKENS_ARE_FOR_MODE_TOKEN: Check = always(
     "tls.tokensSecretName is used with tls.clientAuth Token only: set that, or leave tls.tokensSecretName out",
 );
 
-/// What a CA that is over has signed is not valid.
+/// A certificate is invalid once its authority has expired.
 pub const CA_OUTLIVES_CERTIFICATES: Check = always(
     "ca outlives certificates",
     ".caDays",
@@ -449,7 +452,7 @@ pub const VOLUMES_OF_OTHERS: Check = always(
     "the volumes data, config, trust, signer, tls and tokens are the operator's: give yours another name",
 );
 
-/// One address for all nodes would be none of them.
+/// Each node needs an address of its own.
 pub const ADVERTISED_NAMES_POD: Check = always(
     "advertised address names the pod",
     "",
@@ -468,7 +471,7 @@ mod tests {
         }
     }
 
-    /// A status that is lost must forbid nothing that was allowed with it but to take a change back.
+    /// A lost status may prevent only one thing: taking a change back.
     #[test]
     fn only_rules_about_changes_read_the_status_and_do_without_one() {
         for check in ALL.iter().filter(|check| check.rule.contains("status")) {

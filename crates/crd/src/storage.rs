@@ -10,19 +10,19 @@ use crate::rules;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// The size of each node's volume, such as 20Gi; at least 512Mi, default 10Gi. It may grow, if the storage class
-    /// allows expansion: the volumes are then grown while the nodes go on serving. It never shrinks. A node
-    /// whose volume is full refuses writes and goes on reading until it is grown.
+    /// The size of each node's volume, such as 20Gi. At least 512Mi, default 10Gi. You can raise it if the storage
+    /// class allows expansion. The volumes then grow while the nodes serve. They never shrink. A node with a full
+    /// volume refuses writes until it has grown, and still serves reads.
     #[serde(default = "ten_gib")]
     #[schemars(length(min = 1, max = 20))]
     #[x_kube(validation = rules::SIZE_IS_A_SIZE)]
     pub size: String,
-    /// The storage class of the volumes. Default: the default class of the Kubernetes cluster. Fixed when the cluster is
-    /// created.
+    /// The storage class of the volumes. Default: the default class of the Kubernetes cluster. Fixed when the cluster
+    /// is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
-    /// What becomes of volumes that are not needed any more.
+    /// What happens to volumes that are no longer needed.
     #[serde(default)]
     pub reclaim: Reclaim,
 }
@@ -42,16 +42,17 @@ pub struct ZoneStorage {
     pub storage_class_name: Option<String>,
 }
 
-/// What becomes of volumes that are not needed any more.
+/// What happens to volumes that are no longer needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Reclaim {
-    /// The volume of a node that has left the cluster: `Delete` (the default) or `Retain`. A node leaves with a receipt
-    /// that all it had is on other nodes, and what it left behind is never used again.
+    /// What happens to the volume of a node that has left the cluster: `Delete` (the default) or `Retain`. A node
+    /// leaves only after it has confirmed that other nodes have all its data. The data on its volume is never used
+    /// again.
     #[serde(default = "delete")]
     pub on_scale_down: ReclaimPolicy,
-    /// The volumes when this resource is deleted: `Retain` (the default) or `Delete`. A cluster that is created again
-    /// under the same name takes volumes that were retained up again.
+    /// What happens to the volumes when this resource is deleted: `Retain` (the default) or `Delete`. A new cluster of
+    /// the same name reuses retained volumes.
     #[serde(default = "retain")]
     pub on_delete: ReclaimPolicy,
 }

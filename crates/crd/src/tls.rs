@@ -1,4 +1,4 @@
-//! Who may talk to the nodes, and how it is kept from others.
+//! The resource's settings for encryption and authentication.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules;
 
-/// Certificates. Between nodes both sides always show one; clients see the nodes' certificates.
+/// TLS settings. Nodes authenticate each other with certificates, and present them to clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -19,43 +19,45 @@ use crate::rules;
     validation = rules::CLIENTS_NEED_THE_OPERATORS_CA
 )]
 pub struct Tls {
-    /// Where certificates come from. `OperatorCA` (the default): the operator keeps a certificate authority for this
-    /// cluster, issues each node a certificate of its own and renews it. `Secret`: from a Secret that somebody else
-    /// keeps, cert-manager for one. `Plaintext`: there are none, and anyone who reaches a node can read and write
-    /// everything. A cluster cannot change between plaintext and the others.
+    /// Where certificates come from. `OperatorCA` (the default): the operator runs a certificate authority for this
+    /// cluster, and issues and renews a certificate for each node. `Secret`: from a Secret that you manage, for example
+    /// with cert-manager. `Plaintext`: there is no TLS, and any client that reaches a node can read and write
+    /// everything. A cluster cannot change between plaintext and the other modes.
     #[serde(default)]
     pub mode: TlsMode,
-    /// With mode `Secret`: the Secret of this namespace with `tls.crt`, `tls.key` and `ca.crt` that all nodes share. The
-    /// certificate has the URI in status.tls.nodesUri among its names, and is for servers and clients. What changes in the
-    /// Secret is taken up without a restart.
+    /// With mode `Secret`: the Secret in this namespace with the `tls.crt`, `tls.key` and `ca.crt` that all nodes
+    /// share. The certificate needs the URI of status.tls.nodesUri among its names, and must allow server and client
+    /// authentication. Nodes load changes of the Secret without a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
-    /// What a client has to show. `None` (the default): nothing, whoever trusts the nodes' certificates reads and writes.
-    /// `Certificate`: a certificate of the authority that the nodes trust. `Token`: a token of tokensSecretName, or a
-    /// certificate. Changing it restarts the nodes.
+    /// How clients authenticate. `None` (the default): any client may read and write. `Certificate`: with a certificate
+    /// from the authority that the nodes trust. `Token`: with a token from tokensSecretName, or with a certificate.
+    /// Changing it restarts the nodes.
     #[serde(default)]
     pub client_auth: ClientAuth,
-    /// With clientAuth `Token`: the Secret of this namespace with the keys `read` (tokens that read), `client` (that read and
-    /// write), `admin` (that change the ring and make buckets, too) and `metrics` (that read metrics and nothing else), any of
-    /// which may be missing; one token a line. A key may go on with whose they are: `client.shop`. Tokens that are added or
-    /// removed count without a restart.
+    /// With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
+    /// rights, and each is optional: `read`, `client` (read and write), `admin` (also change the ring and create
+    /// buckets) and `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can
+    /// add and remove tokens without a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tokens_secret_name: Option<String>,
-    /// With mode `OperatorCA`: days for which a node's certificate is valid; it is renewed, without a restart, when two
-    /// thirds of them are over. 2 to 3650, default 90: nodes then restart well with the operator down for 30 days.
+    /// With mode `OperatorCA`: how many days a node's certificate is valid. It is renewed after two thirds of that
+    /// time, without a restart. 2 to 3650, default 90. With the default, nodes can still restart after the operator has
+    /// been down for 30 days.
     #[serde(default = "ninety")]
     #[schemars(range(min = 2, max = 3650))]
     pub certificate_days: u32,
-    /// With mode `OperatorCA`: days for which the certificate authority is valid; it is renewed, without a restart and in
-    /// steps, when two thirds of them are over. 4 to 36500, at least twice certificateDays, default 3650.
+    /// With mode `OperatorCA`: how many days the certificate authority is valid. The operator replaces it after two
+    /// thirds of that time, in steps and without a restart. 4 to 36500, at least twice certificateDays, default 3650.
     #[serde(default = "ten_years")]
     #[schemars(range(min = 4, max = 36500))]
     pub ca_days: u32,
-    /// With mode `OperatorCA`: clients that get a certificate, up to 64. The operator writes it into the Secret
-    /// CLUSTER-client-NAME, with its key, the authorities of the nodes and the endpoint, and renews it when two thirds of
-    /// certificateDays are over. The Secret goes when the client is taken out; copies of the certificate are good until they end.
+    /// With mode `OperatorCA`: clients that get a certificate, up to 64. The operator writes the certificate, its key,
+    /// the nodes' authorities and the endpoint into the Secret CLUSTER-client-NAME. It renews the certificate after two
+    /// thirds of certificateDays. If you remove a client, the operator deletes its Secret. Copies of the certificate
+    /// stay valid until they expire.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -91,16 +93,16 @@ pub enum TlsMode {
     /// From an authority of the operator's, one for each cluster.
     #[default]
     OperatorCA,
-    /// From a Secret that somebody else keeps.
+    /// From a Secret that the user manages.
     Secret,
     /// There are none. (Not called `Off`: YAML reads that as false.)
     Plaintext,
 }
 
-/// What a client has to show.
+/// How clients authenticate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub enum ClientAuth {
-    /// Nothing.
+    /// They do not.
     #[default]
     None,
     /// A certificate.

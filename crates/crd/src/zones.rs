@@ -1,27 +1,28 @@
-//! Where the nodes stand.
+//! The zones in which the nodes run.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{ZoneStorage, rules};
 
-/// A zone: its nodes fail together, so a key's replicas stand in different ones. It has a StatefulSet of its own.
+/// A zone is a group of nodes that may fail together, so a key's replicas are in different zones. Each zone has a
+/// StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::ZONE_NAME)]
 pub struct Zone {
     /// The zone's name, which is part of its pods' names: 1 to 23 characters a-z, 0-9 and -, no - at either end.
-    /// A zone that is called differently is another zone: the old one's nodes leave, the new one's join.
+    /// Renaming a zone replaces it: the old zone's nodes leave, and the new zone's nodes join.
     #[schemars(length(min = 1, max = 23))]
     pub name: String,
-    /// What the label `topology.kubernetes.io/zone` of the zone's Kubernetes nodes says; its pods run on those only.
-    /// Default: the zone's name. Empty: its pods run on any Kubernetes node, which is for development, where zones are
-    /// only played. Fixed once the zone is there, since its volumes are.
+    /// The zone's pods run only on Kubernetes nodes whose label `topology.kubernetes.io/zone` has this value. Default:
+    /// the zone's name. If it is empty, they run on any Kubernetes node, which simulates zones for development. Fixed
+    /// once the zone exists, because volumes cannot move.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub node_label_value: Option<String>,
-    /// The share of the load that each node of this zone takes, against those of other zones: one with 2 holds twice as
-    /// much as one with 1. 1 to 1000, default 1. When it changes, data moves until the load is as wanted.
+    /// The relative load of each node in this zone. A node with weight 2 holds twice as much as a node with weight 1.
+    /// The range is 1 to 1000, default 1. Changing it moves data until the load matches the weights.
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 1000))]
     pub weight: u32,
@@ -35,12 +36,12 @@ fn one() -> u32 {
 }
 
 impl Zone {
-    /// A zone of this name, and nothing special about it.
+    /// A zone with this name and default settings.
     pub fn named(name: impl Into<String>) -> Self {
         Self { name: name.into(), node_label_value: None, weight: one(), storage: None }
     }
 
-    /// What the label of its Kubernetes nodes says; nothing: any of them will do.
+    /// The zone label of its Kubernetes nodes. `None` means any Kubernetes node.
     pub fn label_value(&self) -> Option<&str> {
         let value = self.node_label_value.as_deref().unwrap_or(&self.name);
         (!value.is_empty()).then_some(value)

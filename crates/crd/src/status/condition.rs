@@ -1,4 +1,4 @@
-//! The conditions: words that scripts compare, so they are never called otherwise. (The reasons are the planner's.)
+//! The types of conditions. Scripts compare them, so they are never renamed. The planner defines the reasons.
 
 use std::fmt;
 

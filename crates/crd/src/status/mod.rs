@@ -1,5 +1,5 @@
-//! What the operator says of a cluster. Figures that change all the time are metrics; here is what a person looks for, as
-//! coarse as it can be, so that a settled cluster's status is never written.
+//! The status of a cluster. Its figures are coarse, so that the operator never has to write the status of a settled
+//! cluster. Figures that change all the time are metrics.
 
 mod condition;
 mod node;
@@ -18,66 +18,67 @@ pub use plan::{PlanStatus, PlannedStep, StepState};
 pub use ring::{RingChange, RingStatus};
 pub use tls::{CertificateAuthorityStatus, RotationPhase, TlsStatus};
 
-/// What is. Written by the operator alone; nothing in it is needed to go on, all of it can be found again.
+/// The observed state of the cluster. Only the operator writes it. The operator does not depend on it, and can rebuild
+/// all of it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DynamoClusterStatus {
-    /// The generation of the spec that the rest is about. Lower than metadata.generation: the operator has not seen the
-    /// latest change yet.
+    /// The generation of the spec that this status describes. If it is lower than metadata.generation, the operator has
+    /// not seen the latest change yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// What goes on, in one word: "settled", or the reason of the condition or wait that summary has as a sentence.
+    /// The state in one word: "settled", or the reason of the condition or wait that summary describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub reason: Option<String>,
-    /// What goes on and what it waits for, in one line; "settled" when there is nothing to do.
+    /// What the operator does and waits for, in one line. It is "settled" when there is nothing to do.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 256))]
     pub summary: String,
     /// `Available`: every key can be read and written. `Progressing`: something is being changed. `Degraded`: something
-    /// needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`: every
-    /// key is on all its replicas, no hints wait and no disk is being filled.
+    /// needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
+    /// every key is on all its replicas, no hints wait and no disk is being filled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
-    /// How many nodes' pods there are.
+    /// The number of node pods.
     #[serde(default)]
     pub replicas: u32,
     /// How many of the nodes serve.
     #[serde(default)]
     pub ready_replicas: u32,
-    /// Which pods are nodes of this cluster, for autoscalers.
+    /// The label selector of the node pods, for autoscalers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 512))]
     pub selector: String,
-    /// The release that all nodes run; while they are being changed, the one that all had before.
+    /// The release that all nodes run. During an upgrade, it is the previous release.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub version: Option<String>,
-    /// The image that all nodes run; while they are being changed, the one that all had before.
+    /// The image that all nodes run. During an upgrade, it is the previous image.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub image: Option<String>,
-    /// Names what the nodes' pods are made of: another one when the image, the configuration or anything else changes that
-    /// restarts them.
+    /// The name of the pod template. It changes with the image, the configuration, and anything else that restarts the
+    /// nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub template: Option<String>,
-    /// What the nodes call their cluster, so that nodes and disks of two clusters are never mixed.
+    /// The cluster name that the nodes use. It keeps the nodes and disks of two clusters apart.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub cluster_name: Option<String>,
-    /// The load of the most loaded node in parts of the mean, such as 1.04: 1.00 is perfect.
+    /// The load of the most loaded node divided by the mean, such as 1.04. A perfect balance is 1.00.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub balance: Option<String>,
-    /// The installation of the operator that tends this cluster: its namespace and the name of its Lease. Another one
-    /// that watches this namespace steps back.
+    /// The operator installation that manages this cluster: its namespace and the name of its Lease. Other
+    /// installations leave the cluster alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub operator: Option<String>,
-    /// The size that all volumes have by now. While they grow, or can't, storage.size may be set back to it.
+    /// The size that all volumes have reached. You may set storage.size back to it while volumes grow or fail to grow.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub volume_size: Option<String>,
@@ -100,7 +101,7 @@ pub struct DynamoClusterStatus {
     /// Certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
-    /// Buckets of the spec that are there, by name.
+    /// The names of the spec's buckets that exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Set)]
@@ -114,7 +115,7 @@ pub struct ZoneStatus {
     /// Its name.
     #[schemars(length(max = 63))]
     pub name: String,
-    /// What the label topology.kubernetes.io/zone of its Kubernetes nodes says.
+    /// The value of the label topology.kubernetes.io/zone on its Kubernetes nodes.
     #[schemars(length(max = 63))]
     pub node_label_value: String,
     /// How many nodes are wanted in it.
@@ -124,7 +125,7 @@ pub struct ZoneStatus {
 }
 
 impl DynamoClusterStatus {
-    /// What is said of this kind, if anything is.
+    /// The condition of this kind, if the status has one.
     pub fn condition(&self, kind: ConditionKind) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.type_ == kind.as_str())
     }

@@ -1,4 +1,4 @@
-//! What is said of each node.
+//! The status of each node.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeStatus {
-    /// Its name, which is its pod's.
+    /// The name of the node and of its pod.
     #[schemars(length(max = 63))]
     pub name: String,
-    /// Its id in the ring, a UUID. It is made of the cluster's name and its own, and stays the same when it gets another disk.
+    /// Its id in the ring, a UUID derived from the names of the cluster and the node. A new disk does not change it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub id: Option<String>,
@@ -21,23 +21,23 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub kubernetes_node: Option<String>,
-    /// `Starting`, `Joining`, `Serving`, `Suspect` (some do not reach it), `Down`, `Leaving` or `Left`.
+    /// `Starting`, `Joining`, `Serving`, `Suspect` (some nodes do not reach it), `Down`, `Leaving` or `Left`.
     pub state: NodeState,
     /// How many tokens it has in the ring, one for each partition that it owns.
     #[serde(default)]
     pub tokens: u32,
-    /// The start of its disk that it is at: it never goes back.
+    /// The incarnation of its disk. This number never decreases.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = 9_007_199_254_740_991u64))]
     pub incarnation: Option<u64>,
-    /// About how many hints it holds for others: rounded up to a power of ten. 0 when there are none.
+    /// How many hints it holds for other nodes, rounded up to a power of ten. 0 when there are none.
     #[serde(default)]
     #[schemars(range(max = 9_007_199_254_740_991u64))]
     pub hints_about: u64,
     /// Copies of partitions that it is receiving.
     #[serde(default)]
     pub receiving: u32,
-    /// `Ok`, `Full` (it refuses writes and goes on reading) or `Failing`.
+    /// `Ok`, `Full` (the node refuses writes and still serves reads) or `Failing`.
     #[serde(default)]
     pub disk: DiskState,
     /// How full its volume is, in steps of five percent.
@@ -59,9 +59,9 @@ pub enum NodeState {
     Joining,
     /// It serves.
     Serving,
-    /// Some do not reach it.
+    /// Some nodes do not reach it.
     Suspect,
-    /// Nobody reaches it.
+    /// No node reaches it.
     Down,
     /// It hands over what it has.
     Leaving,
@@ -69,7 +69,7 @@ pub enum NodeState {
     Left,
 }
 
-/// What a node says of its volume.
+/// The state of a volume, as its node reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub enum DiskState {
     /// It reads and writes.
@@ -82,7 +82,7 @@ pub enum DiskState {
 }
 
 impl NodeStatus {
-    /// A number of hints as coarse as the status has it.
+    /// Rounds a number of hints for the status.
     pub fn about(hints: u64) -> u64 {
         let mut power = 1u64;
         while power < hints {

@@ -3,11 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The steps that lead from what is to what is wanted. Empty: there is nothing to do.
+/// The steps from the observed state to the desired one. It is empty if there is nothing to do.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanStatus {
-    /// In the order in which they are taken, the first 32 of them.
+    /// The first 32 steps, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub steps: Vec<PlannedStep>,
@@ -20,7 +20,7 @@ pub struct PlannedStep {
     /// What is done, such as "join shop-a-1, shop-b-1".
     #[schemars(length(max = 512))]
     pub what: String,
-    /// `UnderWay`, `Blocked` (waitsFor says by what) or `Later`.
+    /// `UnderWay`, `Blocked` (waitsFor says why) or `Later`.
     pub state: StepState,
     /// What it waits for, a sentence each, up to 8.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,9 +1,9 @@
-//! What is said of the ring.
+//! The status of the ring.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The ring, as a majority of its members has it.
+/// The ring, as a majority of its members confirms it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RingStatus {
@@ -31,7 +31,7 @@ pub struct RingChange {
     pub steps: u32,
     /// How many of them are done.
     pub steps_done: u32,
-    /// Why it does not go on, a sentence each, up to 8.
+    /// Up to 8 sentences that say what blocks the change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(max = 512)))]
     pub waits_for: Vec<String>,

@@ -1,4 +1,4 @@
-//! What is said of certificates.
+//! The status of the certificates.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -9,20 +9,20 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsStatus {
-    /// `Settled`; or, while the authority changes: `Trusting` (nodes learn to trust the new one beside the old),
-    /// `Issuing` (nodes get certificates of the new one) or `Retiring` (nodes learn to trust the new one alone). A phase ends
-    /// when every node has said that it has loaded what is new.
+    /// `Settled`, or the phase of a change of the authority. `Trusting`: nodes add the new authority to those they
+    /// trust. `Issuing`: nodes get certificates from it. `Retiring`: nodes stop trusting the old one. A phase ends when
+    /// every node has confirmed that it has loaded the new files.
     pub phase: RotationPhase,
-    /// The URI that a certificate which all nodes share has among its names (tls.mode `Secret`).
+    /// With tls.mode `Secret`: the URI that the nodes' shared certificate must have among its names.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub nodes_uri: Option<String>,
-    /// The authorities that nodes trust: one, or two while one follows the other.
+    /// The authorities that nodes trust: one, or two during a rotation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["fingerprint".into()]))]
     pub authorities: Vec<CertificateAuthorityStatus>,
-    /// When the first certificate of a node ends.
+    /// The earliest time at which a node's certificate expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end_at: Option<Time>,
     /// Nodes that have not loaded what the phase needs, up to 32.
@@ -38,7 +38,7 @@ pub struct CertificateAuthorityStatus {
     /// The SHA-256 of its certificate, in hexadecimal.
     #[schemars(length(max = 64))]
     pub fingerprint: String,
-    /// When it ends.
+    /// When it expires.
     pub ends_at: Time,
 }
 

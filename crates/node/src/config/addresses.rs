@@ -19,7 +19,7 @@ fn is_wildcard(address: &str) -> bool {
     !address.is_empty() && host_of(address).is_none()
 }
 
-/// `address`, with this host where its own stands for all addresses.
+/// Replaces a wildcard host in `address` with `host`.
 fn with_host(address: &str, host: Option<&str>) -> Option<String> {
     if !is_wildcard(address) {
         return Some(address.to_owned());
@@ -28,22 +28,22 @@ fn with_host(address: &str, host: Option<&str>) -> Option<String> {
     host.map(|host| format!("{host}:{port}"))
 }
 
-/// Whether others can be told what is listened on: not every address of this machine, and no port that is yet unknown.
+/// Whether a listen address can be advertised: its host is no wildcard, and its port is known.
 pub(super) fn is_reachable(listen: &str) -> bool {
     let port = listen.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     host_of(listen).is_some() && port.is_some_and(|port| port > 0)
 }
 
 impl MemberConfig {
-    /// Where clients are told to connect; empty if that is not known.
+    /// The address that is advertised to clients. It is empty if unknown.
     pub fn told_to_clients(&self) -> String {
         with_host(&self.client_address, host_of(&self.address)).unwrap_or_default()
     }
 }
 
 impl Config {
-    /// This node, whether `cluster.members` names it or not. Its own keys fill what the list does not say. Its
-    /// addresses are what others are told; that for clients is empty if no host is known.
+    /// This node as a member, whether `cluster.members` lists it or not. The section `node` fills in what the list
+    /// lacks. The addresses are the advertised ones. The client address is empty if no host is known.
     pub fn this_node(&self) -> MemberConfig {
         let (mut this, node) = (self.as_configured(), &self.node);
         let founder = self.me().map_or("", |me| &me.address);
@@ -78,7 +78,7 @@ impl Config {
         this
     }
 
-    /// What others are told in place of an address that stands for all of a machine's: a sentence each, for the log.
+    /// One sentence for the log about each wildcard address, with what is advertised instead.
     pub fn addresses_replaced(&self) -> Vec<String> {
         let (given, told) = (self.as_configured(), self.this_node());
         let mut said = Vec::new();

@@ -1,4 +1,4 @@
-//! What a configuration that could be read must hold so that a node can work with it.
+//! Validates a parsed configuration.
 
 use std::{fmt, ops::RangeInclusive};
 
@@ -7,17 +7,17 @@ use dynamo_ring::{Member, PartitionCount, Ring, RingError};
 use super::{ClusterConfig, Config, ConfigError, HIDDEN};
 use crate::telemetry::log;
 
-/// A day: what waits longer than that waits for ever.
+/// The longest timeout or interval: one day.
 const MS: u64 = 24 * 3600 * 1000;
 /// A pebibyte in MiB.
 const MIB: u64 = 1 << 30;
 /// More than the file descriptors and memory of one machine give.
 const MANY: u64 = 1_000_000;
-/// The ring takes no greater one.
+/// The greatest weight that the ring accepts.
 const WEIGHT_MAX: u64 = 1_000_000;
 
-/// A life is a time in milliseconds; one above it has to be left, and names that are given to one start alone begin at
-/// twice as much.
+/// The greatest incarnation, which is a time in milliseconds. It leaves room for a next one. Temporary incarnations
+/// begin at twice this value.
 const LIFE_MAX: u64 = 1 << 62;
 
 /// Something wrong with one key.
@@ -53,7 +53,7 @@ impl Problems {
 }
 
 impl Config {
-    /// All that is wrong with it.
+    /// Finds all problems of the configuration.
     ///
     /// # Errors
     /// One sentence for each problem.
@@ -182,7 +182,7 @@ impl Config {
         self.check_identity(found);
         if let Err(error) = self.first_ring() {
             let (key, text) = match &error {
-                // Said by its bounds already.
+                // The check of the bounds has reported this already.
                 RingError::Replicas(_) => return,
                 RingError::PartitionCount(_) => ("cluster.partitions", "a power of two".to_owned()),
                 RingError::NoMembers => ("cluster.members", "name the members of the first ring".to_owned()),
@@ -195,7 +195,7 @@ impl Config {
     /// The ring at epoch 1: every node works out the same one.
     ///
     /// # Errors
-    /// Members, N or Q that make no ring.
+    /// No ring can be built from the members, N and Q.
     pub fn first_ring(&self) -> Result<Ring, RingError> {
         let ClusterConfig { members, replication, partitions, .. } = &self.cluster;
         let partitions = PartitionCount::try_from(*partitions)?;
@@ -209,8 +209,8 @@ impl Config {
     }
 }
 
-/// `host:port`, the host a name, an IPv4 address or an IPv6 address in brackets. Names are resolved when they are used:
-/// a name server that is away is no fault of the configuration.
+/// Whether this is `host:port`, with a name, an IPv4 address, or an IPv6 address in brackets. It resolves no names,
+/// because a DNS outage is not an error of the configuration.
 fn is_host_and_port(address: &str) -> bool {
     if address.parse::<std::net::SocketAddr>().is_ok() {
         return true;

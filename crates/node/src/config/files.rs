@@ -1,4 +1,4 @@
-//! The configuration's file as people save it, and the paths in it as people write them.
+//! Reads the configuration file in common encodings, and expands `~` in its paths.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use super::Config;
 /// The text of a configuration file: UTF-8 or UTF-16, with or without a byte order mark.
 ///
 /// # Errors
-/// It can't be read, or is no text: with its name.
+/// The file can't be read or is not text. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
     let failed = |why: String| format!("the configuration file {} can't be read: {why}", path.display());
     let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
@@ -18,8 +18,8 @@ pub fn read(path: &Path) -> Result<String, String> {
 }
 
 impl Config {
-    /// Takes a `~` that begins a path for the user's home folder, as a shell does. Where there is a folder of that
-    /// name, it is used: earlier versions made it. Says each time what was taken, in a sentence for the log.
+    /// Expands a leading `~` in paths to the home folder, as a shell does. An existing folder named `~` takes
+    /// precedence, because earlier versions created one. Returns a sentence for the log about each such path.
     pub fn expand_home(&mut self, home: Option<&Path>) -> Vec<String> {
         let tls = &mut self.tls;
         let optional = [
@@ -36,7 +36,7 @@ impl Config {
     }
 }
 
-/// What was taken; nothing if the path does not begin with `~`.
+/// Expands one path and describes the result. Returns `None` if the path does not begin with `~`.
 fn expand(path: &mut PathBuf, home: Option<&Path>) -> Option<String> {
     let given = path.display().to_string();
     let rest = path.strip_prefix("~").ok()?;

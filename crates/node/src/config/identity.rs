@@ -1,9 +1,9 @@
-//! Which node this is: a member of the first ring, or one that came later and joins the ring as it is by then (§4.9).
+//! Determines whether this node is a member of the first ring, or joins later (§4.9).
 
 use super::{Config, MemberConfig, addresses::is_reachable, check::Problems};
 
 impl Config {
-    /// What `cluster.members` says of this node; nothing of one that came later.
+    /// This node's entry in `cluster.members`. A node that joins later has none.
     pub fn me(&self) -> Option<&MemberConfig> {
         self.cluster.members.iter().find(|member| member.name == self.node.name)
     }
@@ -26,7 +26,7 @@ impl Config {
         found.demand(node.weight == 1 || node.weight == me.weight, "node.weight", weight);
     }
 
-    /// A misspelt name is no newcomer's, in all likelihood, so the members are named before anything else is asked for.
+    /// An unknown name is probably a typo, so the error lists the members before it asks for a new node's keys.
     fn check_newcomer(&self, found: &mut Problems) {
         let node = &self.node;
         let members = self.cluster.members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");

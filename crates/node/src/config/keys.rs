@@ -1,10 +1,10 @@
-//! All keys by name, and which of them somebody meant who wrote another.
+//! Lists all configuration keys, and suggests the right one for a misspelt key.
 
 use serde_yaml::Value;
 
 use super::Config;
 
-/// Longer words are no misspelt key, and comparing them costs the square of their length.
+/// Longer words get no suggestion, because a comparison takes quadratic time.
 const WORD_MAX: usize = 64;
 
 /// Every `section.key` with its default, in the order of the structures.
@@ -22,10 +22,10 @@ pub(super) fn all() -> Vec<(String, Value)> {
     all
 }
 
-/// The section and the key's name in it, of a key that there is.
+/// Splits a known key into its section and its name.
 ///
 /// # Errors
-/// What is wrong with it otherwise, and which one was probably meant.
+/// The key is unknown. The error suggests a similar one.
 pub(super) fn split(key: &str) -> Result<(&str, &str), String> {
     let all: Vec<String> = all().into_iter().map(|(key, _)| key).collect();
     match key.split_once('.') {
@@ -46,7 +46,7 @@ pub(super) fn split(key: &str) -> Result<(&str, &str), String> {
     }
 }
 
-/// What was probably meant, when the parser's error is about an unknown word and lists the known ones.
+/// A suggestion for a parser error that names an unknown word and lists the known ones.
 pub(super) fn hint(error: &str) -> Option<String> {
     let (_, after) = ["unknown field `", "unknown variant `"].iter().find_map(|start| error.split_once(start))?;
     let (word, expected) = after.split_once('`')?;
@@ -60,7 +60,7 @@ pub(super) fn hint(error: &str) -> Option<String> {
     Some(format!("did you mean `{name}` in the section `{section}`?"))
 }
 
-/// The known word that differs least, if it differs by no more than a slip of the fingers.
+/// The most similar known word, if the difference is small enough for a typo.
 pub(super) fn nearest(word: &str, known: &[String]) -> Option<String> {
     if word.len() > WORD_MAX {
         return None;
@@ -71,7 +71,7 @@ pub(super) fn nearest(word: &str, known: &[String]) -> Option<String> {
     (distance <= 1 + nearest.len().min(word.len()) / 5).then(|| nearest.clone())
 }
 
-/// A key that is there, only elsewhere: `node.replication` is `cluster.replication`.
+/// Finds a key of the same name in another section, such as `cluster.replication` for `node.replication`.
 fn of_another_section(key: &str, all: &[String]) -> Option<String> {
     let name = key.rsplit('.').next()?;
     all.iter().find(|known| known.split_once('.').is_some_and(|(_, known)| known == name)).cloned()

@@ -1,4 +1,4 @@
-//! Putting the sources together, each over the one before, every wrong value blamed on its source.
+//! Merges the sources of the configuration. Later sources override earlier ones, and each error names its source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ pub const ENV_PREFIX: &str = "DYNAMO_NODE__";
 /// The key whose value is shown nowhere.
 const SECRET: &str = "cluster.secret";
 
-/// A value for one key as somebody typed it, and where.
+/// A value for one key as the user typed it, with its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// What is blamed: the flag or the variable.
+    /// The flag or variable, for error messages.
     pub source: String,
     /// `section.key`
     pub key: String,
-    /// Taken as it is where the key is a text; read as YAML otherwise.
+    /// Used literally if the key is a string, and parsed as YAML otherwise.
     pub value: String,
 }
 
@@ -36,8 +36,8 @@ impl Setting {
         }
     }
 
-    /// An empty variable is one that is not set, as templates and `NAME= command` mean it. An optional key is left out
-    /// with it, whatever the file says.
+    /// An empty variable counts as not set, as templates and `NAME= command` intend. For an optional key, it also
+    /// clears the value from the file.
     fn from_variable(name: &str, value: &str) -> Option<Self> {
         let key = name.strip_prefix(ENV_PREFIX)?.to_lowercase().replace("__", ".");
         let is_optional = |key| keys::split(key).is_ok_and(|(section, name)| fits(section, name, &Value::Null).is_ok());
@@ -46,17 +46,18 @@ impl Setting {
     }
 }
 
-/// Reads the configuration from its sources. `file`: its name (for messages) and text; `env`: all variables, those of
-/// other programs too; `flags`: in order, the last of a key wins.
+/// Reads the configuration from its sources. `file` is the file's name, for messages, and its text. `env` has all
+/// variables, including those of other programs. Of several `flags` for one key, the last wins.
 ///
 /// # Errors
-/// What is wrong with the first source that can't be read; else all that [`Config::check`] finds, with its sources.
+/// The error of the first source that can't be read. Otherwise all problems that [`Config::check`] finds, with their
+/// sources.
 pub fn load(
     file: Option<(&str, &str)>,
     env: impl IntoIterator<Item = (String, String)>,
     flags: &[Setting],
 ) -> Result<Config, ConfigError> {
-    // In the order of names, so that the same environment always gives the same.
+    // Sorted by name, so that the same environment always gives the same result.
     let variables: BTreeSet<_> = env.into_iter().collect();
     let variables = variables.iter().filter_map(|(name, value)| Setting::from_variable(name, value));
     let from_file = match file {
@@ -83,7 +84,7 @@ fn read_file(name: &str, text: &str) -> Result<Config, ConfigError> {
     serde_yaml::from_str(text).map_err(|error| {
         let told = error.to_string();
         let (key, _) = told.split_once(": ").unwrap_or_default();
-        // The parser leaves out the place where it is the first one.
+        // The parser omits the position if it is the start of the file.
         let place = error.location().filter(|_| !told.contains(" at line "));
         let place = place.map(|place| format!(" at line {} column {}", place.line(), place.column()));
         let unseen = unseen(text).unwrap_or_default();
@@ -91,7 +92,8 @@ fn read_file(name: &str, text: &str) -> Result<Config, ConfigError> {
     })
 }
 
-/// What can't be seen in an editor, and is no blank in YAML: the parser's words do not speak of it.
+/// Finds characters that look like spaces in an editor but are not spaces in YAML. The parser's errors do not name
+/// them.
 fn unseen(text: &str) -> Option<String> {
     let kinds =
         [('\t', "begins with a tab: indent with blanks"), ('\u{a0}', "has a non-breaking space: write a blank")];
@@ -103,7 +105,7 @@ fn unseen(text: &str) -> Option<String> {
     found.map(|(line, advice)| format!("; line {line} {advice}"))
 }
 
-/// Where what differs from the defaults came from, when all of it came from the file.
+/// Records the file as the source of each value that differs from its default.
 fn origins(merged: &Value, file: Option<&str>) -> BTreeMap<String, String> {
     let Some(file) = file else { return BTreeMap::new() };
     let differing = keys::all().into_iter().filter(|(key, default)| value_of(merged, key) != Some(default));
@@ -115,7 +117,7 @@ fn value_of<'a>(merged: &'a Value, key: &str) -> Option<&'a Value> {
     merged.get(section)?.get(name)
 }
 
-/// The problem with the value and where it is from; a default needs neither.
+/// Adds the value and its source to a problem, unless the value is a default.
 fn blame(problem: &Problem, merged: &Value, origins: &BTreeMap<String, String>) -> String {
     let Some(origin) = origins.get(problem.key) else { return problem.to_string() };
     match value_of(merged, problem.key) {
@@ -133,14 +135,14 @@ fn set(merged: &mut Value, setting: &Setting) -> Result<(), String> {
     Ok(())
 }
 
-/// A value as text. The key's type decides, not the look of the value: the node named 7 is named "7". So it is taken
-/// as it is where the key takes any text, and read as YAML otherwise, for numbers and lists.
+/// Parses a value by the type of its key, so that a node named 7 gets the string "7". Strings are used literally.
+/// Numbers and lists are parsed as YAML.
 fn read_value(section: &str, name: &str, text: &str) -> Result<Value, String> {
-    // Nothing: an optional key is not given, which is what an empty variable of a template means.
+    // An empty text clears an optional key, as an empty variable of a template intends.
     if text.is_empty() && fits(section, name, &Value::Null).is_ok() {
         return Ok(Value::Null);
     }
-    // Line ends come with what was read from a file, such as a mounted secret.
+    // Values from files, such as a mounted secret, often end with a newline.
     let verbatim = Value::String(text.trim_end_matches(['\r', '\n']).to_owned());
     if fits(section, name, &verbatim).is_ok() {
         return Ok(verbatim);
@@ -159,12 +161,12 @@ fn fits(section: &str, name: &str, value: &Value) -> Result<(), String> {
     }
 }
 
-/// The text that stands where something else is expected.
+/// The unexpected text that a parser error quotes.
 fn quoted(error: &str) -> Option<&str> {
     Some(error.split_once("invalid type: string \"")?.1.split_once('"')?.0)
 }
 
-/// The parser's error in the reader's words, and what was probably meant.
+/// Rewords a parser error for users, and adds a suggestion.
 fn explain(key: &str, error: &str, place: &str) -> String {
     let mut told = error.to_owned();
     for (_, _, bounds) in Config::default().numbers().into_iter().filter(|(bounded, ..)| *bounded == key) {

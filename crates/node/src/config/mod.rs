@@ -1,10 +1,11 @@
 //! The node's configuration: defaults, then a YAML file, then the environment, then flags.
 //!
-//! Every key can be given in each of the three: `storage: {durability: interval}` in the file is
+//! Each source can set every key. `storage: {durability: interval}` in the file is
 //! `DYNAMO_NODE__STORAGE__DURABILITY=interval` in the environment and `--set storage.durability=interval` as a flag.
-//! Unknown keys are refused in all of them. This is the one module that knows YAML: `load` puts the sources together,
-//! `check` says what can't be used, `identity` which node this is, `keys` knows all keys by name, `tls` is a section of
-//! its own.
+//! Unknown keys are refused in all of them.
+//!
+//! No other module of the node uses YAML. `load` merges the sources, and `check` validates the result. `identity`
+//! determines which node this is, `keys` lists all keys, and `tls` is the section of that name.
 
 mod addresses;
 mod check;
@@ -25,7 +26,7 @@ pub use load::{ENV_PREFIX, Setting, load};
 pub use sizes::Taken;
 pub use tls::{ClientAuth, TlsConfig, TlsMode};
 
-/// All of it. See `docs/operating/CONFIGURATION.md`, which is made from these comments' facts.
+/// The whole configuration. `docs/operating/CONFIGURATION.md` describes each key for users.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default, expecting = "sections such as `cluster:` and `node:`")]
 pub struct Config {
@@ -35,9 +36,9 @@ pub struct Config {
     pub node: NodeConfig,
     /// Its engine.
     pub storage: StorageConfig,
-    /// TLS, and who may ask what.
+    /// Encryption and authentication.
     pub tls: TlsConfig,
-    /// What clients may ask for.
+    /// Limits on client requests.
     pub limits: LimitsConfig,
     /// How long things may take.
     pub timeouts: TimeoutsConfig,
@@ -45,7 +46,7 @@ pub struct Config {
     pub gossip: GossipConfig,
     /// Hinted handoff.
     pub handoff: HandoffConfig,
-    /// What goes on behind the requests.
+    /// Background work.
     pub background: BackgroundConfig,
     /// Deleted keys.
     pub tombstones: TombstonesConfig,
@@ -59,15 +60,15 @@ pub struct Config {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct ClusterConfig {
-    /// Another one for each cluster: it is what tells their nodes and disks apart.
+    /// A unique name. It keeps the nodes and disks of different clusters apart.
     pub name: String,
-    /// Seals contexts, so that a forged one is refused. Without one it is made from the name: damage is still noticed.
+    /// The key that seals contexts against forgery. The default is derived from the name, and detects only damage.
     pub secret: Option<String>,
     /// N, home replicas of each key.
     pub replication: u8,
     /// Q, a power of two; fixed at creation.
     pub partitions: u32,
-    /// The members of the first ring; a node that joins later is none of them. Never changed once the cluster exists.
+    /// The members of the first ring, without nodes that join later. Never change it once the cluster exists.
     pub members: Vec<MemberConfig>,
     /// Addresses (host:port of peers' ports) to ask when no member answers.
     pub seeds: Vec<String>,
@@ -78,24 +79,24 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// The name that disks hold and that nodes' ids are made of: it never changes.
+    /// The name that disks store and that node ids are derived from. It never changes.
     pub fn founding_name(&self) -> &str {
         self.founded_as.as_deref().unwrap_or(&self.name)
     }
 
-    /// The id of a node that is called so.
+    /// The id of the node with this name.
     pub fn node_id(&self, name: &str) -> NodeId {
         NodeId::initial(self.founding_name(), name)
     }
 }
 
-/// A disk's life that left the cluster.
+/// An incarnation of a disk that left the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a life like {name: a, life: 1}")]
 pub struct Retired {
-    /// Which node's.
+    /// The name of the node.
     pub name: String,
-    /// The last one.
+    /// The last incarnation that left.
     pub life: u64,
 }
 
@@ -109,7 +110,7 @@ pub struct MemberConfig {
     pub zone: String,
     /// Where its peers reach it, host:port; a stable DNS name rather than an IP address.
     pub address: String,
-    /// Where clients reach it, until it says so itself.
+    /// Its address for clients, until it advertises one itself.
     #[serde(default)]
     pub client_address: String,
     /// Its share of the load.
@@ -127,9 +128,9 @@ fn one() -> u32 {
 pub struct NodeConfig {
     /// Its name in the cluster.
     pub name: String,
-    /// Its zone; must be what the members list says, if that names this node.
+    /// Its zone. If `cluster.members` lists this node, the two must agree.
     pub zone: String,
-    /// Its share of the load when it joins; the members list says it of those that it names.
+    /// Its share of the load when it joins. The first members get theirs from `cluster.members`.
     pub weight: u32,
     /// Where its data and identity are.
     pub data_dir: PathBuf,
@@ -139,13 +140,13 @@ pub struct NodeConfig {
     pub peer_listen: String,
     /// For /metrics, /healthz and /readyz, host:port.
     pub http_listen: String,
-    /// What clients are told; default: the members list's, or `client_listen`, with the host of this node's address for
-    /// peers where that is `[::]` or `0.0.0.0`.
+    /// The address advertised to clients. Default: the one in `cluster.members`, or else `client_listen`. The host of
+    /// the peer address replaces `[::]` or `0.0.0.0`.
     pub advertise_client: Option<String>,
-    /// What peers are told; default: the members list's, or `peer_listen` of a node that the list does not name.
+    /// The address advertised to peers. Default: the one in `cluster.members`, or else `peer_listen`.
     pub advertise_peer: Option<String>,
-    /// The last life of this node's disk that left the cluster: one that is it or older is emptied at the start. 0:
-    /// none.
+    /// The last incarnation of this node's disk that left the cluster, or 0. At its start, the node empties a disk of
+    /// this or an older incarnation.
     pub retired: u64,
 }
 
@@ -165,9 +166,9 @@ pub enum EngineKind {
 pub enum DurabilityKind {
     /// W replicas have it on stable storage.
     Fsync,
-    /// One of them has, the others have it in their operating system's buffers.
+    /// One replica has it on stable storage, and the others in the operating system's buffers.
     OneFsync,
-    /// All have it in buffers; synced at an interval.
+    /// The replicas have it in buffers, which they sync at an interval.
     Interval,
 }
 
@@ -181,21 +182,21 @@ pub struct StorageConfig {
     pub durability: DurabilityKind,
     /// With `interval`: milliseconds between syncs.
     pub interval_ms: u64,
-    /// MiB of block cache; 0: by the memory limit.
+    /// MiB of block cache. 0 derives it from the memory limit.
     pub cache_mib: u64,
-    /// MiB of records kept in memory in front of the engine, as they were last read or written; 0: by the memory limit.
+    /// MiB of the record cache in front of the engine. 0 derives it from the memory limit.
     pub records_mib: u64,
-    /// MiB of one memtable; 0: by the memory limit.
+    /// MiB of one memtable. 0 derives it from the memory limit.
     pub memtable_mib: u64,
-    /// MiB that stay free: below, writes are refused and reads go on.
+    /// MiB to keep free. With less, the node refuses writes and still serves reads.
     pub reserve_mib: u64,
-    /// MiB of hints held for others; beyond, hints (and only hints) are refused.
+    /// MiB of hints for other nodes. Above that, the node refuses hints and still takes other writes.
     pub hints_max_mib: u64,
-    /// Threads that read; 0: by the processor limit.
+    /// The number of reading threads. 0 derives it from the processor limit.
     pub readers: usize,
 }
 
-/// What clients may ask for.
+/// Limits on client requests.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct LimitsConfig {
@@ -223,11 +224,11 @@ pub struct LimitsConfig {
 pub struct TimeoutsConfig {
     /// A request, in all.
     pub request_ms: u64,
-    /// One replica's answer, before another is asked beside it.
+    /// How long the coordinator waits for a replica before it also asks another node.
     pub replica_ms: u64,
     /// Connecting to a peer.
     pub connect_ms: u64,
-    /// A read's first answers, before one replica more is asked; 0: the observed p95.
+    /// How long a read waits before it asks one more replica. 0 uses the observed p95.
     pub hedge_ms: u64,
     /// Finishing requests at shutdown.
     pub drain_ms: u64,
@@ -239,8 +240,8 @@ pub struct TimeoutsConfig {
 pub struct GossipConfig {
     /// Milliseconds between rounds.
     pub interval_ms: u64,
-    /// Milliseconds of suspicion after which a silent peer counts as down. So long, five seconds at most, a node that
-    /// nobody answers at its start suspects itself, and takes no requests.
+    /// Milliseconds until a silent suspect counts as down. A starting node that no peer answers takes no requests for
+    /// the same time, but for five seconds at most.
     pub down_after_ms: u64,
 }
 
@@ -254,19 +255,19 @@ pub struct HandoffConfig {
     pub window: usize,
 }
 
-/// What goes on behind the requests: partitions on their way to a new home, anti-entropy.
+/// Background work: partition transfers and anti-entropy.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct BackgroundConfig {
-    /// Bytes per second, however the foreground fares.
+    /// Bytes per second at least, even if client requests are slow.
     pub rate_min_bytes_per_s: u64,
     /// Bytes per second, at most.
     pub rate_max_bytes_per_s: u64,
     /// The foreground's 99th percentile above which background work slows down, milliseconds.
     pub p99_target_ms: u64,
-    /// What that percentile may be, in percent of what it is while background work rests.
+    /// The acceptable 99th percentile, in percent of its value while background work rests.
     pub p99_bearable_percent: u64,
-    /// Milliseconds between questions to another home whether it has the same.
+    /// Milliseconds between anti-entropy checks with another home.
     pub compare_ms: u64,
 }
 
@@ -274,7 +275,7 @@ pub struct BackgroundConfig {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct TombstonesConfig {
-    /// Seconds between rounds of collecting them, at least; 0: they are never collected.
+    /// The least number of seconds between collection rounds. 0 turns collection off.
     pub collect_every_s: u64,
 }
 
@@ -302,7 +303,7 @@ pub enum LogFormat {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct RuntimeConfig {
-    /// Threads that serve requests; 0: as many as there are processors, or the limit leaves.
+    /// The number of threads that serve requests. 0 means one for each processor, within the processor limit.
     pub threads: usize,
 }
 
@@ -437,7 +438,7 @@ impl From<String> for ConfigError {
 const HIDDEN: &str = "(hidden)";
 
 impl Config {
-    /// The last life of this node's disk that left the cluster; 0: none.
+    /// The last incarnation of this node's disk that left the cluster, or 0.
     pub fn retired(&self) -> u64 {
         let shared = self.cluster.retired.iter().filter(|retired| retired.name == self.node.name);
         shared.map(|retired| retired.life).fold(self.node.retired, u64::max)

@@ -1,30 +1,29 @@
-//! What follows the limits of the process where nobody has set it: caches, memtables and threads.
+//! Derives the default sizes of caches, memtables and thread pools from the limits of the process.
 //!
-//! Without a limit below what the machine has nobody has said how much of it is this node's, and there may be other
-//! nodes beside it: then modest figures are taken.
+//! A node without limits may share its machine with other nodes, so it uses modest sizes.
 
 use super::Config;
 use crate::system::cgroup_limits::Machine;
 
-/// MiB of block cache, of records in memory, of one memtable, and threads that read, where no limit says otherwise.
+/// The defaults without limits: MiB of block cache, record cache and one memtable, and the number of reading threads.
 const CACHE_MIB: u64 = 16;
 const RECORDS_MIB: u64 = 128;
 const MEMTABLE_MIB: u64 = 16;
 const READERS: usize = 2;
 
-/// A key that was not set, and what was taken for it.
+/// A key that was not set, and the value chosen for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Taken {
     /// `section.key`
     pub key: &'static str,
-    /// What was taken.
+    /// The chosen value.
     pub value: u64,
     /// Why, in words.
     pub why: String,
 }
 
 impl Config {
-    /// Fills in what follows the limits (0 so far), and says what and why.
+    /// Derives the keys that are still 0 from the limits. Returns each value with its reason.
     pub fn fit(&mut self, machine: &Machine) -> Vec<Taken> {
         let mut taken = Vec::new();
         let mut take = |key, value: u64, why: String| {

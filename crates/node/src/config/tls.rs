@@ -1,4 +1,4 @@
-//! TLS: whether it is spoken, with which files, and who may ask what (docs/operating/SECURITY.md).
+//! The section `tls`: the mode, the files, and client authentication (docs/operating/SECURITY.md).
 
 use std::path::PathBuf;
 
@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use super::{Config, check::Problems};
 
-/// Whether TLS is spoken.
+/// Whether the node uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TlsMode {
-    /// By nobody: whoever reaches the ports reads and writes.
+    /// No TLS. Any client that reaches the ports can read and write.
     Plaintext,
-    /// By peers and clients alike; plaintext is refused.
+    /// TLS for peers and clients. The node refuses plaintext.
     Tls,
 }
 
-/// How a client shows who it is.
+/// How a client authenticates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientAuth {
-    /// It need not: whoever trusts the node's certificate reads and writes.
+    /// It does not. Any client can read and write.
     None,
     /// By a certificate for a client, an administrator or a node of this cluster.
     Certificate,
@@ -32,7 +32,7 @@ pub enum ClientAuth {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct TlsConfig {
-    /// Whether it is spoken. Who wants no protection has to say so.
+    /// Whether the node uses TLS. Plaintext has to be chosen explicitly.
     pub mode: Option<TlsMode>,
     /// PEM: this node's certificate and its chain.
     pub certificate_file: Option<PathBuf>,
@@ -40,17 +40,17 @@ pub struct TlsConfig {
     pub key_file: Option<PathBuf>,
     /// PEM: the authorities that are trusted, for peers and clients.
     pub trust_file: Option<PathBuf>,
-    /// How clients show who they are.
+    /// How clients authenticate.
     pub client_auth: ClientAuth,
     /// Files of tokens, one a line; each file's name begins with what they may do.
     pub tokens_dir: Option<PathBuf>,
     /// Where the node has its certificate signed, in place of the two files.
     pub signer_url: Option<String>,
-    /// PEM: the authorities that are trusted to be the signer's.
+    /// PEM: the authorities that the signer's certificate is verified against.
     pub signer_trust_file: Option<PathBuf>,
-    /// What proves to the signer which node this is.
+    /// The token with which this node authenticates to the signer.
     pub signer_token_file: Option<PathBuf>,
-    /// Between looks at the files, milliseconds.
+    /// Milliseconds between checks for changed files.
     pub reload_ms: u64,
 }
 
@@ -72,7 +72,7 @@ impl Default for TlsConfig {
 }
 
 impl TlsConfig {
-    /// The keys that name something, and whether they do.
+    /// The keys that name a path or URL, and whether each is set.
     fn given(&self) -> [(&'static str, bool); 7] {
         [
             ("tls.certificate_file", self.certificate_file.is_some()),
@@ -93,7 +93,7 @@ impl Config {
         found.demand(tls.mode.is_some(), "tls.mode", mode);
         let Some(mode) = tls.mode else { return };
         if mode == TlsMode::Plaintext {
-            // Who names files believes to be protected.
+            // A user who names TLS files expects protection.
             if let Some((key, _)) = tls.given().into_iter().find(|(_, given)| *given) {
                 let text = format!("is plaintext, and {key} is given: say tls here, or leave that out");
                 found.demand(false, "tls.mode", text);

@@ -1,6 +1,6 @@
-# Each key is one of the resource's spec (docs/operating/DYNAMOCLUSTER.md, kubectl explain dynamocluster.spec --recursive), with the
-# same default. What is not given here is not written, so what others set stays theirs: leave `replicas` out where
-# `kubectl scale` or an autoscaler decides, and an upgrade by helm does not fight it.
+# The keys and defaults are those of the resource's spec. See docs/operating/DYNAMOCLUSTER.md, or
+# `kubectl explain dynamocluster.spec --recursive`. The chart writes only the keys that you set. Leave `replicas` out if
+# `kubectl scale` or an autoscaler sets it, so that `helm upgrade` does not reset it.
 #
 #   replicas: 6
 #   zones: [{name: a}, {name: b}, {name: c}]
@@ -12,6 +12,6 @@
 
 # The resource's name. Default: the release's.
 nameOverride: ""
-# Of the resource.
+# Labels and annotations of the resource.
 labels: {}
 annotations: {}

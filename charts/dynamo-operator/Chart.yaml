@@ -4,7 +4,7 @@ description: Tends DynamoClusters, key-value stores that are always writable
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-# The resource's rules compare quantities, and evictions of pods that are not ready are asked for.
+# Needed for quantities in validation rules, and for the eviction policy of pods that are not ready.
 kubeVersion: ">=1.29.0-0"
 home: https://github.com/dynamo-k8s/dynamo
 sources:

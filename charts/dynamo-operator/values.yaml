@@ -1,4 +1,4 @@
-# How many operators run. One works; the others wait until its Lease is free. The nodes need none of them to serve.
+# How many operators run. One holds the Lease and works, and the others stand by. The nodes serve without any.
 replicas: 1
 
 # The operator's own image.
@@ -9,15 +9,15 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# What nodes run where a DynamoCluster names no image.
+# The nodes' image, if a DynamoCluster names none.
 nodeImage:
   repository: dynamo-k8s/node
-  # The release that a new DynamoCluster gets. Those that are there keep theirs. Default: the chart's appVersion.
+  # The release of new DynamoClusters. Existing ones keep theirs. Default: the chart's appVersion.
   version: ""
 
-# The namespaces whose DynamoClusters are tended, such as [shop, billing]. Empty: all of them. With namespaces named, the
-# operator has rights in these only; each DynamoCluster has to list its zones then, and machines that are gone for good
-# are not noticed, since Kubernetes nodes are not to be seen.
+# The namespaces that the operator manages, such as [shop, billing]. Empty means all. With a list, the operator has
+# rights only in these namespaces, and can't see Kubernetes nodes. Each DynamoCluster then has to list its zones, and
+# the operator does not notice machines that are gone for good.
 namespaces: []
 
 crds:
@@ -26,11 +26,11 @@ crds:
   install: true
 
 rbac:
-  # Makes the roles that the operator needs. Some are cluster-wide, so only a cluster admin can make them. false: the release
-  # makes none, an admin of its namespace can install it, and the notes say by which command a cluster admin makes them.
+  # Creates the operator's roles. Some are cluster-wide, so this needs a cluster admin. With false, an admin of the
+  # namespace can install the chart, and its notes show the command with which a cluster admin creates the roles.
   create: true
-  # Also the one right that no namespace can give: to have Kubernetes say whose token a node shows. Without it nodes get no
-  # certificates, so each DynamoCluster needs tls.mode Secret or Plaintext.
+  # Grants the cluster-wide right to verify the nodes' tokens. Without it nodes get no certificates, so each
+  # DynamoCluster needs tls.mode Secret or Plaintext.
   tokenReviews: true
 
 serviceAccount:
@@ -58,14 +58,14 @@ podDisruptionBudget:
 
 metrics:
   serviceMonitor:
-    # For the Prometheus operator. Where it is not installed, leave it out.
+    # Needs the Prometheus operator.
     create: false
     interval: 30s
     # Labels that your Prometheus selects by.
     labels: {}
   prometheusRule:
-    # Alerts (alerts/rules.yaml), for the Prometheus operator. Where it is not installed, leave it out. Those of the nodes need
-    # serviceMonitor: true in each DynamoCluster.
+    # Installs the alerts of alerts/rules.yaml. Needs the Prometheus operator. The alerts on nodes also need
+    # `serviceMonitor: true` in each DynamoCluster.
     create: false
     # Labels that your Prometheus selects by.
     labels: {}
@@ -82,7 +82,7 @@ metrics:
 networkPolicy:
   # Lets only nodes of clusters reach the port at which their certificates are signed.
   create: true
-  # Who reaches the HTTP port (health, metrics), as a NetworkPolicy's `from`. Empty: everybody.
+  # The sources that may reach the HTTP port (health, metrics), as a NetworkPolicy's `from`. Empty allows all.
   httpFrom: []
 
 # Annotations of the Service at which nodes have their certificates signed.
@@ -99,8 +99,9 @@ affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
 
-# The pod's security context. The defaults meet Pod Security "restricted". OpenShift chooses the user itself and refuses a
-# fixed one. Leave the user out there: --set podSecurityContext.runAsUser=null --set podSecurityContext.runAsGroup=null
+# The pod's security context. The defaults meet Pod Security "restricted". OpenShift chooses the user itself and refuses
+# a fixed one. Leave the user out there: --set podSecurityContext.runAsUser=null --set
+# podSecurityContext.runAsGroup=null
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -14,7 +14,7 @@ spec:
       securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: web
-          # The nodes' image, which has the command `dynamo`. In its place: your application's.
+          # The nodes' image has the command `dynamo`. Replace it with your application's image.
           image: dynamo-k8s/node:0.2.0
           command: [dynamo, put, greeting, hello]
           env:

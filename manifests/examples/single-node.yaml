@@ -1,4 +1,4 @@
-# One node, for development: no replicas, so its volume is all there is.
+# One node, for development. Its volume holds the only copy of the data.
 #
 #   kubectl apply -f manifests/examples/single-node.yaml
 apiVersion: dynamo-k8s.io/v1alpha1
@@ -9,12 +9,12 @@ spec:
   replicas: 1
   zones:
     - name: dev
-      # On any Kubernetes node, whether it says in which zone it is or not.
+      # Runs on any Kubernetes node, with or without a zone label.
       nodeLabelValue: ""
   replication:
     # Fixed when the cluster is created: this one stays without replicas, however many nodes it gets.
     factor: 1
-  # Sixteen nodes at most, ever, and less to do in the background.
+  # Few partitions mean less background work, and limit the cluster to 16 nodes for good.
   partitions: 16
   storage:
     size: 1Gi

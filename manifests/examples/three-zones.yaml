@@ -1,4 +1,4 @@
-# A node in each of three zones: two of the three replicas of each key answer for it, so a whole zone may go at any time.
+# One node in each of three zones. A request needs two of a key's three replicas, so a whole zone may fail.
 #
 #   kubectl apply -f manifests/examples/three-zones.yaml
 #   kubectl get dc shop -w
@@ -7,9 +7,9 @@ kind: DynamoCluster
 metadata:
   name: shop
 spec:
-  # The whole cluster's; kubectl scale dc/shop --replicas=6 adds one more to each zone, and moves the data.
+  # The total number of nodes. `kubectl scale dc/shop --replicas=6` adds one to each zone, and moves the data.
   replicas: 3
-  # As the label topology.kubernetes.io/zone of your Kubernetes nodes says. Leave zones out to take all that there are.
+  # Values of the label topology.kubernetes.io/zone on your Kubernetes nodes. Leave `zones` out to use all of them.
   zones:
     - name: a
     - name: b

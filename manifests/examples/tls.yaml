@@ -2,8 +2,8 @@
 #
 #   kubectl apply -f manifests/examples/tls.yaml
 #
-# The operator makes an authority for this cluster alone, issues each node a certificate, and renews all of them while the
-# nodes serve.
+# The operator makes an authority for this cluster alone, issues each node a certificate, and renews all of them while
+# the nodes serve.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -24,7 +24,7 @@ metadata:
 spec:
   replicas: 3
   tls:
-    # The default. `Secret` takes certificates that somebody else keeps, cert-manager for one.
+    # The default. `Secret` uses certificates that you manage, for example with cert-manager.
     mode: OperatorCA
     certificateDays: 90
     caDays: 3650

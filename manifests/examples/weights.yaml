@@ -22,7 +22,7 @@ spec:
       nodeLabelValue: eu-west-1c
   storage:
     size: 100Gi
-  # To plan the whole cluster's growth beyond 64 nodes, since it cannot be changed later.
+  # For growth beyond 64 nodes. It cannot be changed later.
   partitions: 1024
   # Background work slows down while 1 of 100 requests takes longer than this.
   slo:

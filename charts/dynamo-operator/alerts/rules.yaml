@@ -1,7 +1,7 @@
 # Prometheus rules. The chart makes a PrometheusRule of them (metrics.prometheusRule.create), and any
 # Prometheus reads this file as it is. docs/operating/SIGNALS.md says what to do about each alert.
 groups:
-  # Of the operator's metrics. Its gauges go away when they have not been set for five minutes.
+  # Alerts on the operator's metrics. A gauge disappears five minutes after it was last set.
   - name: dynamo-clusters
     rules:
       - alert: DynamoKeysUnavailable
@@ -82,7 +82,7 @@ groups:
           summary: "The operator refuses to sign certificates: {{ $labels.outcome }}"
           description: >-
             A node without a certificate does not start. The log of the operator says which pod was refused, and why.
-  # Of the nodes' own metrics.
+  # Alerts on the nodes' metrics.
   - name: dynamo-nodes
     rules:
       - alert: DynamoDiskFillsUp

@@ -320,7 +320,7 @@ tests:
               description: >-
                 Background work yields already. Look at the node's disk and processor, and at the size of its
                 requests.
-  # An operator without clusters has nothing to look at, and one that works is none that is absent.
+  # The alert does not fire if there are no clusters, or if an operator works.
   - name: no operator is missed where there are no nodes
     interval: 1m
     input_series: []

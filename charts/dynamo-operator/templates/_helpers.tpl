@@ -80,7 +80,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, update, patch, delete]
-# Which configuration a former revision of a StatefulSet refers to.
+# To find the configuration that an earlier revision of a StatefulSet uses.
 - apiGroups: [apps]
   resources: [controllerrevisions]
   verbs: [list]
@@ -96,12 +96,12 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
-# Keys of the clusters' authorities, clients' certificates, and Secrets that a DynamoCluster names. Kubernetes has no rights
-# by label.
+# For the keys of the clusters' authorities, clients' certificates, and Secrets that a DynamoCluster names. Kubernetes
+# can't limit rights by label.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, delete]
-# No budget is ever deleted: the right is for a change of its owner.
+# The operator never deletes a budget. It needs `delete` to change the budget's owner.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
@@ -111,7 +111,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors]
   verbs: [get, create, patch, delete]
-# Why a StatefulSet's pods are refused stands in its events alone.
+# Only a StatefulSet's events say why its pods are refused.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [list, create, patch]

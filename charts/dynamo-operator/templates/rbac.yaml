@@ -2,7 +2,7 @@
 {{- $name := include "dynamo-operator.fullname" . }}
 {{- $account := include "dynamo-operator.serviceAccount" . }}
 {{- $top := . }}
-# In the operator's own namespace: the Lease that decides who works, and the key of the signer's own certificate.
+# In the operator's own namespace: the Lease for leader election, and the key of the signer's certificate.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -35,7 +35,7 @@ subjects:
     namespace: {{ .Release.Namespace }}
 {{- if .Values.rbac.tokenReviews }}
 ---
-# Whose token a node shows. There is no such right in a namespace.
+# To verify the tokens of nodes. This right exists only cluster-wide.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -125,7 +125,7 @@ subjects:
     namespace: {{ .Release.Namespace }}
 {{- end }}
 ---
-# Whoever may edit, or view, what is in a namespace may do so with DynamoClusters.
+# Users who may edit or view a namespace may do the same with its DynamoClusters.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

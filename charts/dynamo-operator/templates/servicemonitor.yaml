@@ -18,9 +18,9 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .interval }}
-      # `namespace` is that of the cluster which a metric is about, as the alerts and dashboards have it, and not the operator's.
+      # The alerts and dashboards expect the cluster's namespace in the label `namespace`, not the operator's.
       honorLabels: true
-      # Prometheus called it so before, and queries may still do.
+      # Keeps the label's former name for existing queries.
       metricRelabelings:
         - sourceLabels: [cluster, namespace]
           regex: .+;(.+)

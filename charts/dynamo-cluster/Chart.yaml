@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dynamo-cluster
-description: A DynamoCluster, for those who want the resource by helm
+description: Installs one DynamoCluster resource
 type: application
 version: 0.2.0
 appVersion: 0.2.0

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: dynamo-operator
-description: Tends DynamoClusters, key-value stores that are always writable
+description: The operator for DynamoClusters, key-value stores that are always writable
 type: application
 version: 0.2.0
 appVersion: 0.2.0

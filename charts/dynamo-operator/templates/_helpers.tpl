@@ -17,7 +17,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Labels by which the operator's pods are told. */}}
+{{/* The labels that select the operator's pods. */}}
 {{- define "dynamo-operator.selector" -}}
 app.kubernetes.io/name: dynamo-operator
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -34,7 +34,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- printf "%s:%s" .Values.image.repository (default .Chart.AppVersion .Values.image.tag) -}}
 {{- end -}}
 
-{{/* `helm upgrade --reuse-values` from a chart without these values finds none: the pod stays as restricted as it was. */}}
+{{/* `helm upgrade --reuse-values` from an older chart lacks these values. The defaults keep the pod restricted. */}}
 {{- define "dynamo-operator.podSecurity" -}}
 {{- if hasKey .Values "podSecurityContext" -}}
 {{- toYaml .Values.podSecurityContext -}}
@@ -69,7 +69,7 @@ capabilities:
 {{- end -}}
 
 {{/* What the operator may do with the objects of clusters, in each namespace that it tends. Where the API server runs the
-admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who may delete an object may change its owner. */}}
+admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing an object's owner needs the right to delete it. */}}
 {{- define "dynamo-operator.rules" -}}
 - apiGroups: [dynamo-k8s.io]
   resources: [dynamoclusters]

@@ -12,7 +12,7 @@ const HEAD: &str = "\
 # DynamoCluster
 
 `dynamo-k8s.io/v1alpha1`, short `dc`. The same is in `kubectl explain dynamocluster.spec --recursive`. Every key has a
-default: `spec: {}` is three nodes over the zones that there are. Whole examples are in
+default: `spec: {}` is three nodes over the existing zones. Complete examples are in
 [manifests/examples](../../manifests/examples).
 ";
 
@@ -36,11 +36,11 @@ const KUBERNETES_TYPES: [&str; 12] = [
 pub fn page(definition: &Value) -> String {
     let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     let mut page = HEAD.to_owned();
-    for (title, part) in [("What is wanted", "spec"), ("What is", "status")] {
+    for (title, part) in [("Desired state", "spec"), ("Observed state", "status")] {
         write!(page, "\n## {title}: `{part}`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |\n").unwrap();
         rows(part, part, &schema["properties"][part], &mut page);
     }
-    page += "\n## What is refused\n\nBeside wrong types and values out of bounds. Nothing is changed when something is refused.\n\n";
+    page += "\n## What is refused\n\nThe API server checks these rules, beside types and bounds. A refused edit changes nothing.\n\n";
     page += "| at | when | what it says |\n| --- | --- | --- |\n";
     for check in rules::ALL {
         let when = if check.transition { "changed" } else { "set" };

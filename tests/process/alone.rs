@@ -34,7 +34,7 @@ fn a_node_that_nobody_answers_yet_takes_no_requests_before_somebody_does() {
     let gossip = json!({ "interval_ms": 100, "down_after_ms": 86_400_000 });
     let nodes = Nodes::put_down_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
     nodes.launch_with("node-1", &[]);
-    nodes.until("node-1 sees that it is alone", || nodes.log("node-1").contains("nobody answers this node yet"));
+    nodes.until("node-1 sees that it is alone", || nodes.log("node-1").contains("no peer answers this node yet"));
     let asked = |path: &str| http::get(&nodes.http_address("node-1"), path).unwrap();
     assert!(asked("/healthz").starts_with("HTTP/1.1 200"), "the process answers");
     let ready = asked("/readyz");

@@ -64,7 +64,7 @@ fn from_home(path: PathBuf) -> PathBuf {
 pub struct Key {
     /// The key; one that begins with a hyphen comes after --
     key: OsString,
-    /// The key is given in base64, since it is no text
+    /// The key is given in base64, for keys that are not text
     #[arg(long)]
     key_base64: bool,
 }
@@ -116,7 +116,7 @@ pub struct Endpoint {
     /// In a box: commands are of about one size.
     #[command(flatten)]
     tls: Box<Tls>,
-    /// File with an answer for any of these that is not given: {"endpoint": "host:port", "tls_ca": "ca.pem", ...};
+    /// File with defaults for these flags: {"endpoint": "host:port", "tls_ca": "ca.pem", ...};
     /// paths in it are as seen from where it is
     #[arg(long, env = "DYNAMO_PROFILE", value_name = "FILE", hide_env_values = true, value_parser = path())]
     profile: Option<PathBuf>,
@@ -134,10 +134,10 @@ struct Profile {
     token_file: Option<PathBuf>,
 }
 
-/// What is shown to the nodes, and whom they may be. Files, so that no secret stands in a command line.
+/// Credentials and trusted authorities. They are files, so that no secret appears in a command line.
 #[derive(Debug, Clone, Default, Args)]
 struct Tls {
-    /// Speak TLS with nodes whose certificates are of these authorities (PEM)
+    /// Use TLS, and trust these certificate authorities (PEM)
     #[arg(long, alias = "ca", env = "DYNAMO_TLS_CA", value_name = "FILE", hide_env_values = true, value_parser = path())]
     tls_ca: Option<PathBuf>,
     /// Certificate to show (PEM)
@@ -146,7 +146,7 @@ struct Tls {
     /// Its key (PEM)
     #[arg(long, env = "DYNAMO_TLS_KEY", value_name = "FILE", hide_env_values = true, value_parser = path())]
     tls_key: Option<PathBuf>,
-    /// Name that the nodes' certificates have to bear, in place of the host that is connected to
+    /// Name to expect in the nodes' certificates, instead of the endpoint's host
     #[arg(long, env = "DYNAMO_TLS_SERVER_NAME", value_name = "NAME", hide_env_values = true)]
     tls_server_name: Option<String>,
     /// Bearer token to show
@@ -180,7 +180,7 @@ impl Tls {
         };
         let Some(trust) = self.tls_ca.clone() else {
             let shows = certificate.is_some() || self.token_file.is_some() || self.tls_server_name.is_some();
-            let why = "without --tls-ca nothing is shown to anybody: in plaintext all could read it. Say which authorities' certificates the nodes have";
+            let why = "credentials need --tls-ca, because they are never sent in plaintext. Give the file of the nodes' certificate authorities";
             return if shows { Err(Failure::usage(why)) } else { Ok(None) };
         };
         let (token, server_name) = (self.token_file.clone(), self.tls_server_name.clone());

@@ -198,7 +198,7 @@ impl Shared {
                     self.nodes.keep_only(of_use);
                     return self.map.store(Arc::new(map));
                 }
-                Err(error) => tracing::debug!(%address, %error, "the ring could not be learnt anew"),
+                Err(error) => tracing::debug!(%address, %error, "the ring could not be refreshed"),
             }
         }
     }

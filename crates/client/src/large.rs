@@ -69,7 +69,7 @@ fn failed(status: &Status, node: &str, kind: Kind, bytes: usize) -> Failed {
     match status.code() {
         // The status with which tonic reports that a message is larger than its receiver accepts.
         tonic::Code::OutOfRange => {
-            let error = too_large(bytes, &format!("{node} does not take so much: {}", status.message()));
+            let error = too_large(bytes, &format!("{node} refuses a request of this size: {}", status.message()));
             Failed { error, next: Next::Nobody, avoid: false }
         }
         tonic::Code::Unimplemented => Failed::unsent(Error::new(Code::BadEndpoint, no_node(node))),

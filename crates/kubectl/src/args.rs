@@ -99,7 +99,7 @@ pub struct Sure {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// How the cluster is: conditions, nodes and what goes on
+    /// Shows the cluster's conditions, nodes and current work
     Status(Output),
     /// What the operator does next, step by step
     Plan(Output),
@@ -107,7 +107,7 @@ pub enum Command {
     Why(Output),
     /// Restarts all nodes, a safe set at a time
     Restart {
-        /// Let the restart that waits go on, one node at a time, though keys lose their quorum by it
+        /// Continue a waiting restart, one node at a time, even if keys lose their quorum
         #[arg(long)]
         anyway: bool,
         #[command(flatten)]
@@ -132,15 +132,15 @@ pub enum Command {
     Cancel,
     /// New keys and certificates for all nodes, of a new authority, in steps and without a restart
     Rotate {
-        /// It is the authority that is to go (today both are done alike)
+        /// Replace the certificate authority (rotate also does so without this flag)
         #[arg(long)]
         authority: bool,
         #[command(flatten)]
         sure: Sure,
     },
-    /// Lets the operator do nothing that stops a pod or moves data, until resume
+    /// Keeps the operator from stopping pods and moving data, until resume
     Pause {
-        /// Let it do nothing at all but say what it would do (`kubectl dynamo plan`)
+        /// The operator only reports what it would do (`kubectl dynamo plan`)
         #[arg(long)]
         plan_only: bool,
     },
@@ -152,7 +152,7 @@ pub enum Command {
         #[arg(short, long, default_value_t = 7400)]
         port: u16,
     },
-    /// The ring as the nodes see it (`dynamo ring`); changes of it are the operator's
+    /// The ring as the nodes see it (`dynamo ring`); only the operator changes it
     #[command(disable_help_flag = true)]
     Ring {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -201,7 +201,7 @@ pub enum Command {
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// What may stand in place of the last word, as kubectl asks for it
+    /// Prints the completions of the last word, for kubectl
     #[command(name = "__complete", hide = true, disable_help_flag = true)]
     Complete {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

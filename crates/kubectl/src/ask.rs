@@ -88,19 +88,19 @@ pub async fn cancel(target: &Target) -> Result<(), Failure> {
         return say("nothing was asked for that could be taken back");
     }
     edit(target, |_| Ok(Some(json!({ "replace": null, "restartAnyway": null })))).await?;
-    say("taken back; what has begun is finished, since half of it would be worse")
+    say("taken back; work that has begun still finishes, because stopping halfway would be worse")
 }
 
 pub async fn rotate(target: &Target, authority: bool, sure: &Sure) -> Result<(), Failure> {
     let mode = target.cluster.spec.tls.mode;
     if mode != TlsMode::OperatorCA {
         return Err(Failure::Usage(format!(
-            "the certificates of {} are not the operator's (tls.mode {mode:?}): whoever makes them makes new ones",
+            "the certificates of {} are not the operator's (tls.mode {mode:?}): renew them with their issuer",
             target.name
         )));
     }
     // New certificates also come from a new authority.
-    let what = "a new authority is made, and clients that keep a copy of the bundle have to fetch it anew before the former one goes";
+    let what = "a new authority is made, and clients that keep a copy of the bundle have to fetch it again before the old authority is withdrawn";
     confirm(sure, what)?;
     let key = if authority { "caRequestedAt" } else { "certificatesRequestedAt" };
     let now = Time(Timestamp::now());
@@ -154,7 +154,7 @@ fn merged(cluster: &DynamoCluster, wanted: &[Replacement]) -> Result<Value, Fail
     let all: Vec<&Replacement> = standing.chain(wanted).collect();
     if all.len() > REPLACED_MAX {
         return Err(Failure::Usage(format!(
-            "{} requests would stand, and {REPLACED_MAX} is the most: `kubectl dynamo cancel` takes those back that are done",
+            "{} requests would be listed, and the limit is {REPLACED_MAX}: `kubectl dynamo cancel` takes those back that are done",
             all.len()
         )));
     }
@@ -184,7 +184,9 @@ async fn edit(
             Err(error) => return Err(Failure::api(&doing, &error)),
         }
     }
-    Err(Failure::Unavailable(format!("{doing}: others edit it all the time; nothing was changed, try again")))
+    Err(Failure::Unavailable(format!(
+        "{doing}: other clients keep editing the resource; nothing was changed, try again"
+    )))
 }
 
 fn confirm(sure: &Sure, what: &str) -> Result<(), Failure> {

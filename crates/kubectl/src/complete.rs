@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn commands_flags_and_values_are_offered_with_their_meaning_and_hidden_ones_are_not() {
-        assert_eq!(answer_to("stat"), "status\tHow the cluster is: conditions, nodes and what goes on\n:4\n");
+        assert_eq!(answer_to("stat"), "status\tShows the cluster's conditions, nodes and current work\n:4\n");
         assert!(answer_to("-n shop re").contains("restart\t") && answer_to("restart --any").starts_with("--anyway\t"));
         assert!(answer_to("status -o ").contains("json\t") && answer_to("completion ba").starts_with("bash\t"));
         assert!(answer_to("status --name").starts_with("--namespace\t"));

@@ -21,7 +21,7 @@ impl Failure {
     pub fn api(doing: impl fmt::Display, error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) if status.code == 403 => Self::Unavailable(format!(
-                "{doing}: you have no right to: {}. Nothing was changed; ask who manages this namespace",
+                "{doing}: permission denied: {}. Nothing was changed; ask the administrator of this namespace",
                 status.message
             )),
             kube::Error::Api(status) => Self::Unavailable(format!("{doing}: {}", status.message)),

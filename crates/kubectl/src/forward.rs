@@ -41,7 +41,7 @@ pub async fn begin(target: &Target, port: u16) -> Result<Forwarded, Failure> {
         )));
     }
     let listener = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| {
-        Failure::Usage(format!("port {port} of this machine can't be had ({error}): choose another with --port"))
+        Failure::Usage(format!("port {port} of this machine is not available ({error}): choose another with --port"))
     })?;
     let port = listener.local_addr()?.port();
     let accepting = tokio::spawn(async move {

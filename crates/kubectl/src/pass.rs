@@ -67,7 +67,9 @@ pub async fn variables(target: &Target, port: u16) -> Result<(Vec<(String, Strin
 /// The authorities to trust, in PEM. `None`: the nodes use plaintext.
 async fn bundle(target: &Target) -> Result<Option<String>, Failure> {
     let tls = &target.cluster.spec.tls;
-    let missing = |what: &str| Failure::Unavailable(format!("{what} has no {BUNDLE} yet: whom to trust is not known"));
+    let missing = |what: &str| {
+        Failure::Unavailable(format!("{what} has no {BUNDLE} yet: the nodes' certificates can't be verified"))
+    };
     match tls.mode {
         TlsMode::Plaintext => Ok(None),
         TlsMode::OperatorCA => {

@@ -26,9 +26,7 @@ pub enum StoreError {
     )]
     InDoubt(String),
     /// The limit on stored hints is reached. Only hints are refused.
-    #[error(
-        "the hint store holds as much as it may ({held} bytes): the hint was not stored; other writes are not affected"
-    )]
+    #[error("the hint store is full ({held} bytes): the hint was not stored; other writes are not affected")]
     HintsFull {
         /// Bytes held.
         held: u64,

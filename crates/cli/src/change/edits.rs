@@ -14,7 +14,7 @@ const WEIGHT_MAX: u32 = 1_000_000;
 /// The flags. All of them together are one change.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Edits {
-    /// A node that runs and is no member yet gets its part; WEIGHT in place of its own
+    /// Add a running node to the ring; WEIGHT overrides its configured weight
     #[arg(long = "join", value_name = "NODE[:WEIGHT]", value_parser = join)]
     joins: Vec<Edit>,
     /// A member that is up hands over all that it has

@@ -8,7 +8,7 @@ pub struct Meant {
     /// Accept fewer nodes, or fewer zones, than N
     #[arg(long)]
     pub allow_fewer_than_n: bool,
-    /// Accept that acknowledged writes are lost which only nodes had that are down for good, or whose disks were
+    /// Accept the loss of acknowledged writes held only by nodes that are down for good, or whose disks were
     /// emptied and are not filled again; without this such a change is refused, or waits
     #[arg(long)]
     pub accept_loss: bool,

@@ -102,7 +102,7 @@ fn sums(plan: &PlanResponse) -> String {
     }
     let least = match plan.replicas_least {
         least if least == plan.replicas_moved => "the least possible".to_owned(),
-        least if least > plan.replicas_moved => format!("{least} would make it even to the last one"),
+        least if least > plan.replicas_moved => format!("{least} would give an exact balance"),
         least => format!("{least} is the least possible"),
     };
     let skips = match plan.skips {
@@ -127,7 +127,7 @@ fn expected_time(plan: &PlanResponse) -> String {
     if plan.seconds_at_most <= plan.seconds || least == most {
         return format!("about {least}");
     }
-    format!("about {least} without requests, up to {most} if they become slow by it")
+    format!("about {least} without requests, up to {most} if the move slows requests down")
 }
 
 /// Why a plan can't be applied now.
@@ -191,7 +191,7 @@ mod tests {
         assert!(sums(&more).contains("(7 is the least possible)"));
         // A node whose share is off by less than one token is left as it is.
         let fewer = PlanResponse { replicas_least: 11, ..more };
-        assert!(sums(&fewer).contains("(11 would make it even to the last one)"));
+        assert!(sums(&fewer).contains("(11 would give an exact balance)"));
         assert_eq!(sums(&PlanResponse::default()), "Nothing moves.");
     }
 }

@@ -25,7 +25,7 @@ Examples:
   dynamo bench --routing server --endpoint 127.0.0.1:7400 -o json
 
 Closed loop: each of --concurrency workers sends its next request when the last is answered. With --rate, open loop:
-requests come by the clock, and what one waits because all workers are busy counts as its latency. Writes pass the newest \
+requests start at a fixed rate, and time spent waiting for a free worker counts as latency. Writes pass the newest \
 context that the bench has seen of the key. Keys are numbers in decimal; they are written once before (--no-preload \
 leaves that out), and stay after.";
 
@@ -48,7 +48,7 @@ pub struct Command {
     /// Requests under way at once
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..))]
     concurrency: u16,
-    /// Requests a second that come by the clock, whether or not earlier ones are answered [default: as many as are
+    /// Requests to start each second, whether or not earlier ones are answered [default: as many as are
     /// answered]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000_000), value_name = "PER_SECOND")]
     rate: Option<u32>,

@@ -39,7 +39,8 @@ enum Action {
         /// Replicas that a write waits for [default: a majority of N]
         #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]
         w: Option<u32>,
-        /// Count home replicas only: with R+W over N a read sees every acknowledged write, and fewer failures are borne
+        /// Count home replicas only: with R+W over N a read sees every acknowledged write, and fewer failures are
+        /// tolerated
         #[arg(long)]
         strict: bool,
         #[command(flatten)]

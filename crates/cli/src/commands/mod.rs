@@ -35,7 +35,7 @@ Exit codes:
   2  wrong usage: flags, a bad key, context or bucket
   3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now";
 
-/// A Dynamo cluster on a laptop, and everything a person does with one
+/// Runs a local Dynamo cluster, reads and writes keys, and manages the ring
 #[derive(Debug, Parser)]
 #[command(name = "dynamo", version, after_help = EXAMPLES, propagate_version = true)]
 pub struct Cli {

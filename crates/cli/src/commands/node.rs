@@ -28,7 +28,7 @@ Examples:
   dynamo node remove node-3 node-4 --accept-loss    # what only these two had is lost
   dynamo node receipt node-1 && echo node-1 may be switched off
 
-A change is shown and asked about first (--yes: not asked), and goes on by itself once it has begun: Ctrl-C stops the \
+Each command shows its plan and asks for confirmation. --yes skips the question. A change continues by itself once it has begun: Ctrl-C stops the \
 waiting only. `dynamo ring plan` shows more of it beforehand, `dynamo ring cancel` takes it back.";
 
 /// Brings nodes into the ring and out of it
@@ -41,16 +41,16 @@ pub struct Command {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Gives nodes that run, and are no members, their part of the ring
+    /// Adds running nodes to the ring
     #[command(after_help = EXAMPLES)]
     Join {
-        /// Their names; with a weight in place of their own
+        /// The nodes' names; a weight overrides the configured one
         #[arg(required = true, value_name = "NODE[:WEIGHT]")]
         nodes: Vec<String>,
         #[command(flatten)]
         common: Common,
     },
-    /// Has members that are up hand over all that they have
+    /// Takes running members out of the ring; they hand over their data
     #[command(after_help = EXAMPLES)]
     Leave {
         /// Their names
@@ -59,7 +59,7 @@ enum Action {
         #[command(flatten)]
         common: Common,
     },
-    /// Has a node that is no member take the place of a member that is down
+    /// Replaces a member that is down with a new node
     #[command(after_help = EXAMPLES)]
     Replace {
         /// The member that is down

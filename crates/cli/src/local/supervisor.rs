@@ -167,8 +167,8 @@ impl Supervisor {
             );
         }
         dynamo_output::errln!(
-            "The others run. Once what is wrong with it is put right, bring it back; or, if its disk is lost, have it begin \
-             with an empty one (its files are kept), with\n  \
+            "The others run. Fix the cause and restart the node. If its disk is lost, replace it with an empty one (its \
+             files are kept):\n  \
              {dynamo} local restart-node {id} --dir {dir}\n  \
              {dynamo} local replace-node {id} --dir {dir}"
         );

@@ -14,7 +14,7 @@ fn a_plan_shows_every_node_and_zone_before_and_after_and_changes_nothing() {
         assert!(out.contains(says), "{says}: {out}");
     }
     for says in [
-        "About 80.0 MiB move in 2 steps: about 2 min without requests, up to 15 min if they become slow by it",
+        "About 80.0 MiB move in 2 steps: about 2 min without requests, up to 15 min if the move slows requests down",
         "Note: zone-c has one node only.",
         "version 12",
     ] {

@@ -280,7 +280,7 @@ fn begun(found: &ProgressResponse, planned: u64) -> String {
     match &found.change {
         Some(change) => format!("Change {} is under way ({}), which may be it.", change.change, change.what),
         None if planned > 0 && found.version <= planned => {
-            "The node that was asked next has not heard of a change, which does not say that there is none.".to_owned()
+            "The node that was asked next has not heard of a change, but there may still be one.".to_owned()
         }
         None => format!("The ring is settled at epoch {}, version {}.", found.epoch, found.version),
     }

@@ -100,7 +100,7 @@ async fn a_silent_node_is_waited_for_and_then_not_replaced() {
     first_does(&cluster, RingReply::Never, RingReply::Say(RingAnswer::Progress(settled)));
     let error = apply(&client).await.unwrap_err();
     assert!(error.message.contains("did not answer in time") && error.may_have_happened(), "{error}");
-    assert!(error.message.contains("does not say that there is none"), "{error}");
+    assert!(error.message.contains("there may still be one"), "{error}");
     assert_eq!(changes(&cluster), [1, 0]);
 }
 

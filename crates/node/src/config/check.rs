@@ -163,7 +163,7 @@ impl Config {
             "1 to 64 printable ASCII characters",
         );
         let secret = cluster.secret.as_deref();
-        found.demand(secret != Some(""), "cluster.secret", "is empty: give one that is none, or leave the key out");
+        found.demand(secret != Some(""), "cluster.secret", "is empty: give a value, or leave the key out");
         let hidden = "is what --print-config shows instead of a secret: give the secret itself, or leave the key out";
         found.demand(secret != Some(HIDDEN), "cluster.secret", hidden);
         for seed in &cluster.seeds {

@@ -89,7 +89,8 @@ impl TlsConfig {
 impl Config {
     pub(super) fn check_tls(&self, found: &mut Problems) {
         let tls = &self.tls;
-        let mode = "say tls; or plaintext, with which whoever reaches the ports reads and writes all data";
+        let mode =
+            "say tls or plaintext. With plaintext, any client that reaches the ports can read and write all data";
         found.demand(tls.mode.is_some(), "tls.mode", mode);
         let Some(mode) = tls.mode else { return };
         if mode == TlsMode::Plaintext {
@@ -106,7 +107,7 @@ impl Config {
         found.demand(self.cluster.founding_name() == self.cluster.name, "cluster.founded_as", renamed);
         match &tls.signer_url {
             None => {
-                let text = "say where this node's is, or where it is signed (tls.signer_url)";
+                let text = "give this node's certificate, or the address of a signer (tls.signer_url)";
                 found.demand(tls.certificate_file.is_some(), "tls.certificate_file", text);
                 found.demand(tls.key_file.is_some(), "tls.key_file", "say where the key of this node's certificate is");
             }
@@ -116,16 +117,16 @@ impl Config {
                 found.demand(tls.key_file.is_none(), "tls.key_file", own);
                 let text = format!("{url:?} is no address like https://signer.example:8443/sign");
                 found.demand(url.starts_with("https://"), "tls.signer_url", text);
-                let trust = "say whose certificate the signer has";
+                let trust = "give the authorities that issue the signer's certificate";
                 found.demand(tls.signer_trust_file.is_some(), "tls.signer_trust_file", trust);
-                let token = "say where the token is that proves to the signer which node this is";
+                let token = "give the file of the token that identifies this node to the signer";
                 found.demand(tls.signer_token_file.is_some(), "tls.signer_token_file", token);
             }
         }
         let tokens = "with tls.client_auth: token, say where the files of tokens are";
         let has_tokens = tls.client_auth != ClientAuth::Token || tls.tokens_dir.is_some();
         found.demand(has_tokens, "tls.tokens_dir", tokens);
-        let unused = "certificate takes nobody without one, and tls.tokens_dir is given: say token here, with which certificates are as good, or leave that out";
+        let unused = "certificate accepts no tokens, but tls.tokens_dir is given: say token here, which also accepts certificates, or remove tls.tokens_dir";
         let has_use = tls.client_auth != ClientAuth::Certificate || tls.tokens_dir.is_none();
         found.demand(has_use, "tls.client_auth", unused);
     }

@@ -233,7 +233,7 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
     }
     // With an engine in memory, the sum of the two numbers is an incarnation, too.
     let next = identity.generation.checked_add(1).filter(|next| identity.incarnation.checked_add(*next).is_some());
-    identity.generation = next.ok_or_else(|| damaged("there is no generation after its own".into()))?;
+    identity.generation = next.ok_or_else(|| damaged("its generation is at the maximum".into()))?;
     write(&path, &identity).map_err(failed)?;
     Ok(Home { identity, dir: dir.to_owned(), _lock: lock })
 }

@@ -38,7 +38,7 @@ impl StartupPeers<'_> {
         if !self.is_alone() {
             return;
         }
-        tracing::info!(target: "dynamo_node::meeting", "nobody answers this node yet: requests are taken once somebody does, or soon without");
+        tracing::info!(target: "dynamo_node::meeting", "no peer answers this node yet: it takes requests once a peer answers, or after a short wait");
         while self.is_alone() {
             tokio::time::sleep(LOOK).await;
         }

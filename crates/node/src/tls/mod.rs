@@ -108,7 +108,7 @@ pub async fn open(
     stop: &mut Receiver<bool>,
 ) -> anyhow::Result<Option<(Arc<NodeTls>, Option<Signer>)>> {
     if config.tls.mode != Some(TlsMode::Tls) {
-        tracing::warn!("TLS is off: whoever reaches this node's ports reads and writes all data (tls.mode)");
+        tracing::warn!("TLS is off: any client that reaches this node's ports can read and write all data (tls.mode)");
         return Ok(None);
     }
     let signer = Signer::of(config)?;
@@ -182,7 +182,7 @@ impl NodeTls {
             until_s = report.until_s,
             signed_by = report.signed_by,
             trusted = ?report.trusted,
-            "loaded this node's certificate and whom it trusts"
+            "loaded this node's certificate and its trusted authorities"
         );
     }
 
@@ -223,7 +223,7 @@ impl NodeTls {
             let shown: Vec<String> = names.iter().map(Name::to_string).collect();
             let wanted = whom.map_or_else(|| "a node".to_owned(), |whom| format!("node {whom}"));
             Err(format!(
-                "who answers there shows a certificate for {shown:?}, not one for {wanted} of cluster {cluster:?}: nothing was exchanged; has another node its address, or a certificate of another node?"
+                "the peer at this address shows a certificate for {shown:?}, not one for {wanted} of cluster {cluster:?}: nothing was exchanged; check whether another node has taken the address, or the peer has the wrong certificate"
             ))
         };
         Connector::new(move || Ok(tls.loaded.load().links.clone()), Dial::Node(Arc::new(check)))
@@ -290,4 +290,4 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
     Ok(Held { files, number: 0 })
 }
 
-const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, or one of these with a dot and whose tokens they are";
+const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, optionally followed by a dot and the tokens' owner";

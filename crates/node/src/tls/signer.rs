@@ -235,13 +235,14 @@ impl Signer {
         let new = self.dir.join(NEW_FILE);
         let failed = || new.display().to_string();
         write(&self.dir, &new, &format!("{key}{chain}")).with_context(failed)?;
-        let material = Material::load(&self.files_at(NEW_FILE)).context("what the signer gave can't be used")?;
+        let material =
+            Material::load(&self.files_at(NEW_FILE)).context("the certificate from the signer can't be used")?;
         if !self.is_mine(&material) {
             return Err(anyhow!("the signer gave a certificate for {:?}, not for {}", material.names, self.name));
         }
         if let Some(why) = wrong_at(&material, now_s()) {
             return Err(anyhow!(
-                "what the signer gave can't be used now: {why}; a signer dates certificates back by some minutes, for clocks that differ"
+                "the certificate from the signer can't be used now: {why}; a signer dates certificates back by some minutes, for clocks that differ"
             ));
         }
         if material.signed_by.is_empty() {

@@ -95,7 +95,7 @@ impl Acceptor {
         let cluster = &self.tls.cluster;
         if self.peers && !names.iter().any(|name| name.is_node(cluster, |_| true)) {
             let shown: Vec<String> = names.iter().map(Name::to_string).collect();
-            let why = format!("a certificate for {shown:?} is none of a node of cluster {cluster:?}");
+            let why = format!("a certificate for {shown:?} does not belong to a node of cluster {cluster:?}");
             return Err(NotIn::Refused(why));
         }
         Ok((Socket::Tls(Box::new(stream.into())), Speaker { names: Some(names) }))

@@ -147,7 +147,7 @@ impl Planner<'_> {
             changed_leaves += 1;
         }
         if changed_leaves > 0 {
-            tracing::error!(partition = partition.0, changed_leaves, "a hash tree was not that of the records");
+            tracing::error!(partition = partition.0, changed_leaves, "a hash tree did not match the records");
         }
         Ok(Outcome::Rebuilt { changed_leaves })
     }

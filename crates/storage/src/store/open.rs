@@ -260,7 +260,7 @@ pub(super) fn finish(shared: &Shared, healthy: bool) {
         if let Some(file) = &shared.high_water
             && let Err(error) = file.lock().sync()
         {
-            warn!(%error, "the mark of a clean end is not durable");
+            warn!(%error, "the clean-shutdown marker could not be synced");
         }
     }
     info!(commit, clean, "store closed");

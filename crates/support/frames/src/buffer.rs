@@ -39,7 +39,8 @@ impl Received {
             length => length as usize - 1,
         };
         if length > bytes_max {
-            let message = format!("a message of {length} bytes, and {bytes_max} are taken: nothing of it was read");
+            let message =
+                format!("a message of {length} bytes exceeds the limit of {bytes_max}: nothing of it was read");
             return Err(Status::out_of_range(message));
         }
         if self.bytes.len() < LENGTH + length {

@@ -113,7 +113,7 @@ pub fn filter(level: &str) -> Result<EnvFilter, String> {
     // `EnvFilter` reads a single word as the name of a module. So a misspelt level would silence all other modules.
     let is_word = |part: &str| !part.contains(['=', '[', ':']);
     if let Some(word) = parts.iter().find(|part| is_word(part) && part.parse::<LevelFilter>().is_err()) {
-        return Err(wrong(&format!("has the level {word:?}, which there is not")));
+        return Err(wrong(&format!("has the unknown level {word:?}")));
     }
     // Joined without spaces, because the parser of `EnvFilter` would read a leading space as a part of the name.
     EnvFilter::try_new(parts.join(",")).map_err(|error| wrong(&format!("is no filter ({error})")))

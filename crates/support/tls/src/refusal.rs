@@ -63,7 +63,9 @@ fn words(error: &Tls) -> Option<String> {
         Tls::InvalidMessage(InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion) => {
             "the other side speaks no TLS".to_owned()
         }
-        Tls::PeerIncompatible(_) | Tls::NoApplicationProtocol => format!("the other side speaks another TLS: {error}"),
+        Tls::PeerIncompatible(_) | Tls::NoApplicationProtocol => {
+            format!("the other side's TLS is incompatible: {error}")
+        }
         _ => return None,
     })
 }
@@ -97,7 +99,7 @@ fn alerted(alert: AlertDescription) -> Option<String> {
         A::UnknownCA | A::DecryptError => {
             "the other side does not trust the authority of our certificate: check its bundle".to_owned()
         }
-        A::CertificateRequired => "the other side takes nobody without a certificate: give one".to_owned(),
+        A::CertificateRequired => "the other side requires a certificate: give one".to_owned(),
         A::BadCertificate | A::UnsupportedCertificate | A::CertificateUnknown | A::AccessDenied => {
             format!("the other side does not accept our certificate ({alert:?})")
         }

@@ -71,7 +71,7 @@ pub struct Command {
     /// Q, into how many partitions the ring is cut, a power of two [default: 256, or as DIR was made]
     #[arg(long)]
     partitions: Option<u32>,
-    /// Speak TLS, with certificates of an authority that DIR gets for itself; only who reads DIR gets in
+    /// Use TLS with a certificate authority kept in DIR; only users who can read DIR can connect
     #[arg(long)]
     tls: bool,
     /// Any other setting of the nodes, as in their YAML file; may be given often
@@ -221,8 +221,8 @@ fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8) {
     dynamo_output::outln!("{}", output::trimmed(&table));
     if replicas < REPLICAS_DEFAULT {
         dynamo_output::outln!(
-            "\nN is {replicas}: so many nodes have each key, also when nodes are added. --replication says otherwise where DIR \
-             is made."
+            "\nN is {replicas}: this many nodes store each key, also when nodes are added. Use --replication with a new DIR to \
+             choose another N."
         );
     }
     let endpoint = match port {

@@ -28,10 +28,10 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo local remove-node node-1
 
-The node has to run: it hands over all that it has. It is stopped once its receipt says that it may be; its directory is \
+The node has to run: it hands over all that it has. It is stopped once its receipt confirms that this is safe. Its directory is \
 kept under another name. If the command is interrupted, the same command goes on where it was.";
 
-/// Has a node of the running cluster leave the ring, and stops it
+/// Takes a node of the running cluster out of the ring, and stops it
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -84,7 +84,7 @@ async fn check_receipt(client: &Client, id: &str, layout: &Layout) -> Result<(),
     let (dynamo, dir) = (called::program(), layout.to_copy());
     dynamo_output::errln!(
         "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started any more, \
-         what it may hold for others is given up first, with\n  {dynamo} node remove {id}"
+         first give up the data that it may hold for other nodes, with\n  {dynamo} node remove {id}"
     );
     Err(Failure::Silent(Exit::NotFound))
 }

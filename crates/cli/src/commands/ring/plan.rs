@@ -21,7 +21,7 @@ Examples:
   dynamo ring apply --plan plan.yaml
 
 All edits together are one change. Nothing is changed by a plan. TOKENS and REPLICAS are before->after; FAIR is the \
-replicas that a node would have after it if shares were exactly as the weights.";
+number of replicas that a node would have if its share matched its weight exactly.";
 
 /// Shows what a change of the ring would do, without making it
 #[derive(Debug, Args)]

@@ -14,7 +14,7 @@ pub struct Show {
     /// Show the partition and the preference list of this key
     #[arg(long, allow_hyphen_values = true)]
     key: Option<OsString>,
-    /// The key is given in base64, since it is no text
+    /// The key is given in base64, for keys that are not text
     #[arg(long, requires = "key")]
     key_base64: bool,
     #[command(flatten)]

@@ -336,7 +336,7 @@ fn kubernetes_puts_nothing_into_what_people_write() {
     assert_eq!(advertised["value"], "$(POD_NAME).$$(HOME).a:7400");
 }
 
-/// docs/operating/OPERATIONS.md says to do this when the operator has moved.
+/// docs/operating/INSTALL.md says to do this when the operator has moved.
 #[test]
 fn nodes_learn_where_the_signer_is_by_a_restart_that_is_asked_for() {
     let configured = |spec: Value, signer: &str| {

@@ -180,7 +180,8 @@ impl Tls {
         };
         let Some(trust) = self.tls_ca.clone() else {
             let shows = certificate.is_some() || self.token_file.is_some() || self.tls_server_name.is_some();
-            let why = "credentials need --tls-ca, because they are never sent in plaintext. Give the file of the nodes' certificate authorities";
+            let why = "credentials need --tls-ca, because they are never sent in plaintext. Give the file of the \
+                nodes' certificate authorities";
             return if shows { Err(Failure::usage(why)) } else { Ok(None) };
         };
         let (token, server_name) = (self.token_file.clone(), self.tls_server_name.clone());

@@ -106,7 +106,8 @@ impl Failed {
     /// The connection takes no more data.
     pub(crate) fn stalled(node: &str) -> Self {
         let message = format!(
-            "{node} takes no more requests (it has not read the earlier ones): nothing was read or written; try again later"
+            "{node} takes no more requests (it has not read the earlier ones): nothing was read or written; try again \
+             later"
         );
         Self::unsent(Error::new(Code::Overloaded, message))
     }

@@ -78,7 +78,8 @@ impl Config {
                 Err(why) => Err(Error::new(Code::BadCredentials, format!("{why}; nothing was read or written"))),
             },
             None if self.wants_tls => {
-                let message = "an endpoint is https://, but no certificate authority is given: nothing was read or written; give the file of the authorities that are trusted (--tls-ca or DYNAMO_TLS_CA)";
+                let message = "an endpoint is https://, but no certificate authority is given: nothing was read or \
+                    written; give the file of the authorities that are trusted (--tls-ca or DYNAMO_TLS_CA)";
                 Err(Error::new(Code::BadCredentials, message))
             }
             None => Ok(None),

@@ -100,7 +100,8 @@ pub async fn rotate(target: &Target, authority: bool, sure: &Sure) -> Result<(),
         )));
     }
     // New certificates also come from a new authority.
-    let what = "a new authority is made, and clients that keep a copy of the bundle have to fetch it again before the old authority is withdrawn";
+    let what = "a new authority is made, and clients that keep a copy of the bundle have to fetch it again before the \
+        old authority is withdrawn";
     confirm(sure, what)?;
     let key = if authority { "caRequestedAt" } else { "certificatesRequestedAt" };
     let now = Time(Timestamp::now());
@@ -154,7 +155,8 @@ fn merged(cluster: &DynamoCluster, wanted: &[Replacement]) -> Result<Value, Fail
     let all: Vec<&Replacement> = standing.chain(wanted).collect();
     if all.len() > REPLACED_MAX {
         return Err(Failure::Usage(format!(
-            "{} requests would be listed, and the limit is {REPLACED_MAX}: `kubectl dynamo cancel` takes those back that are done",
+            "{} requests would be listed, and the limit is {REPLACED_MAX}: `kubectl dynamo cancel` takes those back \
+             that are done",
             all.len()
         )));
     }

@@ -94,8 +94,8 @@ pub async fn poll<T>(
 
 fn given_up(error: &dynamo_client::Error) -> Failure {
     Failure::unavailable(format!(
-        "no node has answered for {} s, so this command stops waiting ({error}). The change goes on by itself once they are back: \
-         see `{} ring status`",
+        "no node has answered for {} s, so this command stops waiting ({error}). The change goes on by itself once \
+         they are back: see `{} ring status`",
         PATIENCE.as_secs(),
         called::program()
     ))

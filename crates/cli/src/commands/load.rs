@@ -32,8 +32,8 @@ the line. Of several records with one key the last wins.
 The first write of a key has read nothing: where the bucket holds another value, both become siblings, and the summary \
 says how many keys have them. --replace reads each key first, and replaces what it finds.
 
-Failures are listed as `line N: ...`, the rest goes on, and the exit code is 1. If all records fail, one message says why. \
-Memory grows with the number of keys (some 200 bytes each), not with the file.";
+Failures are listed as `line N: ...`, the rest goes on, and the exit code is 1. If all records fail, one message says \
+why. Memory grows with the number of keys (some 200 bytes each), not with the file.";
 
 /// Writes a file of JSON records
 #[derive(Debug, Args)]

@@ -28,8 +28,9 @@ Examples:
   dynamo node remove node-3 node-4 --accept-loss    # what only these two had is lost
   dynamo node receipt node-1 && echo node-1 may be switched off
 
-Each command shows its plan and asks for confirmation. --yes skips the question. A change continues by itself once it has begun: Ctrl-C stops the \
-waiting only. `dynamo ring plan` shows more of it beforehand, `dynamo ring cancel` takes it back.";
+Each command shows its plan and asks for confirmation. --yes skips the question. A change continues by itself once it \
+has begun: Ctrl-C stops the waiting only. `dynamo ring plan` shows more of it beforehand, `dynamo ring cancel` takes \
+it back.";
 
 /// Brings nodes into the ring and out of it
 #[derive(Debug, Args)]

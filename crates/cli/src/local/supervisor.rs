@@ -167,8 +167,8 @@ impl Supervisor {
             );
         }
         dynamo_output::errln!(
-            "The others run. Fix the cause and restart the node. If its disk is lost, replace it with an empty one (its \
-             files are kept):\n  \
+            "The others run. Fix the cause and restart the node. If its disk is lost, replace it with an empty one \
+             (its files are kept):\n  \
              {dynamo} local restart-node {id} --dir {dir}\n  \
              {dynamo} local replace-node {id} --dir {dir}"
         );

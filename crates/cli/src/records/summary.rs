@@ -192,8 +192,8 @@ impl Progress {
             Some(held) => dynamo_output::errln!("error: {}", held.sentence(file, summary.complete)),
             None if summary.complete => {}
             None => dynamo_output::errln!(
-                "error: the last {REFUSED_MAX} records failed, so the rest of {file} was not read. Fix the cause, and run \
-                 the command again"
+                "error: the last {REFUSED_MAX} records failed, so the rest of {file} was not read. Fix the cause, and \
+                 run the command again"
             ),
         }
         summary

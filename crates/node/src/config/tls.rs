@@ -126,7 +126,8 @@ impl Config {
         let tokens = "with tls.client_auth: token, say where the files of tokens are";
         let has_tokens = tls.client_auth != ClientAuth::Token || tls.tokens_dir.is_some();
         found.demand(has_tokens, "tls.tokens_dir", tokens);
-        let unused = "certificate accepts no tokens, but tls.tokens_dir is given: say token here, which also accepts certificates, or remove tls.tokens_dir";
+        let unused = "certificate accepts no tokens, but tls.tokens_dir is given: say token here, which also accepts \
+            certificates, or remove tls.tokens_dir";
         let has_use = tls.client_auth != ClientAuth::Certificate || tls.tokens_dir.is_none();
         found.demand(has_use, "tls.client_auth", unused);
     }

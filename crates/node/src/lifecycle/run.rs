@@ -117,7 +117,9 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
                 target: "dynamo_node::server",
                 node = me.name,
                 life = home.identity.incarnation,
-                "tombstones were collected since this disk was written, so it could bring back deleted keys: it was emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched from the replicas, and strict reads are refused here until then"
+                "tombstones were collected since this disk was written, so it could bring back deleted keys: it was \
+                 emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched \
+                 from the replicas, and strict reads are refused here until then"
             );
             Ok(Ended::AsAnOldCopy)
         }
@@ -294,14 +296,17 @@ impl Node {
         let has_left = ring_config.gone().contains(&gone) && ring_config.ring().member(id).is_none();
         if has_left && !ring_config.leavers().contains(&id) {
             return Err(anyhow!(
-                "this node left its cluster, or was removed, with the data that {} holds, and the members no longer accept that data: nothing was changed; to let it join as a new node give it an empty node.data_dir, or set node.retired to {}, the life of that disk: then it is emptied at the start",
+                "this node left its cluster, or was removed, with the data that {} holds, and the members no longer \
+                 accept that data: nothing was changed; to let it join as a new node give it an empty node.data_dir, \
+                 or set node.retired to {}, the life of that disk: then it is emptied at the start",
                 config.node.data_dir.display(),
                 identity.incarnation
             ));
         }
         if has_left {
             // Hints that this node keeps for others may be the only copies.
-            tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and is still handing over its data: wait for its receipt");
+            tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and is still handing over its \
+                data: wait for its receipt");
         }
         let info = my_info(me, id, identity, ring_config.ring().epoch(), version);
         let address = info.peer_addr.clone();

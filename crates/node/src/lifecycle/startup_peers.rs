@@ -38,7 +38,8 @@ impl StartupPeers<'_> {
         if !self.is_alone() {
             return;
         }
-        tracing::info!(target: "dynamo_node::meeting", "no peer answers this node yet: it takes requests once a peer answers, or after a short wait");
+        tracing::info!(target: "dynamo_node::meeting", "no peer answers this node yet: it takes requests once a peer \
+            answers, or after a short wait");
         while self.is_alone() {
             tokio::time::sleep(LOOK).await;
         }

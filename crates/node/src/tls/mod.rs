@@ -223,7 +223,9 @@ impl NodeTls {
             let shown: Vec<String> = names.iter().map(Name::to_string).collect();
             let wanted = whom.map_or_else(|| "a node".to_owned(), |whom| format!("node {whom}"));
             Err(format!(
-                "the peer at this address shows a certificate for {shown:?}, not one for {wanted} of cluster {cluster:?}: nothing was exchanged; check whether another node has taken the address, or the peer has the wrong certificate"
+                "the peer at this address shows a certificate for {shown:?}, not one for {wanted} of cluster \
+                 {cluster:?}: nothing was exchanged; check whether another node has taken the address, or the peer has \
+                 the wrong certificate"
             ))
         };
         Connector::new(move || Ok(tls.loaded.load().links.clone()), Dial::Node(Arc::new(check)))
@@ -290,4 +292,5 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
     Ok(Held { files, number: 0 })
 }
 
-const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, optionally followed by a dot and the tokens' owner";
+const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, optionally followed by a dot \
+    and the tokens' owner";

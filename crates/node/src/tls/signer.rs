@@ -242,7 +242,8 @@ impl Signer {
         }
         if let Some(why) = wrong_at(&material, now_s()) {
             return Err(anyhow!(
-                "the certificate from the signer can't be used now: {why}; a signer dates certificates back by some minutes, for clocks that differ"
+                "the certificate from the signer can't be used now: {why}; a signer dates certificates back by some \
+                 minutes, for clocks that differ"
             ));
         }
         if material.signed_by.is_empty() {

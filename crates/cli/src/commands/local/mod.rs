@@ -221,8 +221,8 @@ fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8) {
     dynamo_output::outln!("{}", output::trimmed(&table));
     if replicas < REPLICAS_DEFAULT {
         dynamo_output::outln!(
-            "\nN is {replicas}: this many nodes store each key, also when nodes are added. Use --replication with a new DIR to \
-             choose another N."
+            "\nN is {replicas}: this many nodes store each key, also when nodes are added. Use --replication with a \
+             new DIR to choose another N."
         );
     }
     let endpoint = match port {

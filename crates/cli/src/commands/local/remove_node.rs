@@ -28,8 +28,8 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo local remove-node node-1
 
-The node has to run: it hands over all that it has. It is stopped once its receipt confirms that this is safe. Its directory is \
-kept under another name. If the command is interrupted, the same command goes on where it was.";
+The node has to run: it hands over all that it has. It is stopped once its receipt confirms that this is safe. Its \
+directory is kept under another name. If the command is interrupted, the same command goes on where it was.";
 
 /// Takes a node of the running cluster out of the ring, and stops it
 #[derive(Debug, Args)]

@@ -23,8 +23,9 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo local replace-node node-2
 
-This simulates a machine that is lost with its disk and replaced under the same name. The directory that the node had is kept under another \
-name. The other nodes have to be up and have all their data. If the command is interrupted, the same command goes on where it was.";
+This simulates a machine that is lost with its disk and replaced under the same name. The directory that the node had \
+is kept under another name. The other nodes have to be up and have all their data. If the command is interrupted, the \
+same command goes on where it was.";
 
 /// How long to wait until the other nodes have heard that the node is complete.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
@@ -134,7 +135,8 @@ async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failu
     if seen?.is_none() {
         let (dynamo, dir) = (called::program(), layout.to_copy());
         dynamo_output::errln!(
-            "\nStopped waiting. The node is still being filled. To wait again, run\n  {dynamo} local replace-node {id} --dir {dir}"
+            "\nStopped waiting. The node is still being filled. To wait again, run\n  {dynamo} local replace-node {id} \
+             --dir {dir}"
         );
         return Err(Failure::Silent(crate::failure::Exit::Unavailable));
     }

@@ -23,8 +23,9 @@ Examples:
   dynamo ring apply --join node-6 --leave node-1 --yes
   dynamo ring apply --plan plan.yaml --no-wait
 
-The command shows the plan and asks for confirmation. --yes skips the question, and is required without a terminal. The change then goes on by \
-itself, whatever becomes of this command: Ctrl-C stops the waiting only. One change is under way at a time.
+The command shows the plan and asks for confirmation. --yes skips the question, and is required without a terminal. \
+The change then goes on by itself, whatever becomes of this command: Ctrl-C stops the waiting only. One change is \
+under way at a time.
 
 Exit code 0 means that the ring is settled (with --no-wait: that the change has begun).";
 

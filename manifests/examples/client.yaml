@@ -1,4 +1,4 @@
-# A client of the cluster `shop`: docs/CONNECT.md. The cluster has to list it:
+# A client of the cluster `shop`: docs/using/CONNECT.md. The cluster has to list it:
 #
 #   kubectl patch dc shop --type merge -p '{"spec": {"tls": {"clients": [{"name": "web"}]}}}'
 #   kubectl apply -f manifests/examples/client.yaml
@@ -14,7 +14,7 @@ spec:
       securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: web
-          # The nodes' image, which has the command `dynamo`. In its place: your application's.
+          # The nodes' image has the command `dynamo`. Replace it with your application's image.
           image: dynamo-k8s/node:0.2.0
           command: [dynamo, put, greeting, hello]
           env:

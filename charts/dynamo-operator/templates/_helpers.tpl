@@ -17,7 +17,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Labels by which the operator's pods are told. */}}
+{{/* The labels that select the operator's pods. */}}
 {{- define "dynamo-operator.selector" -}}
 app.kubernetes.io/name: dynamo-operator
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -34,7 +34,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- printf "%s:%s" .Values.image.repository (default .Chart.AppVersion .Values.image.tag) -}}
 {{- end -}}
 
-{{/* `helm upgrade --reuse-values` from a chart without these values finds none: the pod stays as restricted as it was. */}}
+{{/* `helm upgrade --reuse-values` from an older chart lacks these values. The defaults keep the pod restricted. */}}
 {{- define "dynamo-operator.podSecurity" -}}
 {{- if hasKey .Values "podSecurityContext" -}}
 {{- toYaml .Values.podSecurityContext -}}
@@ -69,7 +69,7 @@ capabilities:
 {{- end -}}
 
 {{/* What the operator may do with the objects of clusters, in each namespace that it tends. Where the API server runs the
-admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who may delete an object may change its owner. */}}
+admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing an object's owner needs the right to delete it. */}}
 {{- define "dynamo-operator.rules" -}}
 - apiGroups: [dynamo-k8s.io]
   resources: [dynamoclusters]
@@ -80,7 +80,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, update, patch, delete]
-# Which configuration a former revision of a StatefulSet refers to.
+# To find the configuration that an earlier revision of a StatefulSet uses.
 - apiGroups: [apps]
   resources: [controllerrevisions]
   verbs: [list]
@@ -96,12 +96,12 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
-# Keys of the clusters' authorities, clients' certificates, and Secrets that a DynamoCluster names. Kubernetes has no rights
-# by label.
+# For the keys of the clusters' authorities, clients' certificates, and Secrets that a DynamoCluster names. Kubernetes
+# can't limit rights by label.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, delete]
-# No budget is ever deleted: the right is for a change of its owner.
+# The operator never deletes a budget. It needs `delete` to change the budget's owner.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
@@ -111,7 +111,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, only who
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors]
   verbs: [get, create, patch, delete]
-# Why a StatefulSet's pods are refused stands in its events alone.
+# Only a StatefulSet's events say why its pods are refused.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [list, create, patch]

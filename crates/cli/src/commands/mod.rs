@@ -35,7 +35,7 @@ Exit codes:
   2  wrong usage: flags, a bad key, context or bucket
   3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now";
 
-/// A Dynamo cluster on a laptop, and everything a person does with one
+/// Runs a local Dynamo cluster, reads and writes keys, and manages the ring
 #[derive(Debug, Parser)]
 #[command(name = "dynamo", version, after_help = EXAMPLES, propagate_version = true)]
 pub struct Cli {
@@ -135,12 +135,12 @@ mod tests {
             found.extend(names.map(|name| name.to_string_lossy().into_owned()));
             command.get_subcommands().for_each(|command| variables(command, found));
         }
-        let page = include_str!("../../../../docs/COMMANDS.md");
+        let page = include_str!("../../../../docs/using/COMMANDS.md");
         let mut found = Vec::new();
         variables(&Cli::command(), &mut found);
         assert!(found.len() > 8);
         for name in found {
-            assert!(page.contains(&format!("| `{name}` |")), "docs/COMMANDS.md lacks {name}");
+            assert!(page.contains(&format!("| `{name}` |")), "docs/using/COMMANDS.md lacks {name}");
         }
     }
 

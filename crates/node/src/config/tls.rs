@@ -1,4 +1,4 @@
-//! TLS: whether it is spoken, with which files, and who may ask what (docs/SECURITY.md).
+//! The section `tls`: the mode, the files, and client authentication (docs/operating/SECURITY.md).
 
 use std::path::PathBuf;
 
@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use super::{Config, check::Problems};
 
-/// Whether TLS is spoken.
+/// Whether the node uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TlsMode {
-    /// By nobody: whoever reaches the ports reads and writes.
+    /// No TLS. Any client that reaches the ports can read and write.
     Plaintext,
-    /// By peers and clients alike; plaintext is refused.
+    /// TLS for peers and clients. The node refuses plaintext.
     Tls,
 }
 
-/// How a client shows who it is.
+/// How a client authenticates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientAuth {
-    /// It need not: whoever trusts the node's certificate reads and writes.
+    /// It does not. Any client can read and write.
     None,
     /// By a certificate for a client, an administrator or a node of this cluster.
     Certificate,
@@ -32,7 +32,7 @@ pub enum ClientAuth {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct TlsConfig {
-    /// Whether it is spoken. Who wants no protection has to say so.
+    /// Whether the node uses TLS. Plaintext has to be chosen explicitly.
     pub mode: Option<TlsMode>,
     /// PEM: this node's certificate and its chain.
     pub certificate_file: Option<PathBuf>,
@@ -40,17 +40,17 @@ pub struct TlsConfig {
     pub key_file: Option<PathBuf>,
     /// PEM: the authorities that are trusted, for peers and clients.
     pub trust_file: Option<PathBuf>,
-    /// How clients show who they are.
+    /// How clients authenticate.
     pub client_auth: ClientAuth,
     /// Files of tokens, one a line; each file's name begins with what they may do.
     pub tokens_dir: Option<PathBuf>,
     /// Where the node has its certificate signed, in place of the two files.
     pub signer_url: Option<String>,
-    /// PEM: the authorities that are trusted to be the signer's.
+    /// PEM: the authorities that the signer's certificate is verified against.
     pub signer_trust_file: Option<PathBuf>,
-    /// What proves to the signer which node this is.
+    /// The token with which this node authenticates to the signer.
     pub signer_token_file: Option<PathBuf>,
-    /// Between looks at the files, milliseconds.
+    /// Milliseconds between checks for changed files.
     pub reload_ms: u64,
 }
 
@@ -72,7 +72,7 @@ impl Default for TlsConfig {
 }
 
 impl TlsConfig {
-    /// The keys that name something, and whether they do.
+    /// The keys that name a path or URL, and whether each is set.
     fn given(&self) -> [(&'static str, bool); 7] {
         [
             ("tls.certificate_file", self.certificate_file.is_some()),
@@ -89,11 +89,12 @@ impl TlsConfig {
 impl Config {
     pub(super) fn check_tls(&self, found: &mut Problems) {
         let tls = &self.tls;
-        let mode = "say tls; or plaintext, with which whoever reaches the ports reads and writes all data";
+        let mode =
+            "say tls or plaintext. With plaintext, any client that reaches the ports can read and write all data";
         found.demand(tls.mode.is_some(), "tls.mode", mode);
         let Some(mode) = tls.mode else { return };
         if mode == TlsMode::Plaintext {
-            // Who names files believes to be protected.
+            // A user who names TLS files expects protection.
             if let Some((key, _)) = tls.given().into_iter().find(|(_, given)| *given) {
                 let text = format!("is plaintext, and {key} is given: say tls here, or leave that out");
                 found.demand(false, "tls.mode", text);
@@ -106,7 +107,7 @@ impl Config {
         found.demand(self.cluster.founding_name() == self.cluster.name, "cluster.founded_as", renamed);
         match &tls.signer_url {
             None => {
-                let text = "say where this node's is, or where it is signed (tls.signer_url)";
+                let text = "give this node's certificate, or the address of a signer (tls.signer_url)";
                 found.demand(tls.certificate_file.is_some(), "tls.certificate_file", text);
                 found.demand(tls.key_file.is_some(), "tls.key_file", "say where the key of this node's certificate is");
             }
@@ -116,16 +117,17 @@ impl Config {
                 found.demand(tls.key_file.is_none(), "tls.key_file", own);
                 let text = format!("{url:?} is no address like https://signer.example:8443/sign");
                 found.demand(url.starts_with("https://"), "tls.signer_url", text);
-                let trust = "say whose certificate the signer has";
+                let trust = "give the authorities that issue the signer's certificate";
                 found.demand(tls.signer_trust_file.is_some(), "tls.signer_trust_file", trust);
-                let token = "say where the token is that proves to the signer which node this is";
+                let token = "give the file of the token that identifies this node to the signer";
                 found.demand(tls.signer_token_file.is_some(), "tls.signer_token_file", token);
             }
         }
         let tokens = "with tls.client_auth: token, say where the files of tokens are";
         let has_tokens = tls.client_auth != ClientAuth::Token || tls.tokens_dir.is_some();
         found.demand(has_tokens, "tls.tokens_dir", tokens);
-        let unused = "certificate takes nobody without one, and tls.tokens_dir is given: say token here, with which certificates are as good, or leave that out";
+        let unused = "certificate accepts no tokens, but tls.tokens_dir is given: say token here, which also accepts \
+            certificates, or remove tls.tokens_dir";
         let has_use = tls.client_auth != ClientAuth::Certificate || tls.tokens_dir.is_none();
         found.demand(has_use, "tls.client_auth", unused);
     }

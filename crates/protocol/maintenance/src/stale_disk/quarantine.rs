@@ -1,4 +1,4 @@
-//! Stale-disk quarantine: limits a node whose records may be older than what was collected since (docs/PROTOCOL.md). An
+//! Stale-disk quarantine: limits a node whose records may be older than what was collected since (docs/internals/PROTOCOL.md). An
 //! older state of a key that was deleted and collected would bring the key back. A disk is *quarantined* if a new
 //! incarnation began on it while it had records of an earlier one.
 //!

@@ -1,8 +1,11 @@
 //! How a node starts and stops: its identity on disk, the first contact with its peers, and draining.
 
+mod disk;
 pub mod drain;
 pub mod identity;
+mod link_events;
 pub mod prestop;
 pub mod run;
+mod settings;
 pub mod signals;
 pub mod startup_peers;

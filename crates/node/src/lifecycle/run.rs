@@ -1,58 +1,67 @@
 //! Starts a node from its parts, and stops it in order.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
-use dynamo_gossip::{Gossip, NodeInfo, Phase, Settings as GossipSettings};
-use dynamo_maintenance::{
-    Started,
-    driver::{Departure, Start, Verdict},
-};
+use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
+use dynamo_maintenance::driver::{Departure, Start, Verdict};
 use dynamo_process::metrics::Metrics;
-use dynamo_request::{Class, Durability, Lost, Standing, coordinator, hinted_handoff};
 use dynamo_ring::{NodeId, ring_config::RingConfig};
-use dynamo_storage::{
-    DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
-    engine::MemoryEngine,
-};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::ReplicaReply;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
+use super::{
+    disk::{is_born, open_store, started},
+    link_events::Events,
+    settings::{configured_address, configured_info, my_info, others, request_settings, secret},
+};
 use crate::{
     cluster::{
         Cluster, View,
         buckets::Buckets,
-        membership::{self, Membership},
-        protocol_version::Versions,
+        membership::{
+            Membership, {self},
+        },
         ring_mark::RingMark,
     },
-    config::{Config, DurabilityKind, EngineKind, MemberConfig},
-    handoff::{self, HandoffInbox, HandoffQueue},
+    config::{Config, EngineKind, MemberConfig},
+    handoff::{
+        HandoffInbox, {self},
+    },
     lifecycle::{
         drain::Drain,
-        identity::{self, Home, Identity},
+        identity::{
+            Identity, {self},
+        },
         startup_peers::StartupPeers,
     },
     local_node::LocalNode,
-    maintenance::{self, MaintenanceEvent, MaintenanceQueue, MaintenanceTask},
+    maintenance::{
+        MaintenanceTask, {self},
+    },
     net::{
         graceful_close::GracefulClose,
         link::{LinkEvents, StreamIdentity},
         listen::listen,
         peers::Network,
     },
-    requests::{self, NodeHost, Requests},
+    requests::{
+        Requests, {self},
+    },
     service::{
-        http::{self, Readiness},
+        http::{
+            Readiness, {self},
+        },
         ports::{Clients, serve_clients, serve_peers},
         ring::RingService,
     },
     store::LocalStore,
-    system::{clock::Clock, files_open::FilesOpen},
+    system::clock::Clock,
     telemetry::metrics::NodeMetrics,
-    tls::{self, NodeTls, Signer},
+    tls::{
+        NodeTls, Signer, {self},
+    },
 };
 
 /// Why a node has ended.
@@ -128,44 +137,6 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
     }
 }
 
-/// Whether the disk's incarnation begins with this start. It does on a new disk, and on one whose store is gone or has
-/// lost durable writes: then the disk gets a new incarnation.
-fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened) -> anyhow::Result<bool> {
-    let first = home.identity.boot == 1;
-    if config.storage.engine == EngineKind::Memory {
-        return Ok(first);
-    }
-    let gone = found.new && !first;
-    if found.lost_tail || gone {
-        home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
-        store.loss_is_known().context("the loss of durable writes can't be noted")?;
-    }
-    if gone {
-        let life = home.identity.incarnation;
-        tracing::warn!(target: "dynamo_node::server", life, "there is no store beside this disk's identity: it goes on as a new disk");
-    } else if found.lost_tail {
-        tracing::error!(
-            target: "dynamo_node::server",
-            found = found.commit,
-            expected = found.high_water,
-            life = home.identity.incarnation,
-            "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
-        );
-    }
-    Ok(first || found.lost_tail || gone)
-}
-
-/// How this start is identified to other nodes.
-fn started(config: &Config, identity: &Identity, found: &Opened) -> Started {
-    let Identity { incarnation, boot, .. } = *identity;
-    let nonce = rand::random();
-    match config.storage.engine {
-        EngineKind::Fjall => Started { incarnation, boot, nonce, found: found.commit, durable: found.commit },
-        // An engine in memory has no durable data, so none can be missing.
-        EngineKind::Memory => Started { incarnation, boot, nonce, found: u64::MAX, durable: 0 },
-    }
-}
-
 struct Listeners {
     client: TcpListener,
     peer: TcpListener,
@@ -181,43 +152,6 @@ impl Listeners {
             http: listen("node.http_listen", &node.http_listen).await?,
         })
     }
-}
-
-/// Opens the store, and returns what was found. New versions get this incarnation at first.
-async fn open_store(
-    config: &Config,
-    at: PathBuf,
-    id: NodeId,
-    incarnation: u64,
-) -> anyhow::Result<(LocalStore, Opened)> {
-    let storage = &config.storage;
-    let settings = StoreSettings {
-        durability: match storage.durability {
-            DurabilityKind::Fsync => StoreDurability::Fsync,
-            DurabilityKind::OneFsync => StoreDurability::OneFsync,
-            DurabilityKind::Interval => StoreDurability::Interval { ms: storage.interval_ms },
-        },
-        cache_bytes: storage.cache_mib << 20,
-        records_bytes: storage.records_mib << 20,
-        memtable_bytes: storage.memtable_mib << 20,
-        reserve_bytes: storage.reserve_mib << 20,
-        hints_bytes_max: storage.hints_max_mib << 20,
-        siblings_max: config.limits.siblings_max,
-        read_threads: storage.readers,
-        files_open_max: FilesOpen::here().engine,
-        ..StoreSettings::default()
-    };
-    let minting = Minting { node: id.0, incarnation };
-    let (engine, dir) = (storage.engine, config.node.data_dir.clone());
-    let opened = tokio::task::spawn_blocking(move || match engine {
-        EngineKind::Fjall => LocalStore::open(DataDir::take(at)?, settings, minting),
-        EngineKind::Memory => {
-            LocalStore::in_memory(MemoryEngine::new(), settings, minting, dynamo_storage::disk_probe(&dir))
-        }
-    });
-    let (store, found) = opened.await.context("opening the store")??;
-    tracing::info!(target: "dynamo_node::server", new = found.new, clean = found.clean, commit = found.commit, "the store is open");
-    Ok((store, found))
 }
 
 /// The metrics recorder of the process. It is installed once, even if the process runs several nodes.
@@ -242,8 +176,6 @@ struct Assembly {
     handoff: HandoffInbox,
     maintenance: MaintenanceTask,
     network: Arc<Network>,
-    handoff_events: HandoffQueue,
-    maintenance_events: MaintenanceQueue,
     tls: Option<Arc<NodeTls>>,
     signer: Option<Signer>,
 }
@@ -274,7 +206,7 @@ impl Assembly {
             buckets: Buckets::default(),
             contexts: ContextCodec::new(&secret(config), &config.cluster.name),
             store: store.clone(),
-            handoff: handoff_events.clone(),
+            handoff: handoff_events,
             maintenance: maintenance_events.clone(),
             limits: config.limits.clone(),
             requests: Requests::new(request_settings(config)),
@@ -308,11 +240,11 @@ impl Assembly {
         machine.restore_buckets(membership::stored_buckets(&store));
         let membership = Membership::new(machine, node.clone(), address, connect_timeout, tls.clone());
         node.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
-        let queue = (maintenance_events.clone(), maintenance_inbox);
+        let queue = (maintenance_events, maintenance_inbox);
         let maintenance =
             MaintenanceTask::new(maintenance, node.clone(), membership.clone(), network.clone(), queue, start);
         let signer = None;
-        Ok(Self { node, membership, handoff, maintenance, network, handoff_events, maintenance_events, tls, signer })
+        Ok(Self { node, membership, handoff, maintenance, network, tls, signer })
     }
 
     async fn serve(
@@ -322,21 +254,15 @@ impl Assembly {
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<Verdict> {
-        let Self { node, membership, handoff, maintenance, network, handoff_events, maintenance_events, tls, signer } =
-            self;
+        let Self { node, membership, handoff, maintenance, network, tls, signer } = self;
         // The tasks run until the requests in flight are done, which is after `stop` turns true.
         let (ended, end) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        let events: Arc<dyn LinkEvents> = Arc::new(Events {
-            node: node.clone(),
-            membership: membership.clone(),
-            handoff: handoff_events,
-            maintenance: maintenance_events.clone(),
-        });
+        let events: Arc<dyn LinkEvents> = Arc::new(Events { node: node.clone(), membership: membership.clone() });
         let ring_admin = RingService::new(
             node.clone(),
             membership.clone(),
-            maintenance_events.clone(),
+            node.maintenance.clone(),
             maintenance.status(),
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
         );
@@ -449,114 +375,6 @@ async fn drain(node: &LocalNode, patience: Duration) {
             requests = node.requests.in_flight(),
             "requests were not finished in time; their clients see the connection close"
         );
-    }
-}
-
-fn request_settings(config: &Config) -> dynamo_request::Settings {
-    let (limits, timeouts) = (&config.limits, &config.timeouts);
-    dynamo_request::Settings {
-        key_bytes: limits.key_bytes,
-        value_bytes: limits.value_bytes,
-        in_flight: limits.inflight,
-        deadline_us: timeouts.request_ms * 1000,
-        replica_us: timeouts.replica_ms * 1000,
-        hedge_us: (timeouts.hedge_ms > 0).then_some(timeouts.hedge_ms * 1000),
-        durability: durability(config),
-    }
-}
-
-fn durability(config: &Config) -> Durability {
-    match config.storage.durability {
-        DurabilityKind::Fsync => Durability::AllDurable,
-        DurabilityKind::OneFsync => Durability::OneDurable,
-        DurabilityKind::Interval => Durability::Buffered,
-    }
-}
-
-/// The key that seals contexts. It comes from the configured secret, or else from the cluster's name.
-fn secret(config: &Config) -> [u8; 16] {
-    let source = config.cluster.secret.as_deref().unwrap_or(&config.cluster.name);
-    xxhash_rust::xxh3::xxh3_128(source.as_bytes()).to_be_bytes()
-}
-
-fn configured_address(config: &Config, id: NodeId) -> String {
-    let of = |member: &&MemberConfig| config.cluster.node_id(&member.name) == id;
-    config.cluster.members.iter().find(of).map(|member| member.address.clone()).unwrap_or_default()
-}
-
-/// The addresses of other nodes.
-fn others(config: &Config) -> Vec<String> {
-    let members = config.cluster.members.iter().filter(|member| member.name != config.node.name);
-    members.map(|member| member.address.clone()).chain(config.cluster.seeds.iter().cloned()).collect()
-}
-
-fn my_info(me: &MemberConfig, id: NodeId, identity: &Identity, ring_epoch: u64, ring_version: u64) -> NodeInfo {
-    NodeInfo {
-        id,
-        name: me.name.clone(),
-        zone: me.zone.clone(),
-        weight: me.weight,
-        peer_addr: me.address.clone(),
-        client_addr: me.client_address.clone(),
-        incarnation: identity.incarnation,
-        ring_epoch,
-        ring_version,
-        protocol: Versions::HERE.highest,
-        protocol_lowest: Versions::HERE.lowest,
-        ..NodeInfo::default()
-    }
-}
-
-fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
-    NodeInfo {
-        id: config.cluster.node_id(&member.name),
-        name: member.name.clone(),
-        zone: member.zone.clone(),
-        weight: member.weight,
-        peer_addr: member.address.clone(),
-        client_addr: member.told_to_clients(),
-        ..NodeInfo::default()
-    }
-}
-
-struct Events {
-    node: Arc<LocalNode>,
-    membership: Arc<Membership>,
-    handoff: HandoffQueue,
-    maintenance: MaintenanceQueue,
-}
-
-impl LinkEvents for Events {
-    fn up(&self, peer: NodeId, class: Class) {
-        if class == Class::Foreground {
-            return self.membership.heard_from(peer);
-        }
-        // If only the background stream was broken, the peer's state has not changed, and no other event would report
-        // that it is reachable.
-        let view = self.node.cluster.view();
-        if view.peer(peer).is_some_and(|peer| peer.standing() == Standing::Up) {
-            self.handoff.send(hinted_handoff::Event::Reachable(peer, true));
-        }
-    }
-
-    fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
-        match class {
-            Class::Foreground => coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node)),
-            Class::Background if MaintenanceQueue::is_own(&reply) => {
-                self.maintenance.send(MaintenanceEvent::Reply(reply))
-            }
-            Class::Background => self.handoff.send(hinted_handoff::Event::Reply(reply)),
-        }
-    }
-
-    fn down(&self, peer: NodeId, class: Class, lost: Lost) {
-        if class == Class::Foreground {
-            self.membership.failed(peer, lost);
-            requests::peer_lost(&self.node, peer, lost);
-        } else {
-            self.handoff.send(hinted_handoff::Event::Reachable(peer, false));
-            self.maintenance.send(MaintenanceEvent::Lost(peer));
-        }
     }
 }
 

@@ -1,0 +1,93 @@
+//! Opens the store, and finds out whether its disk begins a new incarnation.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, anyhow};
+use dynamo_maintenance::Started;
+use dynamo_ring::NodeId;
+use dynamo_storage::{
+    DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
+    engine::MemoryEngine,
+};
+
+use crate::{
+    config::{Config, DurabilityKind, EngineKind},
+    lifecycle::identity::{Home, Identity},
+    store::LocalStore,
+    system::{clock::Clock, files_open::FilesOpen},
+};
+
+/// Opens the store, and returns what was found. New versions get this incarnation at first.
+pub async fn open_store(
+    config: &Config,
+    at: PathBuf,
+    id: NodeId,
+    incarnation: u64,
+) -> anyhow::Result<(LocalStore, Opened)> {
+    let storage = &config.storage;
+    let settings = StoreSettings {
+        durability: match storage.durability {
+            DurabilityKind::Fsync => StoreDurability::Fsync,
+            DurabilityKind::OneFsync => StoreDurability::OneFsync,
+            DurabilityKind::Interval => StoreDurability::Interval { ms: storage.interval_ms },
+        },
+        cache_bytes: storage.cache_mib << 20,
+        records_bytes: storage.records_mib << 20,
+        memtable_bytes: storage.memtable_mib << 20,
+        reserve_bytes: storage.reserve_mib << 20,
+        hints_bytes_max: storage.hints_max_mib << 20,
+        siblings_max: config.limits.siblings_max,
+        read_threads: storage.readers,
+        files_open_max: FilesOpen::here().engine,
+        ..StoreSettings::default()
+    };
+    let minting = Minting { node: id.0, incarnation };
+    let (engine, dir) = (storage.engine, config.node.data_dir.clone());
+    let opened = tokio::task::spawn_blocking(move || match engine {
+        EngineKind::Fjall => LocalStore::open(DataDir::take(at)?, settings, minting),
+        EngineKind::Memory => {
+            LocalStore::in_memory(MemoryEngine::new(), settings, minting, dynamo_storage::disk_probe(&dir))
+        }
+    });
+    let (store, found) = opened.await.context("opening the store")??;
+    tracing::info!(target: "dynamo_node::server", new = found.new, clean = found.clean, commit = found.commit, "the store is open");
+    Ok((store, found))
+}
+
+/// Whether the disk's incarnation begins with this start. It does on a new disk, and on one whose store is gone or has
+/// lost durable writes: then the disk gets a new incarnation.
+pub fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened) -> anyhow::Result<bool> {
+    let first = home.identity.boot == 1;
+    if config.storage.engine == EngineKind::Memory {
+        return Ok(first);
+    }
+    let gone = found.new && !first;
+    if found.lost_tail || gone {
+        home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+        store.loss_is_known().context("the loss of durable writes can't be noted")?;
+    }
+    if gone {
+        let life = home.identity.incarnation;
+        tracing::warn!(target: "dynamo_node::server", life, "there is no store beside this disk's identity: it goes on as a new disk");
+    } else if found.lost_tail {
+        tracing::error!(
+            target: "dynamo_node::server",
+            found = found.commit,
+            expected = found.high_water,
+            life = home.identity.incarnation,
+            "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
+        );
+    }
+    Ok(first || found.lost_tail || gone)
+}
+
+/// How this start is identified to other nodes.
+pub fn started(config: &Config, identity: &Identity, found: &Opened) -> Started {
+    let Identity { incarnation, boot, .. } = *identity;
+    let nonce = rand::random();
+    match config.storage.engine {
+        EngineKind::Fjall => Started { incarnation, boot, nonce, found: found.commit, durable: found.commit },
+        // An engine in memory has no durable data, so none can be missing.
+        EngineKind::Memory => Started { incarnation, boot, nonce, found: u64::MAX, durable: 0 },
+    }
+}

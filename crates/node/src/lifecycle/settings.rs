@@ -1,0 +1,88 @@
+//! Derives the settings of a node's parts from its configuration.
+
+use dynamo_gossip::NodeInfo;
+use dynamo_request::Durability;
+use dynamo_ring::NodeId;
+
+use crate::{
+    cluster::protocol_version::Versions,
+    config::{Config, DurabilityKind, MemberConfig},
+    lifecycle::identity::Identity,
+};
+
+pub fn request_settings(config: &Config) -> dynamo_request::Settings {
+    let (limits, timeouts) = (&config.limits, &config.timeouts);
+    dynamo_request::Settings {
+        key_bytes: limits.key_bytes,
+        value_bytes: limits.value_bytes,
+        in_flight: limits.inflight,
+        deadline_us: timeouts.request_ms * 1000,
+        replica_us: timeouts.replica_ms * 1000,
+        hedge_us: (timeouts.hedge_ms > 0).then_some(timeouts.hedge_ms * 1000),
+        durability: durability(config),
+    }
+}
+
+fn durability(config: &Config) -> Durability {
+    match config.storage.durability {
+        DurabilityKind::Fsync => Durability::AllDurable,
+        DurabilityKind::OneFsync => Durability::OneDurable,
+        DurabilityKind::Interval => Durability::Buffered,
+    }
+}
+
+/// The key that seals contexts. It comes from the configured secret, or else from the cluster's name.
+pub fn secret(config: &Config) -> [u8; 16] {
+    let source = config.cluster.secret.as_deref().unwrap_or(&config.cluster.name);
+    xxhash_rust::xxh3::xxh3_128(source.as_bytes()).to_be_bytes()
+}
+
+pub fn configured_address(config: &Config, id: NodeId) -> String {
+    let of = |member: &&MemberConfig| config.cluster.node_id(&member.name) == id;
+    config.cluster.members.iter().find(of).map(|member| member.address.clone()).unwrap_or_default()
+}
+
+/// The addresses of other nodes.
+pub fn others(config: &Config) -> Vec<String> {
+    let members = config.cluster.members.iter().filter(|member| member.name != config.node.name);
+    members.map(|member| member.address.clone()).chain(config.cluster.seeds.iter().cloned()).collect()
+}
+
+pub fn my_info(me: &MemberConfig, id: NodeId, identity: &Identity, ring_epoch: u64, ring_version: u64) -> NodeInfo {
+    NodeInfo {
+        id,
+        name: me.name.clone(),
+        zone: me.zone.clone(),
+        weight: me.weight,
+        peer_addr: me.address.clone(),
+        client_addr: me.client_address.clone(),
+        incarnation: identity.incarnation,
+        ring_epoch,
+        ring_version,
+        protocol: Versions::HERE.highest,
+        protocol_lowest: Versions::HERE.lowest,
+        ..NodeInfo::default()
+    }
+}
+
+pub fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
+    NodeInfo {
+        id: config.cluster.node_id(&member.name),
+        name: member.name.clone(),
+        zone: member.zone.clone(),
+        weight: member.weight,
+        peer_addr: member.address.clone(),
+        client_addr: member.told_to_clients(),
+        ..NodeInfo::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    pub fn the_simulator_runs_requests_with_a_nodes_defaults() {
+        assert_eq!(request_settings(&Config::default()), dynamo_request::Settings::default());
+    }
+}

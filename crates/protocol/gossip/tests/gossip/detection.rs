@@ -241,7 +241,7 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
 }
 
 #[test]
-fn only_an_answer_is_a_proof_of_incarnation() {
+fn only_an_answer_is_a_proof_of_life() {
     let mut peer = Gossip::new(world::info(1), 1, Vec::new(), vec![configured(0)], world::SETTINGS);
     let mut said = Effects::new();
     peer.heard_from(id(0), 1, &mut said);

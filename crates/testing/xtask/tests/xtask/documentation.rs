@@ -2,9 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
-fn top() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../..")
-}
+use crate::style::top;
 
 /// The folders of all crates below `folder`.
 fn crates(folder: PathBuf) -> Vec<PathBuf> {

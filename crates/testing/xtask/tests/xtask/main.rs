@@ -9,4 +9,5 @@ mod drift;
 #[path = "../../src/helm.rs"]
 mod helm;
 mod installed;
+mod layers;
 mod style;

@@ -1,4 +1,4 @@
-//! How pages and comments are written, as far as a program can tell: lines of 120 columns, and links that lead
+//! How pages and code are written, as far as a program can tell: lines of 120 columns, and links that lead
 //! somewhere.
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
 
 const COLUMNS: usize = 120;
 
-fn top() -> PathBuf {
+pub(crate) fn top() -> PathBuf {
     fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")).unwrap()
 }
 
@@ -39,7 +39,7 @@ fn is_long(line: &str) -> bool {
 }
 
 #[test]
-fn lines_of_pages_and_comments_have_at_most_120_columns() {
+fn lines_of_pages_and_code_have_at_most_120_columns() {
     let mut long = Vec::new();
     for name in files("*.md") {
         let page = fs::read_to_string(top().join(&name)).unwrap();
@@ -47,10 +47,11 @@ fn lines_of_pages_and_comments_have_at_most_120_columns() {
         long.extend(lines.map(|(number, _)| format!("{}:{number}", name.display())));
     }
     // The API server shows the comments of the custom resource to users, who see no line ends.
-    for name in files("*.rs").into_iter().filter(|name| !name.starts_with("crates/crd/src")) {
+    for name in files("*.rs") {
+        let shown = |line: &str| name.starts_with("crates/crd/src") && line.trim_start().starts_with("//");
         let source = fs::read_to_string(top().join(&name)).unwrap();
         let lines = source.lines().enumerate();
-        let lines = lines.filter(|(_, line)| is_long(line) && line.trim_start().starts_with("//"));
+        let lines = lines.filter(|(_, line)| is_long(line) && !shown(line));
         long.extend(lines.map(|(number, _)| format!("{}:{}", name.display(), number + 1)));
     }
     assert!(long.is_empty(), "wrap these lines at {COLUMNS} columns:\n{}", long.join("\n"));

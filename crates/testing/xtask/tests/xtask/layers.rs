@@ -1,0 +1,42 @@
+//! Holds the arrows between the crates that docs/internals/ARCHITECTURE.md promises.
+
+use std::{fs, path::Path};
+
+use crate::style::{files, top};
+
+fn text(name: &Path) -> String {
+    fs::read_to_string(top().join(name)).unwrap()
+}
+
+/// The dependencies in a manifest, without those of its tests.
+fn dependencies(manifest: &Path) -> Vec<String> {
+    let text = text(manifest);
+    let section = text.lines().skip_while(|line| *line != "[dependencies]").skip(1);
+    let entries = section.take_while(|line| !line.starts_with('[')).filter(|line| !line.starts_with('#'));
+    entries.filter_map(|line| line.split_once(['.', ' '])).map(|(name, _)| name.to_owned()).collect()
+}
+
+#[test]
+fn only_the_request_path_counts_quorums() {
+    let mut users = files("crates/*/Cargo.toml");
+    users.retain(|manifest| dependencies(manifest).iter().any(|name| name == "dynamo-quorum"));
+    assert_eq!(users, [Path::new("crates/protocol/request/Cargo.toml")]);
+}
+
+#[test]
+fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
+    for manifest in files("crates/protocol/*/Cargo.toml") {
+        for name in dependencies(&manifest) {
+            assert!(!["tokio", "tonic", "rand", "fjall"].contains(&name.as_str()), "{manifest:?} depends on {name}");
+        }
+    }
+    for file in files("crates/protocol/*/src/*.rs") {
+        let source = text(&file);
+        let paths = source.split("dynamo_").filter(|rest| rest.starts_with("storage::") || rest.starts_with("wire::"));
+        let statements = paths.filter_map(|rest| rest.split(';').next());
+        for word in statements.flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric() && letter != '_')) {
+            let service = word.ends_with("_client") || word.ends_with("_server");
+            assert!(!service && !["Store", "Core", "DataDir", "engine"].contains(&word), "{file:?} uses {word}");
+        }
+    }
+}

@@ -30,8 +30,10 @@ impl Alone {
         fs::create_dir_all(&self.dir).unwrap();
         let (client, peer, http) = (self.address(0), self.address(1000), self.address(2000));
         let config = format!(
-            "cluster: {{name: alone, replication: 1, partitions: 8, members: [{{name: a, zone: z, address: \"{peer}\"}}]}}\n\
-             node: {{name: a, data_dir: {:?}, client_listen: \"{client}\", peer_listen: \"{peer}\", http_listen: \"{http}\"}}\n\
+            "cluster: {{name: alone, replication: 1, partitions: 8, \
+             members: [{{name: a, zone: z, address: \"{peer}\"}}]}}\n\
+             node: {{name: a, data_dir: {:?}, client_listen: \"{client}\", \
+             peer_listen: \"{peer}\", http_listen: \"{http}\"}}\n\
              storage: {{reserve_mib: 16}}\ntls: {{mode: plaintext}}\n",
             self.dir.join("data")
         );

@@ -125,7 +125,14 @@ impl Nodes {
         let ports = Mutex::new(free_ports());
         let names: Vec<String> = (1..=founders).map(|number| format!("node-{number}")).collect();
         let taken: Vec<u16> = names.iter().map(|_| ports.lock().unwrap().remove(0)).collect();
-        let member = |(at, (name, port)): (usize, (&String, &u16))| json!({ "name": name, "zone": zone(at + 1), "address": address(port + 1000), "client_address": address(*port) });
+        let member = |(at, (name, port)): (usize, (&String, &u16))| {
+            json!({
+                "name": name,
+                "zone": zone(at + 1),
+                "address": address(port + 1000),
+                "client_address": address(*port)
+            })
+        };
         let members: Vec<Value> = names.iter().zip(&taken).enumerate().map(member).collect();
         let nodes = Self {
             dir: tempfile::tempdir().unwrap(),

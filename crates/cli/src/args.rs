@@ -138,10 +138,24 @@ struct Profile {
 #[derive(Debug, Clone, Default, Args)]
 struct Tls {
     /// Use TLS, and trust these certificate authorities (PEM)
-    #[arg(long, alias = "ca", env = "DYNAMO_TLS_CA", value_name = "FILE", hide_env_values = true, value_parser = path())]
+    #[arg(
+        long,
+        alias = "ca",
+        env = "DYNAMO_TLS_CA",
+        value_name = "FILE",
+        hide_env_values = true,
+        value_parser = path()
+    )]
     tls_ca: Option<PathBuf>,
     /// Certificate to show (PEM)
-    #[arg(long, alias = "cert", env = "DYNAMO_TLS_CERT", value_name = "FILE", hide_env_values = true, value_parser = path())]
+    #[arg(
+        long,
+        alias = "cert",
+        env = "DYNAMO_TLS_CERT",
+        value_name = "FILE",
+        hide_env_values = true,
+        value_parser = path()
+    )]
     tls_cert: Option<PathBuf>,
     /// Its key (PEM)
     #[arg(long, env = "DYNAMO_TLS_KEY", value_name = "FILE", hide_env_values = true, value_parser = path())]

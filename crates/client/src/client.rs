@@ -187,7 +187,8 @@ fn not_connected(endpoints: &[String], mut errors: Vec<Error>) -> Error {
             Error::new(
                 last.code,
                 format!(
-                    "none of {list} can be reached: is the cluster running? (dynamo local starts one; --endpoint or DYNAMO_ENDPOINT names another)"
+                    "none of {list} can be reached: is the cluster running? (dynamo local starts one; --endpoint or \
+                     DYNAMO_ENDPOINT names another)"
                 ),
             )
         }

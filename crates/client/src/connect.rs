@@ -167,7 +167,8 @@ pub(crate) fn untrusted(address: &str, why: &str) -> Error {
 /// The address belongs to a node of another cluster now.
 fn another_cluster(address: &str, theirs: &str, ours: &str) -> Error {
     let message = format!(
-        "{address} is a node of cluster {theirs:?} now, and this client belongs to cluster {ours:?}: nothing was read or written; start {ours:?} again or give its new address, or restart the client to use {theirs:?}"
+        "{address} is a node of cluster {theirs:?} now, and this client belongs to cluster {ours:?}: nothing was read \
+         or written; start {ours:?} again or give its new address, or restart the client to use {theirs:?}"
     );
     Error::new(Code::BadEndpoint, message)
 }
@@ -175,7 +176,8 @@ fn another_cluster(address: &str, theirs: &str, ours: &str) -> Error {
 /// The node can't be reached.
 pub(crate) fn unreachable(address: &str, why: &str) -> Error {
     let message = format!(
-        "{address} can't be reached ({why}): nothing was read or written; is the node running? Start it, or name another endpoint"
+        "{address} can't be reached ({why}): nothing was read or written; is the node running? Start it, or name \
+         another endpoint"
     );
     Error::new(Code::Unreachable, message)
 }

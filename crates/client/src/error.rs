@@ -162,7 +162,8 @@ impl Error {
 /// The message if something answers, but not like a node.
 pub(crate) fn no_node(endpoint: &str) -> String {
     format!(
-        "{endpoint} is no node of a Dynamo cluster, or is older than this client: nothing was read or written; check the address"
+        "{endpoint} is no node of a Dynamo cluster, or is older than this client: nothing was read or written; check \
+         the address"
     )
 }
 

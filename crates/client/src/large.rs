@@ -79,7 +79,8 @@ fn failed(status: &Status, node: &str, kind: Kind, bytes: usize) -> Failed {
 
 fn too_large(bytes: usize, why: &str) -> Error {
     let message = format!(
-        "the request has {bytes} bytes ({why}): nothing was read or written; split the value, or store it elsewhere and keep a reference here"
+        "the request has {bytes} bytes ({why}): nothing was read or written; split the value, or store it elsewhere \
+         and keep a reference here"
     );
     Error::new(Code::InvalidArgument, message)
 }

@@ -35,7 +35,8 @@ impl Map {
     pub(crate) fn of(description: &DescribeRingResponse) -> Result<Self, Error> {
         let ring = Ring::decode(&description.ring).map_err(|error| {
             let message = format!(
-                "the ring of cluster {:?} can't be read ({error}): nothing was read or written; is this client older than the cluster?",
+                "the ring of cluster {:?} can't be read ({error}): nothing was read or written; is this client older \
+                 than the cluster?",
                 description.cluster
             );
             Error::new(Code::Internal, message)
@@ -122,7 +123,8 @@ pub(crate) async fn describe_over(
 
 fn silent(address: &str) -> Error {
     let message = format!(
-        "{address} does not answer: nothing was read or written; is it a node, and is it running? Try again, or name another endpoint"
+        "{address} does not answer: nothing was read or written; is it a node, and is it running? Try again, or name \
+         another endpoint"
     );
     Error::new(Code::Unreachable, message)
 }
@@ -151,7 +153,8 @@ fn not_described(status: &Status, address: &str) -> Error {
 
 fn bad(address: &str, cause: &str) -> Error {
     let message = format!(
-        "{address} does not answer as a node of a Dynamo cluster ({cause}): nothing was read or written; check the address, and whether it wants TLS (--tls-ca) or has none"
+        "{address} does not answer as a node of a Dynamo cluster ({cause}): nothing was read or written; check the \
+         address, and whether it wants TLS (--tls-ca) or has none"
     );
     Error::new(Code::BadEndpoint, message)
 }

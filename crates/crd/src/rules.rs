@@ -91,7 +91,8 @@ pub const CLUSTER_NAME: Check = always(
     "cluster name",
     "",
     "size(self.metadata.name) <= 28 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    "metadata.name is part of the names of Services and pods: choose one of up to 28 characters a-z, 0-9 and -, that begins \
+    "metadata.name is part of the names of Services and pods: choose one of up to 28 characters a-z, 0-9 and -, that \
+     begins \
      with a letter and does not end with -",
 );
 
@@ -100,7 +101,8 @@ pub const CLUSTER_NAME_OF_NODES: Check = always(
     "cluster name of nodes",
     "",
     "!self.metadata.name.endsWith('-nodes')",
-    "metadata.name ends with -nodes, and so does the Service under which another cluster's nodes find each other: choose \
+    "metadata.name ends with -nodes, and so does the Service under which another cluster's nodes find each other: \
+     choose \
      another name",
 );
 
@@ -111,7 +113,8 @@ pub const N_NEEDS_REPLICAS: Check = always(
     "n needs replicas",
     ".replicas",
     "self.replication.factor <= self.replicas",
-    "each key has replication.factor replicas on as many nodes, and replicas is less: set replicas to replication.factor or more (a \
+    "each key has replication.factor replicas on as many nodes, and replicas is less: set replicas to \
+     replication.factor or more (a \
      new cluster of one node needs replication.factor: 1)",
 );
 
@@ -120,7 +123,8 @@ pub const REPLICAS_NEED_PARTITIONS: Check = always(
     "replicas need partitions",
     ".replicas",
     "self.replicas <= self.partitions",
-    "each node needs a partition, and replicas is more than partitions: lower replicas; if it has to grow that far, create a \
+    "each node needs a partition, and replicas is more than partitions: lower replicas; if it has to grow that far, \
+     create a \
      cluster with more partitions, since they are fixed",
 );
 
@@ -139,7 +143,8 @@ pub const ZONES_DIFFER: Check = always(
     "!has(self.zones) || self.zones.all(z, has(z.nodeLabelValue) && z.nodeLabelValue == '' || \
      self.zones.exists_one(o, (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name) == \
      (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name)))",
-    "two zones are the same Kubernetes nodes, so a key's replicas would fail together: give each zone a nodeLabelValue of \
+    "two zones are the same Kubernetes nodes, so a key's replicas would fail together: give each zone a nodeLabelValue \
+     of \
      its own",
 );
 
@@ -149,7 +154,8 @@ pub const ZONE_STAYS_WHERE_IT_IS: Check = on_change(
     ".zones",
     "!has(self.zones) || !has(oldSelf.zones) || self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || \
      (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name) == (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name)))",
-    "a zone's volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back; to move, list a zone with another \
+    "a zone's volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back; to move, list a zone with \
+     another \
      name and the new nodeLabelValue, and take this one out",
 );
 
@@ -158,7 +164,8 @@ pub const N_IS_FIXED: Check = on_change(
     "n is fixed",
     ".replication.factor",
     "self.replication.factor == oldSelf.replication.factor",
-    "replication.factor is fixed when the cluster is created: set it back; for another number of replicas create another cluster \
+    "replication.factor is fixed when the cluster is created: set it back; for another number of replicas create \
+     another cluster \
      and copy the data",
 );
 
@@ -175,7 +182,8 @@ pub const PARTITIONS_ARE_FIXED: Check = on_change(
     "partitions are fixed",
     ".partitions",
     "self.partitions == oldSelf.partitions",
-    "partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy the data",
+    "partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy \
+     the data",
 );
 
 /// Only one key may choose the image.
@@ -207,7 +215,8 @@ pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
      (has(self.status) && has(self.status.volumeSize) && \
       quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)",
-    "a volume cannot shrink: set storage.size back to status.volumeSize, which all volumes have, or higher; for smaller \
+    "a volume cannot shrink: set storage.size back to status.volumeSize, which all volumes have, or higher; for \
+     smaller \
      volumes list a new zone with a smaller storage.size of its own and take the old zone out",
 );
 
@@ -231,8 +240,10 @@ pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
          quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(\
          quantity(self.status.volumeSize)) >= 0) \
        : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))",
-    "the volumes of a zone cannot shrink: set its storage.size back to status.volumeSize, which all volumes have, or higher; \
-     for smaller volumes list a zone with another name, and when the zones were not listed before, list those that there \
+    "the volumes of a zone cannot shrink: set its storage.size back to status.volumeSize, which all volumes have, or \
+     higher; \
+     for smaller volumes list a zone with another name, and when the zones were not listed before, list those that \
+     there \
      are first, in an edit of its own",
 );
 
@@ -244,7 +255,8 @@ pub const CLASS_IS_FIXED: Check = on_change(
     ".storage.storageClassName",
     "(has(self.storage.storageClassName) ? self.storage.storageClassName : '') == \
      (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '')",
-    "volumes keep their storage class: set storage.storageClassName back (or leave it out, if it was); for another class list \
+    "volumes keep their storage class: set storage.storageClassName back (or leave it out, if it was); for another \
+     class list \
      a new zone with a storage.storageClassName of its own and take the old zone out",
 );
 
@@ -259,7 +271,8 @@ pub const ZONE_CLASS_IS_FIXED: Check = on_change(
          (has(o.storage) && has(o.storage.storageClassName) ? o.storage.storageClassName : ''))) \
        : self.zones.all(z, !has(z.storage) || !has(z.storage.storageClassName))) \
      : (!has(oldSelf.zones) || oldSelf.zones.all(o, !has(o.storage) || !has(o.storage.storageClassName)))",
-    "the volumes of a zone keep their storage class: set its storage.storageClassName back (or leave it out, if it was); for \
+    "the volumes of a zone keep their storage class: set its storage.storageClassName back (or leave it out, if it \
+     was); for \
      another class list a zone with another name, and when the zones were not listed before, list those that there are \
      first, in an edit of its own",
 );
@@ -271,7 +284,8 @@ pub const PLAINTEXT_IS_FIXED: Check = on_change(
     "plaintext is fixed",
     ".tls.mode",
     "(self.tls.mode == 'Plaintext') == (oldSelf.tls.mode == 'Plaintext')",
-    "nodes with certificates and nodes without cannot talk to each other while they restart one by one: set tls.mode back, \
+    "nodes with certificates and nodes without cannot talk to each other while they restart one by one: set tls.mode \
+     back, \
      or create another cluster with the mode that you want and copy the data",
 );
 
@@ -280,7 +294,8 @@ pub const BUCKET_IS_NOT_DEFAULT: Check = always(
     "bucket is not default",
     ".name",
     "self.name != 'default'",
-    "every cluster has the bucket default, with siblings, majorities and sloppy quorums, and it cannot be another: leave it \
+    "every cluster has the bucket default, with siblings, majorities and sloppy quorums, and it cannot be another: \
+     leave it \
      out, and give your bucket another name",
 );
 
@@ -289,7 +304,8 @@ pub const BUCKET_R_WITHIN_N: Check = always(
     "bucket r within n",
     ".buckets",
     "!has(self.buckets) || self.buckets.all(b, !has(b.r) || b.r <= self.replication.factor)",
-    "a bucket's r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 to \
+    "a bucket's r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor",
 );
 
@@ -298,7 +314,8 @@ pub const BUCKET_W_WITHIN_N: Check = always(
     "bucket w within n",
     ".buckets",
     "!has(self.buckets) || self.buckets.all(b, !has(b.w) || b.w <= self.replication.factor)",
-    "a bucket's w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 to \
+    "a bucket's w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor",
 );
 
@@ -312,8 +329,10 @@ pub const BUCKETS_ARE_FIXED: Check = on_change(
      (has(o.r) ? o.r : has(oldSelf.replication.r) ? oldSelf.replication.r : oldSelf.replication.factor / 2 + 1) && \
      (has(b.w) ? b.w : has(self.replication.w) ? self.replication.w : self.replication.factor / 2 + 1) == \
      (has(o.w) ? o.w : has(oldSelf.replication.w) ? oldSelf.replication.w : oldSelf.replication.factor / 2 + 1) && \
-     (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : oldSelf.replication.sloppy))))",
-    "what a bucket is cannot change: set its mode, r, w and sloppy back, or create a bucket with another name; to change \
+     (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : \
+     oldSelf.replication.sloppy))))",
+    "what a bucket is cannot change: set its mode, r, w and sloppy back, or create a bucket with another name; to \
+     change \
      replication.r, w or sloppy for new buckets, write the present values into the buckets that there are",
 );
 
@@ -324,7 +343,8 @@ pub const R_WITHIN_N: Check = always(
     "r within n",
     ".r",
     "!has(self.r) || self.r <= self.factor",
-    "replication.r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 to \
+    "replication.r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor, or leave it out for a majority",
 );
 
@@ -333,7 +353,8 @@ pub const W_WITHIN_N: Check = always(
     "w within n",
     ".w",
     "!has(self.w) || self.w <= self.factor",
-    "replication.w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 to \
+    "replication.w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor, or leave it out for a majority",
 );
 
@@ -342,7 +363,8 @@ pub const ZONE_NAME: Check = always(
     "zone name",
     ".name",
     "self.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-    "a zone's name is part of its pods' names: choose characters a-z, 0-9 and -, with no - at either end; what the label of \
+    "a zone's name is part of its pods' names: choose characters a-z, 0-9 and -, with no - at either end; what the \
+     label of \
      the Kubernetes nodes says goes into nodeLabelValue",
 );
 
@@ -408,7 +430,8 @@ pub const CLIENTS_NEED_THE_OPERATORS_CA: Check = always(
     "clients need the operator's ca",
     ".clients",
     "!has(self.clients) || self.mode == 'OperatorCA'",
-    "the operator signs certificates of clients with tls.mode OperatorCA only: leave tls.clients out, and let who signs for \
+    "the operator signs certificates of clients with tls.mode OperatorCA only: leave tls.clients out, and let who \
+     signs for \
      your nodes sign for your clients, too",
 );
 
@@ -433,7 +456,8 @@ pub const VARIABLES_OF_OTHERS: Check = always(
     "variables of others",
     ".env",
     "!has(self.env) || self.env.all(e, e.name != 'POD_NAME' && !e.name.startsWith('DYNAMO_NODE_'))",
-    "POD_NAME and variables that begin with DYNAMO_NODE_ are the operator's: write the node's settings into spec.config",
+    "POD_NAME and variables that begin with DYNAMO_NODE_ are the operator's: write the node's settings into \
+     spec.config",
 );
 
 /// The node's container.
@@ -457,7 +481,8 @@ pub const ADVERTISED_NAMES_POD: Check = always(
     "advertised address names the pod",
     "",
     "self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')",
-    "each node has an address of its own: write it as host:port with {pod} in it, such as {pod}.dynamo.example.com:7400",
+    "each node has an address of its own: write it as host:port with {pod} in it, such as \
+     {pod}.dynamo.example.com:7400",
 );
 
 #[cfg(test)]

@@ -76,7 +76,12 @@ struct Prestop {
 #[derive(Debug, clap::Args)]
 struct Sources {
     /// YAML file to read
-    #[arg(long, value_name = "FILE", env = "DYNAMO_NODE_CONFIG", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "DYNAMO_NODE_CONFIG",
+        value_parser = OsStringValueParser::new().map(PathBuf::from)
+    )]
     config: Option<PathBuf>,
     /// Set one key, for example --set storage.durability=interval
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]

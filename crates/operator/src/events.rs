@@ -180,7 +180,10 @@ fn of_node(former: &NodeStatus, node: &NodeStatus) -> Vec<Told> {
         )),
         (before, DiskState::Failing) if before != DiskState::Failing => told.push(Told::warning(
             "DiskFailing",
-            format!("the volume of {name} fails: `kubectl dynamo replace {name}` gives it an empty one, filled from the others"),
+            format!(
+                "the volume of {name} fails: `kubectl dynamo replace {name}` gives it an empty one, filled from \
+                the others"
+            ),
         )),
         (DiskState::Full | DiskState::Failing, DiskState::Ok) => {
             told.push(Told::normal("DiskOk", format!("the volume of {name} takes writes again")));

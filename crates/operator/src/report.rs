@@ -90,7 +90,8 @@ pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: Optio
     let me = context.settings.installation();
     let other = other.unwrap_or("another operator, of a release that does not sign its clusters,");
     let note = format!(
-        "{other} tends this cluster, and {me} steps back from it: let one of the two watch other namespaces, or uninstall it"
+        "{other} tends this cluster, and {me} steps back from it: let one of the two watch other namespaces, or \
+         uninstall it"
     );
     context.recorder.send(cluster, [events::Told { warning: true, reason: ANOTHER_OPERATOR.to_owned(), note }]).await;
 }
@@ -98,7 +99,8 @@ pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: Optio
 /// The problem if another operator also wants to tend this cluster.
 pub fn another_operator(other: &str) -> Trouble {
     let message = format!(
-        "operator {other} watches this namespace as well and has stepped back: let one of the two watch other namespaces, or \
+        "operator {other} watches this namespace as well and has stepped back: let one of the two watch other \
+         namespaces, or \
          uninstall it"
     );
     Trouble { reason: ANOTHER_OPERATOR.to_owned(), message }

@@ -52,7 +52,12 @@ pub struct Settings {
 
     /// The release that a new cluster gets which names none. Clusters that are there keep theirs. Default: the
     /// operator's own.
-    #[arg(long, env = "DYNAMO_OPERATOR_NODE_VERSION", default_value = env!("CARGO_PKG_VERSION"), value_name = "VERSION")]
+    #[arg(
+        long,
+        env = "DYNAMO_OPERATOR_NODE_VERSION",
+        default_value = env!("CARGO_PKG_VERSION"),
+        value_name = "VERSION"
+    )]
     pub node_version: String,
 
     /// Where nodes have their certificates signed.

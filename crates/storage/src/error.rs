@@ -11,18 +11,21 @@ pub enum StoreError {
     /// Free space fell below the reserve, or the disk is full. Nothing was written. Reads go on, and the store takes
     /// writes again by itself when there is space.
     #[error(
-        "the disk is full: the write was refused and nothing was changed; reads go on, and writes resume by themselves when space is freed"
+        "the disk is full: the write was refused and nothing was changed; reads go on, and writes resume by themselves \
+         when space is freed"
     )]
     DiskFull,
     /// The disk has reported an error before the operation was begun. Nothing was changed.
     #[error(
-        "the disk can't be used ({0}): nothing was changed; the node opens its files again by itself, and writes resume once that works; if they do not, look at the disk"
+        "the disk can't be used ({0}): nothing was changed; the node opens its files again by itself, and writes \
+         resume once that works; if they do not, look at the disk"
     )]
     DiskFailing(String),
     /// The engine failed after it was given the operation. The operation may turn out to be stored, even if the disk
     /// was full: the engine writes the rest of a batch when there is space again.
     #[error(
-        "the disk failed while it took the write ({0}): it may be stored, and become visible later; read the key before it is written again"
+        "the disk failed while it took the write ({0}): it may be stored, and become visible later; read the key \
+         before it is written again"
     )]
     InDoubt(String),
     /// The limit on stored hints is reached. Only hints are refused.
@@ -33,7 +36,8 @@ pub enum StoreError {
     },
     /// The key has as many siblings as it may have, and the write replaces none of them. Nothing was changed.
     #[error(
-        "the key has {siblings} siblings, the limit is {limit}: nothing was written; get the key, merge its values, and put with the context of that get"
+        "the key has {siblings} siblings, the limit is {limit}: nothing was written; get the key, merge its values, \
+         and put with the context of that get"
     )]
     TooManySiblings {
         /// The siblings that the key has.
@@ -43,7 +47,8 @@ pub enum StoreError {
     },
     /// The request has an older epoch than this node still accepts for the partition (§4.9). Nothing was changed.
     #[error(
-        "the partition is sealed here for requests of epochs before {fence}: nothing was done; ask again under the newer ring"
+        "the partition is sealed here for requests of epochs before {fence}: nothing was done; ask again under the \
+         newer ring"
     )]
     Sealed {
         /// The lowest epoch that is accepted.
@@ -75,10 +80,12 @@ pub enum StoreError {
     #[error("the store is closing: nothing was changed; send the operation to another node")]
     Closed,
     /// Another process uses the directory.
-    #[error("the data directory {} is in use by another process: stop that process, or use another directory", .0.display())]
+    #[error("the data directory {} is in use by another process: stop that process, or use another \
+        directory", .0.display())]
     InUse(PathBuf),
     /// The directory was written by a newer version of this program.
-    #[error("the data directory {} has format {found}, and this program knows formats up to {known}: use a newer version; nothing was changed", path.display())]
+    #[error("the data directory {} has format {found}, and this program knows formats up to {known}: use a newer \
+        version; nothing was changed", path.display())]
     NewerFormat {
         /// The data directory.
         path: PathBuf,
@@ -88,7 +95,9 @@ pub enum StoreError {
         known: u32,
     },
     /// The directory was written by a version that was never released.
-    #[error("the data directory {} has format {found}, of a version that was never released, and this program reads format {known}: remove the directory and let the node be rebuilt from its replicas; nothing was changed", path.display())]
+    #[error("the data directory {} has format {found}, of a version that was never released, and this program reads \
+        format {known}: remove the directory and let the node be rebuilt from its replicas; nothing was \
+        changed", path.display())]
     OlderFormat {
         /// The data directory.
         path: PathBuf,
@@ -98,7 +107,8 @@ pub enum StoreError {
         known: u32,
     },
     /// The stored files are damaged.
-    #[error("the data directory {} is damaged: {what}; nothing was opened. Restore the file, or remove the directory and let the node be rebuilt from its replicas", path.display())]
+    #[error("the data directory {} is damaged: {what}; nothing was opened. Restore the file, or remove the directory \
+        and let the node be rebuilt from its replicas", path.display())]
     Damaged {
         /// The data directory.
         path: PathBuf,

@@ -42,14 +42,16 @@ pub fn compared(rows: &[Row], promises: &[&str]) -> String {
         text += &ratio_table(&ratios);
     }
     if !promises.is_empty() {
-        text += "\ndynamo: quorum reads; fsync: a write is on the disks of W nodes when it is acknowledged; interval: in buffers, synced every 100 ms\n";
+        text += "\ndynamo: quorum reads; fsync: a write is on the disks of W nodes when it is acknowledged; interval: \
+            in buffers, synced every 100 ms\n";
         promises.iter().for_each(|line| text += &format!("{line}\n"));
     }
     text
 }
 
 fn median_table(medians: &[Median]) -> String {
-    let header = "VALUE B|READS %|CLIENTS|STORE|DURABILITY|OPS/S|LEAST-MOST|P50 MS|P99 MS|P99.9 MS|SERVER US/OP|RSS MIB|ERRORS|RUNS";
+    let header = "VALUE B|READS %|CLIENTS|STORE|DURABILITY|OPS/S|LEAST-MOST|P50 MS|P99 MS|P99.9 MS|SERVER US/OP|RSS \
+        MIB|ERRORS|RUNS";
     let line = |Median { row, runs, spread }: &Median| {
         vec![
             row.value_bytes.to_string(),
@@ -92,7 +94,8 @@ fn ratio_table(ratios: &[Ratio]) -> String {
 
 /// A table of open-loop runs, with one line for each.
 pub fn open(rows: &[OpenRow]) -> String {
-    let header = "VALUE B|READS %|STORE|DURABILITY|OFFERED/S|% OF ITS MOST|P50 MS|P99 MS|P99.9 MS|P99.99 MS|MAX MS|SERVER US/OP|ERRORS|UNANSWERED";
+    let header = "VALUE B|READS %|STORE|DURABILITY|OFFERED/S|% OF ITS MOST|P50 MS|P99 MS|P99.9 MS|P99.99 MS|MAX \
+        MS|SERVER US/OP|ERRORS|UNANSWERED";
     let line = |row: &OpenRow| {
         vec![
             row.value_bytes.to_string(),

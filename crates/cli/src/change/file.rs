@@ -93,7 +93,8 @@ pub fn read(path: &Path) -> Result<Kept, Failure> {
     })?;
     if file.version == 0 || file.edits.is_empty() {
         return Err(Failure::usage(format!(
-            "{shown} is no plan: it names no version, or no edits. Nothing was changed; make one with `dynamo ring plan --out`"
+            "{shown} is no plan: it names no version, or no edits. Nothing was changed; make one with `dynamo ring \
+             plan --out`"
         )));
     }
     let edits = file.edits.into_iter().map(to_wire).collect();

@@ -145,7 +145,8 @@ fn does_the_same(agreed: &PlanResponse, plan: &PlanResponse) -> bool {
 fn check_version(plan: &PlanResponse, planned: Option<u64>) -> Result<(), Failure> {
     match planned {
         Some(planned) if planned != plan.version => Err(Failure::unavailable(format!(
-            "nothing was changed: the plan was made on version {planned} of the ring, and it has version {} now. Plan it \
+            "nothing was changed: the plan was made on version {planned} of the ring, and it has version {} now. Plan \
+             it \
              again, and look at what is different",
             plan.version
         ))),
@@ -173,14 +174,20 @@ impl Made {
     /// The result as JSON.
     pub fn document(&self) -> Value {
         let epoch = self.over.as_ref().map(|over| over.epoch);
-        json!({ "change": self.change, "steps": self.steps, "settled": self.change == 0 || epoch.is_some(), "epoch": epoch })
+        json!({
+            "change": self.change,
+            "steps": self.steps,
+            "settled": self.change == 0 || epoch.is_some(),
+            "epoch": epoch
+        })
     }
 
     fn print(&self) -> Result<(), Failure> {
         output::line(match (&self.over, self.change) {
             (_, 0) => "The ring is so already: nothing was changed.".to_owned(),
             (None, change) => format!(
-                "Change {change} has begun, {}. It goes on by itself: `{dynamo} ring status --watch` shows how far it is, \
+                "Change {change} has begun, {}. It goes on by itself: `{dynamo} ring status --watch` shows how far it \
+                 is, \
                  `{dynamo} ring cancel` takes it back",
                 preview::counted(self.steps, "step"),
                 dynamo = called::program()

@@ -51,13 +51,15 @@ pub fn text(receipt: &ReceiptResponse) -> String {
     let ReceiptResponse { node, epoch, tokens, homes, leftovers, hints, missing, .. } = receipt;
     if receipt.complete {
         return format!(
-            "{node} may be switched off for good: at epoch {epoch} it owns nothing, holds nothing for others, and all that \
+            "{node} may be switched off for good: at epoch {epoch} it owns nothing, holds nothing for others, and all \
+             that \
              it had is elsewhere."
         );
     }
     let missing: String = missing.iter().map(|sentence| format!("\n  - {sentence}")).collect();
     format!(
-        "{node} must not be switched off for good yet. At epoch {epoch} it owns {}, is a home of {}, has records left of {}, \
+        "{node} must not be switched off for good yet. At epoch {epoch} it owns {}, is a home of {}, has records left \
+         of {}, \
          and holds {} for others.{missing}",
         counted(*tokens, "token"),
         counted(*homes, "partition"),

@@ -27,7 +27,12 @@ pub struct Command {
     #[arg(long, allow_hyphen_values = true)]
     context: Option<String>,
     /// How many replicas have to answer the first read [default: the bucket's R]
-    #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS", conflicts_with = "context")]
+    #[arg(
+        short,
+        value_parser = clap::value_parser!(u32).range(1..),
+        value_name = "REPLICAS",
+        conflicts_with = "context"
+    )]
     r: Option<u32>,
     /// How many replicas have to hold the deletion [default: the bucket's W]
     #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]

@@ -26,7 +26,8 @@ Examples:
   dynamo load orders.json --key-field customer.id --replace
   zcat events.jsonl.gz | dynamo load - --key-field id --bucket events --concurrency 256
 
-The file holds JSON lines, or one array of objects. The value of a record is its text, byte for byte, without the end of \
+The file holds JSON lines, or one array of objects. The value of a record is its text, byte for byte, without the end \
+    of \
 the line. Of several records with one key the last wins.
 
 The first write of a key has read nothing: where the bucket holds another value, both become siblings, and the summary \
@@ -95,7 +96,8 @@ impl Command {
         }
         if summary.siblings > 0 && !self.replace {
             dynamo_output::errln!(
-                "note: these keys had other values, which are kept beside the new ones. To replace them, load again with \
+                "note: these keys had other values, which are kept beside the new ones. To replace them, load again \
+                 with \
                  --replace"
             );
         }

@@ -105,7 +105,12 @@ impl Layout {
     /// The profile of the running cluster, for `--profile`.
     pub fn profile(&self, endpoints: &[String]) -> Value {
         let file = |name: &str| format!("tls/{name}.pem");
-        json!({ "endpoint": endpoints.join(","), "tls_ca": file("ca"), "tls_cert": file("owner"), "tls_key": file("owner") })
+        json!({
+            "endpoint": endpoints.join(","),
+            "tls_ca": file("ca"),
+            "tls_cert": file("owner"),
+            "tls_key": file("owner")
+        })
     }
 }
 

@@ -155,7 +155,8 @@ impl Supervisor {
             Some(Replacing { id: other, .. }) => {
                 let (dynamo, dir) = (called::program(), self.layout.to_copy());
                 let refusal = format!(
-                    "{other} is being filled anew: with two empty disks at once, data could be lost. Finish that first, with\n  \
+                    "{other} is being filled anew: with two empty disks at once, data could be lost. Finish that \
+                     first, with\n  \
                      {dynamo} local replace-node {other} --dir {dir}"
                 );
                 tell(reply, Reply::Refused(refusal));

@@ -181,7 +181,8 @@ impl Settings {
     fn renamed(self, asked: &Asked) -> Result<Self, Failure> {
         if self.tls {
             return Err(Failure::usage(format!(
-                "this directory is a copy of cluster {}, whose certificates are for that name: nothing was started. Copy the \
+                "this directory is a copy of cluster {}, whose certificates are for that name: nothing was started. \
+                 Copy the \
                  data with `dynamo load`, or move the original away",
                 self.name
             )));

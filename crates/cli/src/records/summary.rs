@@ -226,7 +226,8 @@ impl Held {
                 format!("{which} lacks the field {field:?}. Line {line} has {has}. Choose one with --key-field")
             }
             Problem::NotAnObject(begin) if !self.differ => format!(
-                "{file} holds no JSON objects: line {line} begins with `{begin}`. It has to be JSON lines, or an array of \
+                "{file} holds no JSON objects: line {line} begins with `{begin}`. It has to be JSON lines, or an array \
+                 of \
                  objects. Convert a table (CSV) first, for example with `mlr --icsv --ojsonl cat`"
             ),
             first => format!("{which} failed. Line {line}: {first}"),

@@ -269,7 +269,8 @@ fn lost(address: &str, status: &Status) -> String {
 
 fn older(address: &str) -> Error {
     let message = format!(
-        "{address} knows no changes of the ring: it is older than this client, or no node of a Dynamo cluster. Nothing was \
+        "{address} knows no changes of the ring: it is older than this client, or no node of a Dynamo cluster. Nothing \
+         was \
          changed; finish the upgrade, or check the address"
     );
     Error::new(Code::BadEndpoint, message)

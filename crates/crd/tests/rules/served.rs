@@ -104,7 +104,8 @@ async fn bounds_are_kept() {
 /// false).
 async fn apply_text(client: &Client, name: &str, text: &str) -> Result<DynamoCluster, String> {
     let path = format!(
-        "/apis/dynamo-k8s.io/v1alpha1/namespaces/default/dynamoclusters/{name}?fieldManager=person&fieldValidation=Strict"
+        "/apis/dynamo-k8s.io/v1alpha1/namespaces/default/dynamoclusters/{name}\
+         ?fieldManager=person&fieldValidation=Strict"
     );
     let request = http::Request::patch(path)
         .header(http::header::CONTENT_TYPE, "application/apply-patch+yaml")

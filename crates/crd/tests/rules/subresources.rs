@@ -129,7 +129,8 @@ async fn a_list_shows_what_a_person_wants_to_know_under_a_short_name() {
     say(
         &clusters,
         &json!({
-            "readyReplicas": 2, "reason": "InTurn", "summary": "restarting shop-a-0", "version": "0.1.0", "balance": "1.04",
+            "readyReplicas": 2, "reason": "InTurn", "summary": "restarting \
+                shop-a-0", "version": "0.1.0", "balance": "1.04",
             "conditions": [condition("Available", "True"), condition("DataSafe", "False")],
             "ring": { "epoch": 7, "members": 3 },
         }),

@@ -79,7 +79,8 @@ impl Membership {
         }
         let name = self.with(|machine| machine.info(from).map(|info| info.name.clone())).unwrap_or_default();
         Err(Status::already_exists(format!(
-            "{name} is alive at {known}, and another node of the same name, at {address}, is refused: nothing was taken from it; stop the one that is alive, or give the other a node.name of its own"
+            "{name} is alive at {known}, and another node of the same name, at {address}, is refused: nothing was \
+             taken from it; stop the one that is alive, or give the other a node.name of its own"
         )))
     }
 }

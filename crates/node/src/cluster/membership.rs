@@ -198,7 +198,13 @@ impl Membership {
                 Effect::Send { to, message } => drop(self.tell(to, message)),
                 Effect::StateChanged { id, from, to } => {
                     changed = true;
-                    tracing::info!(target: "dynamo_node::membership", peer = %self.name(id), ?from, ?to, "a peer's state changed");
+                    tracing::info!(
+                        target: "dynamo_node::membership",
+                        peer = %self.name(id),
+                        ?from,
+                        ?to,
+                        "a peer's state changed"
+                    );
                 }
                 Effect::MembersChanged => changed = true,
                 Effect::BucketsChanged => {
@@ -289,7 +295,11 @@ impl Membership {
             done.not_taken(busy);
         }
         if let Ok(Err(error)) = stored.await {
-            tracing::warn!(target: "dynamo_node::membership", %error, "the bucket table was not stored here; it is learnt again from peers");
+            tracing::warn!(
+                target: "dynamo_node::membership",
+                %error,
+                "the bucket table was not stored here; it is learnt again from peers"
+            );
         }
     }
 
@@ -408,14 +418,22 @@ pub fn stored_buckets(store: &crate::store::LocalStore) -> Vec<Bucket> {
         Ok(dynamo_storage::Outcome::Meta(Some(table))) => table,
         Ok(_) => return Vec::new(),
         Err(error) => {
-            tracing::error!(target: "dynamo_node::membership", %error, "the bucket table can't be read; waiting for the peers'");
+            tracing::error!(
+                target: "dynamo_node::membership",
+                %error,
+                "the bucket table can't be read; waiting for the peers'"
+            );
             return Vec::new();
         }
     };
     match GossipBuckets::decode(table) {
         Ok(table) => table.buckets.into_iter().filter_map(gossip_wire::bucket_from_wire).collect(),
         Err(error) => {
-            tracing::error!(target: "dynamo_node::membership", %error, "the bucket table is damaged; waiting for the peers'");
+            tracing::error!(
+                target: "dynamo_node::membership",
+                %error,
+                "the bucket table is damaged; waiting for the peers'"
+            );
             Vec::new()
         }
     }

@@ -43,7 +43,8 @@ impl Versions {
         Self::HERE.with(self).ok_or_else(|| {
             let which = if self.lowest > PEER_PROTOCOL { "this node" } else { "the caller" };
             format!(
-                "the caller speaks {self} of the language between nodes, this node {}: nothing was exchanged; upgrade {which} first, through the releases between if there are any",
+                "the caller speaks {self} of the language between nodes, this node {}: nothing was exchanged; upgrade \
+                 {which} first, through the releases between if there are any",
                 Self::HERE
             )
         })
@@ -61,7 +62,8 @@ impl Versions {
         said.filter(|said| (Self::HERE.lowest..=Self::HERE.highest).contains(said)).ok_or_else(|| {
             let shown = String::from_utf8_lossy(version.unwrap_or_default());
             format!(
-                "the peer answers in version {shown:?} of the language between nodes, and this node speaks {}: nothing was exchanged",
+                "the peer answers in version {shown:?} of the language between nodes, and this node speaks {}: nothing \
+                 was exchanged",
                 Self::HERE
             )
         })

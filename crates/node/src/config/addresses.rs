@@ -88,14 +88,16 @@ impl Config {
                 address => format!("clients are told {address}, by this node's address for peers"),
             };
             said.push(format!(
-                "{} stands for all addresses of a machine, and nobody else can connect to it: {instead}; say where clients \
+                "{} stands for all addresses of a machine, and nobody else can connect to it: {instead}; say where \
+                 clients \
                  reach this node in node.advertise_client",
                 given.client_address
             ));
         }
         for member in self.cluster.members.iter().filter(|member| is_wildcard(&member.address)) {
             said.push(format!(
-                "cluster.members: the address of {:?}, {}, stands for all addresses of a machine: peers on other machines \
+                "cluster.members: the address of {:?}, {}, stands for all addresses of a machine: peers on other \
+                 machines \
                  do not reach it there",
                 member.name, member.address
             ));

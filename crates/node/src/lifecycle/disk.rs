@@ -50,7 +50,13 @@ pub async fn open_store(
         }
     });
     let (store, found) = opened.await.context("opening the store")??;
-    tracing::info!(target: "dynamo_node::server", new = found.new, clean = found.clean, commit = found.commit, "the store is open");
+    tracing::info!(
+        target: "dynamo_node::server",
+        new = found.new,
+        clean = found.clean,
+        commit = found.commit,
+        "the store is open"
+    );
     Ok((store, found))
 }
 
@@ -68,14 +74,19 @@ pub fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Ope
     }
     if gone {
         let life = home.identity.incarnation;
-        tracing::warn!(target: "dynamo_node::server", life, "there is no store beside this disk's identity: it goes on as a new disk");
+        tracing::warn!(
+            target: "dynamo_node::server",
+            life,
+            "there is no store beside this disk's identity: it goes on as a new disk"
+        );
     } else if found.lost_tail {
         tracing::error!(
             target: "dynamo_node::server",
             found = found.commit,
             expected = found.high_water,
             life = home.identity.incarnation,
-            "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
+            "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it \
+             lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
         );
     }
     Ok(first || found.lost_tail || gone)

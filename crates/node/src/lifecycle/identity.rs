@@ -105,7 +105,8 @@ impl Home {
             left,
             retired,
             life = self.identity.incarnation,
-            "the disk in node.data_dir left its cluster in an earlier life, and node.retired says that it is done with: it was emptied, and goes on as a new node's"
+            "the disk in node.data_dir left its cluster in an earlier life, and node.retired says that it is done \
+             with: it was emptied, and goes on as a new node's"
         );
         Ok(Some(left))
     }
@@ -146,7 +147,8 @@ impl Home {
 pub enum IdentityError {
     /// The directory belongs to another node.
     #[error(
-        "{dir} holds the data of node {found:?} of cluster {cluster:?}, and this is node {name:?} of {ours:?}: nothing was changed; give this node its own node.data_dir"
+        "{dir} holds the data of node {found:?} of cluster {cluster:?}, and this is node {name:?} of {ours:?}: nothing \
+         was changed; give this node its own node.data_dir"
     )]
     Another {
         /// The directory.
@@ -162,7 +164,8 @@ pub enum IdentityError {
     },
     /// A newer version wrote the directory.
     #[error(
-        "{dir} was written by a newer version (identity format {found}, this one reads up to {FORMAT}): nothing was changed; run the newer version"
+        "{dir} was written by a newer version (identity format {found}, this one reads up to {FORMAT}): nothing was \
+         changed; run the newer version"
     )]
     Newer {
         /// The directory.
@@ -172,7 +175,8 @@ pub enum IdentityError {
     },
     /// The identity can't be read.
     #[error(
-        "{path} is damaged ({what}): nothing was changed; restore it from a copy, or move the directory away and let the node be rebuilt from its replicas"
+        "{path} is damaged ({what}): nothing was changed; restore it from a copy, or move the directory away and let \
+         the node be rebuilt from its replicas"
     )]
     Damaged {
         /// The file.
@@ -182,7 +186,8 @@ pub enum IdentityError {
     },
     /// The directory has data but no identity.
     #[error(
-        "{dir} holds files but no {FILE}: nothing was changed; it may be another program's directory, or the identity was lost: move the directory away and let the node be rebuilt from its replicas"
+        "{dir} holds files but no {FILE}: nothing was changed; it may be another program's directory, or the identity \
+         was lost: move the directory away and let the node be rebuilt from its replicas"
     )]
     Missing {
         /// The directory.
@@ -190,7 +195,8 @@ pub enum IdentityError {
     },
     /// Another process uses the directory.
     #[error(
-        "{dir} is in use by another process: nothing was changed; stop that one, or give this node its own node.data_dir"
+        "{dir} is in use by another process: nothing was changed; stop that one, or give this node its own \
+         node.data_dir"
     )]
     InUse {
         /// The directory.

@@ -113,7 +113,9 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
                 target: "dynamo_node::server",
                 node = me.name,
                 life = home.identity.incarnation,
-                "{superseded}: it may have forgotten what it acknowledged and promised, so it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; if another process runs on the newer copy, stop one of them"
+                "{superseded}: it may have forgotten what it acknowledged and promised, so it goes on as a new disk in \
+                 place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here \
+                 until then; if another process runs on the newer copy, stop one of them"
             );
             Ok(Ended::AsAnOldCopy)
         }
@@ -335,7 +337,9 @@ impl Assembly {
 
         let outcome = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => Ok(Verdict::Verified),
-            Ok(verdict) = verdict.wait_for(|verdict| matches!(verdict, Verdict::Superseded(_) | Verdict::Outlived)) => Ok(*verdict),
+            Ok(verdict) = verdict.wait_for(|verdict| matches!(verdict, Verdict::Superseded(_) | Verdict::Outlived)) => {
+                Ok(*verdict)
+            }
             Some(ended) = servers.join_next() => match ended {
                 Ok(Ok(())) => Err(anyhow!("a server ended by itself")),
                 Ok(Err(error)) => Err(anyhow::Error::new(error).context("a server failed")),

@@ -365,7 +365,14 @@ impl MaintenanceTask {
     fn adopt(&mut self, version: u64, ring_config: &RingConfig) {
         let ring = ring_config.ring().clone();
         let settled = ring_config.change().is_none();
-        tracing::info!(target: "dynamo_node::keeping", version, epoch = ring.epoch(), members = ring.members().len(), settled, "the ring has changed");
+        tracing::info!(
+            target: "dynamo_node::keeping",
+            version,
+            epoch = ring.epoch(),
+            members = ring.members().len(),
+            settled,
+            "the ring has changed"
+        );
         self.node.cluster.adopt(view(&self.network, &self.membership, ring_config));
         self.membership.ring_changed(ring.epoch(), version);
         self.node.handoff.send(hinted_handoff::Event::RingChanged);

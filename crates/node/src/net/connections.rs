@@ -91,7 +91,12 @@ pub fn incoming(
                 // A connection that was reset before it was accepted is no failure of the server.
                 Err(error) if is_of_the_connection(&error) => None,
                 Err(error) => {
-                    tracing::warn!(target: "dynamo_node::connections", %error, port, "a connection can't be accepted; trying again");
+                    tracing::warn!(
+                        target: "dynamo_node::connections",
+                        %error,
+                        port,
+                        "a connection can't be accepted; trying again"
+                    );
                     tokio::time::sleep(RETRY).await;
                     None
                 }
@@ -189,13 +194,23 @@ impl<F: Framed> Door<F> {
         self.failed.increment(1);
         match why {
             NotIn::Refused(why) if is_time(&self.told) => {
-                tracing::warn!(target: "dynamo_node::connections", port, from, "a connection was refused (this is told now and then): {why}");
+                tracing::warn!(
+                    target: "dynamo_node::connections",
+                    port,
+                    from,
+                    "a connection was refused (this is told now and then): {why}"
+                );
             }
             NotIn::Refused(why) => {
                 tracing::debug!(target: "dynamo_node::connections", port, from, "a connection was refused: {why}")
             }
             NotIn::Left(why) => {
-                tracing::debug!(target: "dynamo_node::connections", port, from, "a connection ended before TLS was spoken: {why}")
+                tracing::debug!(
+                    target: "dynamo_node::connections",
+                    port,
+                    from,
+                    "a connection ended before TLS was spoken: {why}"
+                )
             }
         }
     }

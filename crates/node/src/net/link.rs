@@ -183,7 +183,12 @@ impl Link {
             _ => String::new(),
         };
         if !why.is_empty() && *refused != why {
-            tracing::warn!(target: "dynamo_node::link", %peer, ?class, "the peer refuses the stream, or is refused: {why}");
+            tracing::warn!(
+                target: "dynamo_node::link",
+                %peer,
+                ?class,
+                "the peer refuses the stream, or is refused: {why}"
+            );
             *refused = why;
         } else {
             tracing::debug!(target: "dynamo_node::link", %peer, ?class, %status, "no stream to the peer");
@@ -238,7 +243,13 @@ impl Link {
             .map_err(|_| Status::deadline_exceeded("the peer did not open the stream in time"))??;
         let common = Versions::answered(headers.get(PROTOCOL_METADATA).map(HeaderValue::as_bytes))
             .map_err(Status::failed_precondition)?;
-        tracing::debug!(target: "dynamo_node::link", peer = %self.peer, class = ?self.class, common, "the stream is open, in the newest common language");
+        tracing::debug!(
+            target: "dynamo_node::link",
+            peer = %self.peer,
+            class = ?self.class,
+            common,
+            "the stream is open, in the newest common language"
+        );
         Ok(opened)
     }
 }

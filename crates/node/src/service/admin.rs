@@ -160,7 +160,8 @@ impl Admin for AdminService {
             let quorum = if *strict { "strict" } else { "sloppy" };
             let shown = |value: &Option<u8>| value.map_or("majority".to_owned(), |value| value.to_string());
             let message = format!(
-                "bucket {name:?} exists with other settings ({mode}, R {}, W {}, {quorum}): nothing was changed; use it as it is, or choose another name",
+                "bucket {name:?} exists with other settings ({mode}, R {}, W {}, {quorum}): nothing was changed; use \
+                 it as it is, or choose another name",
                 shown(r),
                 shown(w)
             );

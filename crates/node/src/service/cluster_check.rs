@@ -40,7 +40,8 @@ pub fn check(cluster: &str, headers: &HeaderMap) -> Result<(), Status> {
     };
     let wanted = String::from_utf8_lossy(wanted.as_bytes());
     let message = format!(
-        "this node belongs to cluster {cluster:?}, and the client looks for cluster {wanted:?}: nothing was read or written; give the address of a node of {wanted:?}, or restart the client to use {cluster:?}"
+        "this node belongs to cluster {cluster:?}, and the client looks for cluster {wanted:?}: nothing was read or \
+         written; give the address of a node of {wanted:?}, or restart the client to use {cluster:?}"
     );
     Err(status(Refused::new(ErrorCode::OtherCluster, message)))
 }

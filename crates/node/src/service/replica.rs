@@ -59,7 +59,8 @@ impl ReplicaService {
         let cluster = text(CLUSTER_METADATA);
         if cluster != self.cluster {
             return Err(Status::failed_precondition(format!(
-                "this node belongs to cluster {:?}, the caller to {cluster:?}: nothing was exchanged; check the addresses",
+                "this node belongs to cluster {:?}, the caller to {cluster:?}: nothing was exchanged; check the \
+                 addresses",
                 self.cluster
             )));
         }
@@ -76,7 +77,9 @@ impl ReplicaService {
         }
         if let Some(epoch) = self.ring.contradicted_by(text(RING_METADATA)) {
             return Err(Status::failed_precondition(format!(
-                "this node and the caller have different rings of epoch {epoch}: nothing was exchanged; their cluster.members, cluster.replication or cluster.partitions differ, or they are of two clusters with the name {cluster:?}"
+                "this node and the caller have different rings of epoch {epoch}: nothing was exchanged; their \
+                 cluster.members, cluster.replication or cluster.partitions differ, or they are of two clusters with \
+                 the name {cluster:?}"
             )));
         }
         let from = text(NODE_METADATA).parse();

@@ -25,9 +25,10 @@ pub fn init(config: &LogConfig) -> Result<(), String> {
         |panic, backtrace| tracing::error!(target: "dynamo_node::telemetry", %backtrace, "{panic}"),
     );
     if let Some(doubt) = log::doubt(&config.level) {
-        log::always(
-            || tracing::warn!(target: "dynamo_node::telemetry", "log.level may hold back what you want to see: {doubt}"),
-        );
+        log::always(|| {
+            tracing::warn!(target: "dynamo_node::telemetry", "log.level may hold back what you want to see: \
+                {doubt}")
+        });
     }
     Ok(())
 }

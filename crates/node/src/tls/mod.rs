@@ -116,7 +116,8 @@ pub async fn open(
         Some(signer) => {
             tokio::select! {
                 signed = signer.until_signed() => signed?,
-                _ = stop.wait_for(|stop| *stop) => return Err(anyhow!("told to stop before the certificate was signed")),
+                _ = stop.wait_for(|stop| *stop) => return Err(anyhow!("told to stop before the certificate was \
+                    signed")),
             }
             signer.files()
         }
@@ -239,7 +240,8 @@ fn made_of(material: Material, settings: &TlsConfig, cluster: &str, me: &str) ->
     if !material.names.iter().any(|name| name.is_node(cluster, |name| name == me)) {
         let shown: Vec<String> = material.names.iter().map(Name::to_string).collect();
         return Err(format!(
-            "the certificate is for {shown:?}, and this is node {me:?} of cluster {cluster:?}: it needs the URI {} among its names",
+            "the certificate is for {shown:?}, and this is node {me:?} of cluster {cluster:?}: it needs the URI {} \
+             among its names",
             Name::new(cluster, Role::Node, me)
         ));
     }

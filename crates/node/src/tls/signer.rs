@@ -150,7 +150,10 @@ impl Signer {
                 }
                 Err(error) => {
                     counter!("dynamo_tls_renewals_total", "outcome" => "failed").increment(1);
-                    tracing::warn!(signer = %self.url, "the certificate could not be renewed, and is good until it expires: {error:#}");
+                    tracing::warn!(
+                        signer = %self.url,
+                        "the certificate could not be renewed, and is good until it expires: {error:#}"
+                    );
                     tls.note(Trouble::Renewal, &format!("the certificate could not be renewed: {error:#}"));
                 }
             }

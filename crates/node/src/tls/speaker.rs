@@ -35,7 +35,8 @@ impl Speaker {
         }
         let shown: Vec<String> = names.iter().map(Name::to_string).collect();
         Err(Status::failed_precondition(format!(
-            "the caller says that it is node {says} of cluster {cluster:?}, and shows a certificate for {shown:?}: nothing was exchanged; give each node a certificate of its own name"
+            "the caller says that it is node {says} of cluster {cluster:?}, and shows a certificate for {shown:?}: \
+             nothing was exchanged; give each node a certificate of its own name"
         )))
     }
 }

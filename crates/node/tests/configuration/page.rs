@@ -103,7 +103,8 @@ fn the_examples_are_configurations() {
     for (example, name) in examples.iter().flat_map(|example| [(example, "node-1"), (example, "node-3")]) {
         let members = flag(
             "cluster.members",
-            "[{name: node-1, zone: a, address: \"a:1\"}, {name: node-3, zone: b, address: \"b:1\"}, {name: c, zone: c, address: \"c:1\"}]",
+            "[{name: node-1, zone: a, address: \"a:1\"}, {name: node-3, zone: b, address: \"b:1\"}, \
+             {name: c, zone: c, address: \"c:1\"}]",
         );
         let flags = [
             vec![flag("node.name", name), flag("tls.mode", "plaintext")],

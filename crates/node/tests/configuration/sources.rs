@@ -15,7 +15,8 @@ fn a_text_key_takes_any_text_from_every_source() {
     for text in ODD_TEXTS {
         let quoted = in_quotes(text);
         let file = format!(
-            "cluster: {{members: [{{name: {quoted}, zone: {quoted}, address: \"a:1\"}}], replication: 1}}\ntls: {{mode: plaintext}}"
+            "cluster: {{members: [{{name: {quoted}, zone: {quoted}, address: \"a:1\"}}], replication: 1}}\ntls: \
+             {{mode: plaintext}}"
         );
         let texts = ["cluster.name", "cluster.secret", "node.name", "node.zone", "node.data_dir"];
         let variables = texts.map(|key| (variable(key), text.to_owned()));
@@ -243,7 +244,8 @@ proptest! {
         };
         for (key, text) in file.iter().map(picked) {
             let (section, name) = key.split_once('.').unwrap();
-            document.as_mapping_mut().unwrap().entry(section.into()).or_insert_with(|| Value::Mapping(Default::default()))[name] = typed(key, text);
+            document.as_mapping_mut().unwrap().entry(section.into())
+                .or_insert_with(|| Value::Mapping(Default::default()))[name] = typed(key, text);
             expect(key, text);
         }
         // One variable has one value: the last.

@@ -50,7 +50,11 @@ proptest! {
     }
 
     #[test]
-    fn whatever_people_write_is_read_or_told(key in "last|work|pods|template|incarnation", value in ".{0,20}", work in works()) {
+    fn whatever_people_write_is_read_or_told(
+        key in "last|work|pods|template|incarnation",
+        value in ".{0,20}",
+        work in works()
+    ) {
         let mut data = slot_to_data(4, Some(&DisruptionSlot { id: 4, work }));
         data.insert(key, value.clone());
         if let Ok((last, slot)) = slot_of_data(&data) {

@@ -40,7 +40,8 @@ pub enum ActError {
     Forbidden(String),
     /// An object that does not belong to this cluster has a name that the cluster needs.
     #[error(
-        "{kind} {name} is there and belongs to somebody else: nothing was changed; rename or delete it, or give this cluster another name"
+        "{kind} {name} is there and belongs to somebody else: nothing was changed; rename or delete it, or give this \
+         cluster another name"
     )]
     NotOurs {
         /// The object's kind.
@@ -186,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_right_that_lacks_is_told_from_a_quota_that_is_used_up() {
-        let rbac = "pods \"a\" is forbidden: User \"x\" cannot patch resource \"pods\" in API group \"\" in the namespace \"n\"";
+        let rbac = "pods \"a\" is forbidden: User \"x\" cannot patch resource \"pods\" in API group \"\" in the \
+            namespace \"n\"";
         let Failure::Error(ActError::Forbidden(told)) = of(403, "Forbidden", rbac) else { panic!("no right") };
         assert_eq!(told, rbac);
         let quota = of(403, "Forbidden", "pods \"a\" is forbidden: exceeded quota: q");

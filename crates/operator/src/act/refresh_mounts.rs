@@ -40,7 +40,12 @@ impl Writer<'_> {
             match once(PATIENCE, self.merge::<Pod>("pods", &pod.to_string(), patch)).await {
                 Ok(()) => written += 1,
                 Err(Failure::Dropped(dropped)) => {
-                    tracing::debug!(target: "dynamo_operator::act::hasten", %pod, %dropped, "its kubelet was not called")
+                    tracing::debug!(
+                        target: "dynamo_operator::act::hasten",
+                        %pod,
+                        %dropped,
+                        "its kubelet was not called"
+                    )
                 }
                 Err(Failure::Error(error)) => return Err(error),
             }

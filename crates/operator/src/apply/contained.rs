@@ -167,7 +167,10 @@ mod tests {
     fn a_policy_that_lets_somebody_else_in_is_a_difference() {
         let policy = json!({"spec": {
             "podSelector": {"matchLabels": {"app": "x"}},
-            "ingress": [{"ports": [{"port": 8400, "protocol": "TCP"}], "from": [{"podSelector": {"matchLabels": {"app": "x"}}}]}],
+            "ingress": [{
+                "ports": [{"port": 8400, "protocol": "TCP"}],
+                "from": [{"podSelector": {"matchLabels": {"app": "x"}}}]
+            }],
             "policyTypes": ["Ingress"],
         }});
         assert!(contained(Kind::NetworkPolicy, &policy, &policy));

@@ -93,7 +93,8 @@ pub enum ApplyError {
     Forbidden(String),
     /// An object of this name does not belong to the cluster.
     #[error(
-        "{resource} {name} is there and is not this cluster's: it was left as it is; rename or delete it, and the operator makes \
+        "{resource} {name} is there and is not this cluster's: it was left as it is; rename or delete it, and the \
+         operator makes \
          its own (one of a cluster of this name that was deleted goes by itself)"
     )]
     NotOurs {
@@ -154,7 +155,12 @@ struct Work<'a> {
 impl Work<'_> {
     fn note(&mut self, done: Result<(), ApplyError>) {
         let Err(error) = done else { return };
-        tracing::warn!(cluster = self.cluster(), namespace = self.namespace(), %error, "an object is not as it is to be");
+        tracing::warn!(
+            cluster = self.cluster(),
+            namespace = self.namespace(),
+            %error,
+            "an object is not as it is to be"
+        );
         self.failed.push(error);
     }
 

@@ -76,7 +76,15 @@ mod tests {
             json!({"metadata": {"labels": names::labels(&cluster.name_any()), "annotations": {APPLIED: "x"},
                 "ownerReferences": owners}})
         };
-        let by = |kind: &str, name: &str, uid: &str| json!([{"apiVersion": "dynamo-k8s.io/v1alpha1", "kind": kind, "name": name, "uid": uid, "controller": true}]);
+        let by = |kind: &str, name: &str, uid: &str| {
+            json!([{
+                "apiVersion": "dynamo-k8s.io/v1alpha1",
+                "kind": kind,
+                "name": name,
+                "uid": uid,
+                "controller": true
+            }])
+        };
         let name = cluster.name_any();
         assert!(was_left(&object(Value::Null), cluster));
         assert!(was_left(&object(by("DynamoCluster", &name, "gone")), cluster));

@@ -24,7 +24,8 @@ fn everything() -> Vec<(&'static str, Sample)> {
     let longest = Sample::named(
         &"n".repeat(63),
         &"c".repeat(28),
-        json!({"zones": [{"name": "z".repeat(23)}], "replicas": 1000, "replication": {"factor": 16}, "partitions": 65536,
+        json!({"zones": [{"name": "z".repeat(23)}], "replicas": 1000, "replication": {"factor": 16},
+               "partitions": 65536,
             "serviceMonitor": true, "tls": {"clientAuth": "Certificate"}}),
     );
     samples::all().into_iter().chain([("longest", longest)]).collect()

@@ -108,7 +108,8 @@ pub(crate) fn all() -> Vec<(&'static str, Sample)> {
         (
             "secret",
             Sample::of(json!({
-                "tls": {"mode": "Secret", "secretName": "shop-tls", "clientAuth": "Certificate"}, "serviceMonitor": true,
+                "tls": {"mode": "Secret", "secretName": "shop-tls", "clientAuth": "Certificate"},
+                "serviceMonitor": true,
             })),
         ),
         (
@@ -122,7 +123,12 @@ pub(crate) fn all() -> Vec<(&'static str, Sample)> {
             Sample::of(json!({
                 "replicas": 5, "partitions": 1024, "slo": {"p99Ms": 20},
                 "zones": [
-                    {"name": "big", "nodeLabelValue": "eu-west-1a", "weight": 2, "storage": {"size": "200Gi", "storageClassName": "fast"}},
+                    {
+                        "name": "big",
+                        "nodeLabelValue": "eu-west-1a",
+                        "weight": 2,
+                        "storage": {"size": "200Gi", "storageClassName": "fast"}
+                    },
                     {"name": "small-1", "nodeLabelValue": "eu-west-1b"},
                     {"name": "small-2", "nodeLabelValue": "eu-west-1c"},
                 ],
@@ -152,7 +158,8 @@ fn overrides() -> Value {
                 "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
                     {"matchExpressions": [{"key": "arch", "operator": "In", "values": ["arm64"]}]},
                 ]}},
-                "podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": {
+                "podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1,
+                    "podAffinityTerm": {
                     "topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"noisy": "yes"}},
                 }}]},
             },

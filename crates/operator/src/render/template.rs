@@ -231,7 +231,10 @@ mod tests {
             json!({"tls": {"certificateDays": 30, "caDays": 100}}),
             json!({"tls": {"clients": [{"name": "web"}]}}),
             json!({"maintenance": {"planOnly": true, "pause": true, "restartAnyway": "x"}}),
-            json!({"maintenance": {"caRequestedAt": "2026-01-31T12:00:00Z", "certificatesRequestedAt": "2026-01-31T12:00:00Z"}}),
+            json!({"maintenance": {
+                "caRequestedAt": "2026-01-31T12:00:00Z",
+                "certificatesRequestedAt": "2026-01-31T12:00:00Z"
+            }}),
             json!({"maintenance": {"replace": [{"node": "shop-a-0", "claimUid": "x"}]}}),
             json!({"replaceAfterSeconds": 1}),
             json!({"clients": {"serviceType": "LoadBalancer", "serviceAnnotations": {"a": "b"}}}),

@@ -97,7 +97,8 @@ impl Identities {
         let places: Vec<String> = strangers.iter().map(|(pod, address)| format!("{pod} ({address})")).collect();
         let places = Some(places.join(", ")).filter(|places| !places.is_empty())?;
         Some(format!(
-            "at the address of {places} answers a node that does not belong to cluster {name:?}: nothing was changed there; the operator asks again, and if this lasts, find out which pod has that address"
+            "at the address of {places} answers a node that does not belong to cluster {name:?}: nothing was changed \
+             there; the operator asks again, and if this lasts, find out which pod has that address"
         ))
     }
 }

@@ -9,7 +9,8 @@ use dynamo_wire::v1::{ViewChange, ViewNode, ViewResponse};
 /// The ring has a member that is no pod. Nothing that depends on the members can be decided.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is in the ring and is no pod of a StatefulSet: the ring is left as it is; take that node out with `dynamo node leave` or `remove`"
+    "{0:?} is in the ring and is no pod of a StatefulSet: the ring is left as it is; take that node out with `dynamo \
+     node leave` or `remove`"
 )]
 pub struct StrangerError(String);
 

@@ -67,7 +67,8 @@ impl Hindrance {
             Hindrance::NoClass(Some(class)) => (
                 "StorageClassMissing",
                 format!(
-                    "{} to be of StorageClass {class}, which is not there: make it; or name another in a resource that is made anew",
+                    "{} to be of StorageClass {class}, which is not there: make it; or name another in a resource that \
+                     is made anew",
                     said_of(pods.len(), &format!("the volume of {names} is"), &format!("the volumes of {names} are"))
                 ),
             ),
@@ -85,7 +86,8 @@ impl Hindrance {
             Hindrance::NoImage(image) => (
                 "ImageNotPulled",
                 format!(
-                    "the image {image} of {names} can't be pulled: correct spec.image or its pull secret; kubectl describe pod {first} says why"
+                    "the image {image} of {names} can't be pulled: correct spec.image or its pull secret; kubectl \
+                     describe pod {first} says why"
                 ),
             ),
             Hindrance::NotMade(why) => ("PodNotStarted", format!("a container of {names} can't be made: {why}")),

@@ -96,7 +96,8 @@ mod tests {
         assert_eq!(
             told,
             [
-                "c-a-1 and c-b-1 can't be created: exceeded quota: small, requested: pods=1, used: pods=3, limited: pods=3",
+                "c-a-1 and c-b-1 can't be created: exceeded quota: small, requested: pods=1, used: pods=3, limited: \
+                 pods=3",
                 "c-c-1 can't be created: kubectl describe statefulset c-c says why",
             ]
         );

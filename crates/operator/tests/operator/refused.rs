@@ -35,7 +35,8 @@ async fn forbid(world: &World, (group, resource): (&str, &str), verb: &str) {
             {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}]},
         "validations": [{
             "expression":
-                "request.resource.resource == 'configmaps' ? request.name != 'probe' : request.userInfo.username != 'operator'",
+                "request.resource.resource == 'configmaps' ? request.name != 'probe' : request.userInfo.username != \
+                 'operator'",
             "message": "not by this house's rules",
         }],
     }}));

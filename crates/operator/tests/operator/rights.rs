@@ -37,7 +37,11 @@ fn rules_without(read_only: &str) -> Value {
     let verbs = |resource: &str| if resource == read_only { json!(["get", "list", "watch"]) } else { json!(["*"]) };
     let mut rules = vec![
         json!({"apiGroups": ["dynamo-k8s.io"], "resources": ["*"], "verbs": ["*"]}),
-        json!({"apiGroups": ["apps", "policy", "networking.k8s.io", "storage.k8s.io"], "resources": ["*"], "verbs": ["*"]}),
+        json!({
+            "apiGroups": ["apps", "policy", "networking.k8s.io", "storage.k8s.io"],
+            "resources": ["*"],
+            "verbs": ["*"]
+        }),
     ];
     rules.extend(core.map(|resource| json!({"apiGroups": [""], "resources": [resource], "verbs": verbs(resource)})));
     json!(rules)

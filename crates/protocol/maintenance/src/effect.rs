@@ -271,11 +271,13 @@ impl std::fmt::Display for ChangeError {
         match self {
             Self::Outdated { version } => write!(
                 f,
-                "the ring has changed since (the register has version {version}): nothing was changed; plan again and look at the new plan"
+                "the ring has changed since (the register has version {version}): nothing was changed; plan again and \
+                 look at the new plan"
             ),
             Self::NoMajority(what) => write!(f, "{what}; reads and writes go on meanwhile"),
             Self::Unknown => f.write_str(
-                "too few members answered in time: the change may have begun or not; look at `dynamo ring status` before you try again",
+                "too few members answered in time: the change may have begun or not; look at `dynamo ring status` \
+                 before you try again",
             ),
             Self::Refused(what) => f.write_str(what),
             Self::Unable(what) => write!(f, "{what}: nothing was changed"),

@@ -45,7 +45,8 @@ impl BucketSettings {
             Ok(0) => Ok(None),
             Ok(value) if value <= n => Ok(Some(value)),
             _ => Err(invalid(format!(
-                "{letter} = {value} is more than N = {n} replicas: the bucket was not created; choose {letter} from 1 to {n}"
+                "{letter} = {value} is more than N = {n} replicas: the bucket was not created; choose {letter} from 1 \
+                 to {n}"
             ))),
         };
         Ok(Self {
@@ -82,7 +83,8 @@ pub fn check_name(name: &str) -> Result<(), Refused> {
     Err(Refused::new(
         ErrorCode::InvalidArgument,
         format!(
-            "{name:?} is no name for a bucket: 1 to {NAME_BYTES_MAX} characters of a-z A-Z 0-9 _ . - (nothing was changed)"
+            "{name:?} is no name for a bucket: 1 to {NAME_BYTES_MAX} characters of a-z A-Z 0-9 _ . - (nothing was \
+             changed)"
         ),
     ))
 }
@@ -109,14 +111,16 @@ impl BucketTable {
         self.0.get(if name.is_empty() { DEFAULT_BUCKET } else { name }).cloned().ok_or_else(|| {
             if !complete {
                 let message = format!(
-                    "this node has just started and not heard yet whether there is a bucket {name:?}: nothing was read or written; ask another node, or this one in a moment"
+                    "this node has just started and not heard yet whether there is a bucket {name:?}: nothing was read \
+                     or written; ask another node, or this one in a moment"
                 );
                 return Refused::new(ErrorCode::NotReady, message);
             }
             Refused::new(
                 ErrorCode::UnknownBucket,
                 format!(
-                    "there is no bucket {name:?}: nothing was read or written; create it first (dynamo bucket create {name})"
+                    "there is no bucket {name:?}: nothing was read or written; create it first (dynamo bucket create \
+                     {name})"
                 ),
             )
         })

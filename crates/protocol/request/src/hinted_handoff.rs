@@ -1,7 +1,8 @@
 //! Hinted handoff (§4.6): delivers the writes that this node keeps for homes that missed them.
 //!
 //! [`Handoff`] reads hints, sends them over the background stream, and deletes each one after the receiver has
-//! confirmed it. Each *target*, the home that hints are kept for, has one [`Delivery`] for its window, rate and backoff.
+//! confirmed it. Each *target*, the home that hints are kept for, has one [`Delivery`] for its window, rate and
+//! backoff.
 //!
 //! This module does not create hints. The coordinator of a write does.
 

@@ -72,7 +72,8 @@ pub trait Host: Surroundings {
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent>;
     /// Replies to a peer. Each request gets one reply.
     fn reply(&mut self, place: Self::Place, reply: ReplicaReply);
-    /// The caller of a write that a peer has forwarded. It is answered with [`forwarded_reply`](crate::forwarded_reply).
+    /// The caller of a write that a peer has forwarded. It is answered with
+    /// [`forwarded_reply`](crate::forwarded_reply).
     fn forwarded_by(place: Self::Place, id: u64) -> Self::Caller;
     /// Passes a peer's question to maintenance, which replies to it.
     fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Self::Place);

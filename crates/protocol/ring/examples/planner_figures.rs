@@ -141,7 +141,8 @@ fn main() {
             ring = plan.ring();
             if all {
                 println!(
-                    "seed {seed} step {step}: N {} Q {} {before} -> {after}, {} nodes: moved {} of {} skips {} -> {} {seconds:.3} s",
+                    "seed {seed} step {step}: N {} Q {} {before} -> {after}, {} nodes: moved {} of {} skips {} -> {} \
+                     {seconds:.3} s",
                     cluster.n,
                     cluster.partitions.get(),
                     cluster.members.len(),
@@ -188,7 +189,8 @@ fn largest() {
         let start = Instant::now();
         let steps = planner::steps(&half, 64);
         println!(
-            "200 nodes, Q = 8192, {zones} zones, N = {n}: first ring {first:.3?}; one leaves, one joins {planned:.3?}, moves {} \
+            "200 nodes, Q = 8192, {zones} zones, N = {n}: first ring {first:.3?}; one leaves, one joins {planned:.3?}, \
+             moves {} \
              of at least {}; half leave {halved:.3?}, moves {} of {}, in {} steps {:.3?}",
             plan.replicas_moved,
             plan.replicas_least,

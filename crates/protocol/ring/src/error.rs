@@ -61,7 +61,8 @@ impl fmt::Display for RingError {
             Self::TooManyMembers { members, partitions } if *members > *partitions as usize => {
                 write!(
                     f,
-                    "{members} members do not fit {partitions} partitions, each needs a token: create the cluster with more partitions"
+                    "{members} members do not fit {partitions} partitions, each needs a token: create the cluster with \
+                     more partitions"
                 )
             }
             Self::TooManyMembers { members, .. } => write!(f, "{members} members: a ring has at most 65535"),

@@ -47,7 +47,8 @@ fn the_engine_is_of_the_versions_that_were_read() {
     for (name, version) in READ {
         assert!(
             lock.contains(&format!("name = \"{name}\"\nversion = \"{version}\"\n")),
-            "Cargo.lock has another {name} than {version}. crates/storage/src/engine works on its files: read the text of \
+            "Cargo.lock has another {name} than {version}. crates/storage/src/engine works on its files: read the text \
+             of \
              crates/storage/src/engine/assumptions.rs before you take it"
         );
     }

@@ -221,7 +221,8 @@ pub(super) fn mend(folder: &Path) -> Result<bool, EngineError> {
 }
 
 fn cut(path: &Path, checked: &Checked) -> io::Result<()> {
-    warn!(journal = %path.display(), from = checked.good, length = checked.length, "cutting an unfinished end off the journal");
+    warn!(journal = %path.display(), from = checked.good, length = checked.length, "cutting an unfinished end off the \
+        journal");
     let file = OpenOptions::new().write(true).open(path)?;
     file.set_len(checked.good)?;
     file.sync_all()

@@ -263,7 +263,10 @@ proptest! {
     #[test]
     fn engines_agree_with_a_map(
         batches in prop::collection::vec(
-            prop::collection::vec((0..Space::ALL.len(), prop::collection::vec(0u8..3, 0..3), prop::option::of(0u8..9)), 1..8),
+            prop::collection::vec(
+                (0..Space::ALL.len(), prop::collection::vec(0u8..3, 0..3), prop::option::of(0u8..9)),
+                1..8
+            ),
             1..12,
         ),
         prefix in prop::collection::vec(0u8..3, 0..2),

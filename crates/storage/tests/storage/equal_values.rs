@@ -113,7 +113,8 @@ proptest! {
             joined.take(step, true);
             for replica in 0..REPLICAS {
                 let (kept, found) = (plain.values(replica), joined.values(replica));
-                prop_assert!(kept.is_subset(&found), "after {step:?} replica {replica} has {found:?}, without {kept:?}");
+                prop_assert!(kept.is_subset(&found), "after {step:?} replica {replica} has {found:?}, without \
+                    {kept:?}");
             }
         }
     }

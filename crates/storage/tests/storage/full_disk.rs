@@ -101,7 +101,8 @@ fn an_engine_that_ran_out_of_space_is_opened_again_in_place() {
 #[test]
 fn a_real_disk_that_fills_up_loses_nothing_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
-    let script = "mount -t tmpfs -o size=64m tmpfs \"$0\" && exec \"$1\" --exact full_disk::child_fills_a_small_disk --nocapture";
+    let script = "mount -t tmpfs -o size=64m tmpfs \"$0\" && exec \"$1\" --exact full_disk::child_fills_a_small_disk \
+        --nocapture";
     let output = Command::new("unshare")
         .args(["-rm", "sh", "-c", script])
         .args([dir.path(), std::env::current_exe().unwrap().as_path()])

@@ -41,7 +41,10 @@ proptest! {
     fn keys_are_found_again_in_their_encoding(a in key(), target in any::<u128>()) {
         let encoded = encode(&a);
         let parts = encoded.parts();
-        prop_assert_eq!((parts.partition.0, &parts.bucket[..], &parts.key[..], &parts.sort[..]), (a.0, &a.1[..], &a.2[..], &a.3[..]));
+        prop_assert_eq!(
+            (parts.partition.0, &parts.bucket[..], &parts.key[..], &parts.sort[..]),
+            (a.0, &a.1[..], &a.2[..], &a.3[..])
+        );
         prop_assert_eq!(&RecordKey::decode(encoded.as_bytes()).unwrap(), &encoded);
         prop_assert!(encoded.as_bytes().starts_with(&partition_prefix(Partition(a.0))));
         let hint = hint_key(NodeId(target), &encoded);
@@ -51,7 +54,11 @@ proptest! {
 
     /// The items of one partition key are one range: no other key falls between them.
     #[test]
-    fn items_of_a_partition_key_stand_together(a in key(), other in key(), s in prop::collection::vec(any::<u8>(), 0..4)) {
+    fn items_of_a_partition_key_stand_together(
+        a in key(),
+        other in key(),
+        s in prop::collection::vec(any::<u8>(), 0..4)
+    ) {
         let first = encode(&a);
         let second = encode(&(a.0, a.1.clone(), a.2.clone(), s));
         let (low, high) = (first.clone().min(second.clone()), first.max(second));
@@ -63,7 +70,10 @@ proptest! {
 
     /// Items of a partition key have the same upper bits, which choose the leaf, and different lower bits.
     #[test]
-    fn items_of_a_partition_key_share_a_leaf_and_not_a_number(a in key(), s in prop::collection::vec(any::<u8>(), 0..4)) {
+    fn items_of_a_partition_key_share_a_leaf_and_not_a_number(
+        a in key(),
+        s in prop::collection::vec(any::<u8>(), 0..4)
+    ) {
         let (one, other) = (encode(&a), encode(&(a.0, a.1.clone(), a.2.clone(), s)));
         prop_assert_eq!(one.tree_hash() >> 48, other.tree_hash() >> 48);
         prop_assert_eq!(one == other, one.tree_hash() == other.tree_hash());
@@ -79,14 +89,22 @@ proptest! {
     }
 
     #[test]
-    fn records_are_found_again(own in 0u64..9, set in prop::collection::vec(any::<u8>(), 0..99), slot in prop::collection::vec(any::<u8>(), 0..9)) {
+    fn records_are_found_again(
+        own in 0u64..9,
+        set in prop::collection::vec(any::<u8>(), 0..99),
+        slot in prop::collection::vec(any::<u8>(), 0..9)
+    ) {
         let record = record(own, set);
         prop_assert_eq!(Record::decode(&slot, record.encode(&slot)).unwrap(), record);
     }
 
     /// Any flipped bit, any cut and any other key is noticed.
     #[test]
-    fn a_damaged_record_is_noticed(set in prop::collection::vec(any::<u8>(), 1..60), at in any::<prop::sample::Index>(), bit in 0u8..8) {
+    fn a_damaged_record_is_noticed(
+        set in prop::collection::vec(any::<u8>(), 1..60),
+        at in any::<prop::sample::Index>(),
+        bit in 0u8..8
+    ) {
         let record = record(3, set);
         let good = record.encode(b"slot");
         let mut bytes = good.to_vec();

@@ -30,7 +30,8 @@ pub enum TokensError {
     Empty,
     /// A token is too short.
     #[error(
-        "the token in line {line} has fewer than {} bytes, and could be guessed: make one with `openssl rand -base64 32`",
+        "the token in line {line} has fewer than {} bytes, and could be guessed: make one with `openssl rand -base64 \
+         32`",
         TOKEN_BYTES_MIN
     )]
     Short {

@@ -26,7 +26,8 @@ impl Binaries {
         }
         let required = env::var("DYNAMO_REQUIRE_CONTROL_PLANE").is_ok_and(|value| value == "1");
         let word = format!(
-            "NOT RUN: {test}: no {} in KUBEBUILDER_ASSETS, on the PATH, or in {}: `e2e/kind/build control-plane` builds them",
+            "NOT RUN: {test}: no {} in KUBEBUILDER_ASSETS, on the PATH, or in {}: `e2e/kind/build control-plane` \
+             builds them",
             missing.join(", "),
             cache().map_or("~/.cache/dynamo-kind/bin".into(), |folder| folder.display().to_string()),
         );

@@ -40,7 +40,8 @@ pub fn page(definition: &Value) -> String {
         write!(page, "\n## {title}: `{part}`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |\n").unwrap();
         rows(part, part, &schema["properties"][part], &mut page);
     }
-    page += "\n## What is refused\n\nThe API server checks these rules, beside types and bounds. A refused edit changes nothing.\n\n";
+    page += "\n## What is refused\n\nThe API server checks these rules, beside types and bounds. A refused edit \
+        changes nothing.\n\n";
     page += "| at | when | what it says |\n| --- | --- | --- |\n";
     for check in rules::ALL {
         let when = if check.transition { "changed" } else { "set" };

@@ -24,7 +24,8 @@ Examples:
   dynamo-bench compare --tls --cells quick --rounds 5
   dynamo-bench compare --before ./dynamo-bench-of-yesterday --durability fsync --cells quick
 
-Appends a row a run to OUT/compare.jsonl, and draws OUT/compare-throughput.svg and OUT/compare-quantiles.svg of this run.";
+Appends a row a run to OUT/compare.jsonl, and draws OUT/compare-throughput.svg and OUT/compare-quantiles.svg of this \
+    run.";
 
 /// Throughput and latency of so many clients, beside other stores
 #[derive(Debug, clap::Args)]

@@ -35,7 +35,12 @@ pub struct Loading {
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Clients' port of our nodes on 127.0.0.1 and up; peers' is 1,000 higher, HTTP's 2,000
-    #[arg(long, default_value_t = 27400, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=63_000))]
+    #[arg(
+        long,
+        default_value_t = 27400,
+        value_name = "PORT",
+        value_parser = clap::value_parser!(u16).range(1..=63_000)
+    )]
     pub port: u16,
     /// Configuration of our nodes, as `dynamo-node --set` takes it
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
@@ -49,7 +54,12 @@ pub struct Loading {
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Keys {
     /// Keys that are there before
-    #[arg(long = "keys", default_value_t = 100_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    #[arg(
+        long = "keys",
+        default_value_t = 100_000,
+        value_name = "N",
+        value_parser = clap::value_parser!(u64).range(1..=100_000_000)
+    )]
     pub count: u64,
 }
 

@@ -276,7 +276,8 @@ fn line(row: &Row) -> (&'static str, Vec<String>) {
             vec![keys.to_string(), round.to_string(), format!("{stopped_s:.2}"), format!("{killed_s:.2}")],
         ),
         Row::Gossip(of) => (
-            "NODES|ROUNDS UNTIL STRANGERS KNOW ALL (MOST)|UNTIL NEWS IS EVERYWHERE (MOST)|QUIET BYTES/S A NODE|BUSY BYTES/S A NODE|KIB OF ALL LINES",
+            "NODES|ROUNDS UNTIL STRANGERS KNOW ALL (MOST)|UNTIL NEWS IS EVERYWHERE (MOST)|QUIET BYTES/S A NODE|BUSY \
+             BYTES/S A NODE|KIB OF ALL LINES",
             vec![
                 of.nodes.to_string(),
                 most(of.rounds_strangers),

@@ -252,7 +252,8 @@ impl Session {
         if let Some(Checked { keys, lost }) = self.stores[store].crash(load, self.loading.check_keys).await? {
             if let Some((key, fault)) = lost.first() {
                 bail!(
-                    "{label} LOST acknowledged writes when all nodes were killed: of {} of {keys} keys that were read (key {key}: {fault:?})",
+                    "{label} LOST acknowledged writes when all nodes were killed: of {} of {keys} keys that were read \
+                     (key {key}: {fault:?})",
                     lost.len()
                 );
             }

@@ -135,7 +135,10 @@ impl Cluster {
     pub fn find(peer: Peer) -> Result<Self> {
         let (name, _) = peer.label();
         let folder = env::var_os(VARIABLE).with_context(|| {
-            format!("no {name} can be started: {VARIABLE} is not set. It names the folder of a peers checkout; without --peers ours is measured alone")
+            format!(
+                "no {name} can be started: {VARIABLE} is not set. It names the folder of a peers checkout; without \
+                --peers ours is measured alone"
+            )
         })?;
         Self::of(peer, PathBuf::from(folder))
     }

@@ -80,7 +80,8 @@ async fn check_member(client: &Client, id: &str, layout: &Layout) -> Result<(), 
     while !is_member(client, id).await? {
         if Instant::now() >= until {
             return Err(Failure::unavailable(format!(
-                "the change is over, and {id} is no member: it was taken back. {id} runs still; run the same command again, \
+                "the change is over, and {id} is no member: it was taken back. {id} runs still; run the same command \
+                 again, \
                  or take it away with `{}`",
                 removal(id, layout)
             )));
@@ -102,7 +103,8 @@ fn with_way_out(failure: Failure, id: &str, layout: &Layout) -> Failure {
         Failure::Told(exit, message) => Failure::Told(
             exit,
             format!(
-                "{message}\n{id} runs still, and holds no data of the ring: run the same command again, or take it away with \
+                "{message}\n{id} runs still, and holds no data of the ring: run the same command again, or take it \
+                 away with \
                  `{}` and add another",
                 removal(id, layout)
             ),

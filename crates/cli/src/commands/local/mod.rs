@@ -41,7 +41,8 @@ Examples:
   dynamo local --tls --dir /tmp/safe            # with an authority of its own
   dynamo get k --profile /tmp/safe/profile.json
 
-Every node is a process of its own on 127.0.0.1, with three ports: for clients from --port on, for its peers 1000 above, \
+Every node is a process of its own on 127.0.0.1, with three ports: for clients from --port on, for its peers 1000 \
+    above, \
 for /metrics, /healthz and /readyz 2000 above. Once all are ready, DIR/cluster.json names them. Ctrl-C stops them all; \
 the same DIR again reopens the same data, with the settings it was made with.";
 

@@ -83,7 +83,8 @@ async fn check_receipt(client: &Client, id: &str, layout: &Layout) -> Result<(),
     }
     let (dynamo, dir) = (called::program(), layout.to_copy());
     dynamo_output::errln!(
-        "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started any more, \
+        "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started \
+         any more, \
          first give up the data that it may hold for other nodes, with\n  {dynamo} node remove {id}"
     );
     Err(Failure::Silent(Exit::NotFound))

@@ -75,7 +75,8 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
     let is_member = ring.members.iter().any(|node| node.name == id);
     if is_member && (ring.replicas == 1 || ring.members.len() == 1) {
         return refuse(format!(
-            "no other node has what {id} has (N is {}, and the ring has {}), so there is nothing to fill it from. To begin \
+            "no other node has what {id} has (N is {}, and the ring has {}), so there is nothing to fill it from. To \
+             begin \
              with no data at all, stop the cluster and use another --dir",
             ring.replicas,
             counted(ring.members.len() as u32, "node"),
@@ -104,7 +105,8 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
     if progress.refilling > 0 {
         let (dynamo, dir) = (called::program(), layout.to_copy());
         return refuse(format!(
-            "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not end \
+            "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not \
+             end \
              because {id} is missing, take it out with `{dynamo} node remove {id}` and \
              `{dynamo} local remove-node {id} --dir {dir}`, and add another"
         ));

@@ -110,14 +110,20 @@ proptest! {
             prop_assert_eq!(world.state(4, peer), PeerState::Unknown, "after {} rounds", rounds);
         }
         world.heal();
-        world.rounds_until(40, "up for all", |world| pairs(5).all(|(one, other)| world.state(one, other) == PeerState::Up));
+        world.rounds_until(
+            40,
+            "up for all",
+            |world| pairs(5).all(|(one, other)| world.state(one, other) == PeerState::Up)
+        );
         for peer in 0..4 {
             prop_assert_eq!(turns_of(&world, 4, peer), [PeerState::Up]);
         }
     }
 
     #[test]
-    fn a_node_that_really_is_the_last_one_no_longer_suspects_itself_after_the_time_of_a_suspicion(seed in any::<u64>()) {
+    fn a_node_that_really_is_the_last_one_no_longer_suspects_itself_after_the_time_of_a_suspicion(
+        seed in any::<u64>()
+    ) {
         let mut world = world_of_peers(5, seed);
         (0..5).for_each(|node| world.stop(node, Health::Crashed));
         // Messages that were under way have arrived.

@@ -154,7 +154,11 @@ impl Edits<'_> {
             return self.planned(edits);
         }
         if replaced.len() != edits.len() {
-            return Err(EditError::Invalid("replacing nodes and other edits can't be one change, since who is replaced gives its tokens to one node only: apply them one after the other".to_owned()));
+            return Err(EditError::Invalid(
+                "replacing nodes and other edits can't be one change, since who is replaced \
+                gives its tokens to one node only: apply them one after the other"
+                    .to_owned(),
+            ));
         }
         self.replaced(&replaced)
     }
@@ -232,7 +236,9 @@ impl Edits<'_> {
                     let known = self.member(node)?;
                     if !matches!(known.state, PeerState::Up | PeerState::Suspect) {
                         return Err(EditError::Unfit(format!(
-                            "{node} is down and can't hand over what it has: nothing was changed; start it, or take it out with `dynamo node remove` or `dynamo node replace`, which fill its place from the other replicas"
+                            "{node} is down and can't hand over what it has: nothing was changed; start it, or take it \
+                             out with `dynamo node remove` or `dynamo node replace`, which fill its place from the \
+                             other replicas"
                         )));
                     }
                     members.remove(&known.info.id).ok_or_else(|| twice(node))?;
@@ -358,7 +364,9 @@ impl Edits<'_> {
         }
         if self.accept_loss {
             return Ok(Some(
-                "a loss is accepted: writes that were acknowledged are gone if only nodes had them that are down for good, or homes that are not filled yet".to_owned(),
+                "a loss is accepted: writes that were acknowledged are gone if only nodes had them that are down for \
+                 good, or homes that are not filled yet"
+                    .to_owned(),
             ));
         }
         if short == 0 {
@@ -367,7 +375,9 @@ impl Edits<'_> {
         let name = |id: &NodeId| ring.member(*id).map_or_else(|| id.to_string(), |member| member.name.clone());
         let names: Vec<String> = lost.iter().map(name).collect();
         Err(EditError::Unfit(format!(
-            "without {} too few homes are left of {short} partitions to have every write that was acknowledged: nothing was changed; start one of them again, or, if they will never return, accept that what only they had is lost (--accept-loss)",
+            "without {} too few homes are left of {short} partitions to have every write that was acknowledged: \
+             nothing was changed; start one of them again, or, if they will never return, accept that what only they \
+             had is lost (--accept-loss)",
             names.join(" and ")
         )))
     }
@@ -386,7 +396,8 @@ impl Edits<'_> {
             }
             let plural = if after == 1 { "" } else { "s" };
             Err(EditError::Unfit(format!(
-                "the cluster would have {after} {what}{plural}, and each key has {n} replicas: nothing was changed; join others first, or say that it is meant (--allow-fewer-than-n)"
+                "the cluster would have {after} {what}{plural}, and each key has {n} replicas: nothing was changed; \
+                 join others first, or say that it is meant (--allow-fewer-than-n)"
             )))
         };
         fewer("node", before.len(), after.len())?;
@@ -398,7 +409,8 @@ impl Edits<'_> {
             let mut names: Vec<&str> = self.known.iter().map(|known| known.info.name.as_str()).collect();
             names.sort_unstable();
             EditError::Unknown(format!(
-                "no node {name:?} is known (known are {}): nothing was changed; a node that is to join has to run, with this cluster's name and an address of one of its members in cluster.seeds",
+                "no node {name:?} is known (known are {}): nothing was changed; a node that is to join has to run, \
+                 with this cluster's name and an address of one of its members in cluster.seeds",
                 names.join(", ")
             ))
         })
@@ -422,7 +434,8 @@ impl Edits<'_> {
         let gone = dynamo_ring::ring_config::Gone { id: known.info.id, incarnation: known.info.incarnation };
         if self.ring_config.gone().contains(&gone) {
             return Err(EditError::Unfit(format!(
-                "{name} left this cluster with the data that it has: nothing was changed; start it with an empty data directory, or with node.retired={}, which empties the one that it has",
+                "{name} left this cluster with the data that it has: nothing was changed; start it with an empty data \
+                 directory, or with node.retired={}, which empties the one that it has",
                 known.info.incarnation
             )));
         }
@@ -481,7 +494,8 @@ fn not_alive(known: &Known) -> Result<(), EditError> {
     if matches!(known.state, PeerState::Up | PeerState::Suspect) {
         let name = &known.info.name;
         return Err(EditError::Unfit(format!(
-            "{name} is alive: nothing was changed; let it leave (`dynamo node leave {name}`), so that it hands over what it has, or stop it first"
+            "{name} is alive: nothing was changed; let it leave (`dynamo node leave {name}`), so that it hands over \
+             what it has, or stop it first"
         )));
     }
     Ok(())

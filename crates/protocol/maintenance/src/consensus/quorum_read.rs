@@ -119,7 +119,8 @@ impl QuorumRead {
             }
             ReadOutcome::Waiting { answered, needed, of } => {
                 format!(
-                    "{answered} of {of} members answered, and {needed} are needed: what this node knows of the ring may be old"
+                    "{answered} of {of} members answered, and {needed} are needed: what this node knows of the ring \
+                     may be old"
                 )
             }
         };

@@ -173,7 +173,8 @@ impl Registry {
     pub fn new(me: NodeId, incarnation: u64, first: &RingConfig, kept: &Kept) -> Result<Registry, String> {
         let damaged = |what: &str, error: &dyn std::fmt::Display| {
             format!(
-                "{what} on this disk can't be read ({error}): nothing was changed; run the version that wrote it, or move the data directory away and let the node be rebuilt from its replicas"
+                "{what} on this disk can't be read ({error}): nothing was changed; run the version that wrote it, or \
+                 move the data directory away and let the node be rebuilt from its replicas"
             )
         };
         let known = match &kept.known {

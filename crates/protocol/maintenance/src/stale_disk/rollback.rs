@@ -206,7 +206,8 @@ impl RollbackDetector {
         let Found { born, starts, nonces, .. } = found;
         let marks = match starts {
             Some(bytes) => decode_marks(bytes).ok_or(
-                "what this disk remembers of other nodes can't be read: nothing was changed; move the data directory away and let the node be rebuilt from its replicas",
+                "what this disk remembers of other nodes can't be read: nothing was changed; move the data directory \
+                 away and let the node be rebuilt from its replicas",
             )?,
             None => BTreeMap::new(),
         };

@@ -190,7 +190,8 @@ impl StepTracker {
             refilled.extend(affected.sources.iter().filter(says));
             lost |= left < affected.old.len();
         }
-        let hint = "take the change back (`dynamo ring cancel`) and begin it again with --accept-loss: writes that only nodes which are down for good or not whole had are lost then";
+        let hint = "take the change back (`dynamo ring cancel`) and begin it again with --accept-loss: writes that \
+            only nodes which are down for good or not whole had are lost then";
         let waits = |id: &NodeId| {
             let waits = format!("waiting for {}, which is being refilled", name(*id));
             if lost { format!("{waits}; if it needs who is down for good for that, {hint}") } else { waits }

@@ -68,7 +68,11 @@ proptest! {
     }
 
     #[test]
-    fn the_leaves_of_a_range_are_those_of_all_that_are_in_it(shape in shape(), writes in writes(), range in (0u32..5_000, 0u32..5_000)) {
+    fn the_leaves_of_a_range_are_those_of_all_that_are_in_it(
+        shape in shape(),
+        writes in writes(),
+        range in (0u32..5_000, 0u32..5_000)
+    ) {
         let (tree, range) = (keep(shape, &writes).0, range.0..range.1);
         let all = tree.leaves().filter(|(leaf, _)| range.contains(leaf)).collect::<Vec<_>>();
         prop_assert_eq!(tree.leaves_in(range).collect::<Vec<_>>(), all);

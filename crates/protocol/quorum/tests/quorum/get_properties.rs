@@ -301,8 +301,12 @@ fn agreeing_digests_pass_the_state_through_undecoded() {
     get.on_state(NodeId(1), Some((opaque.clone(), digest)), 1, &mut effects);
     assert!(effects.is_empty());
     get.on_digest(NodeId(0), digest, 1, &mut effects);
-    assert!(
-        matches!(&effects[..], [GetEffect::Answer(Answer { found: Some(found), answers: 2, diverged: false }), GetEffect::Finished] if found.encoded == opaque)
-    );
+    assert!(matches!(
+        &effects[..],
+        [
+            GetEffect::Answer(Answer { found: Some(found), answers: 2, diverged: false }),
+            GetEffect::Finished
+        ] if found.encoded == opaque
+    ));
     assert_eq!(get.next_time(), None);
 }

@@ -322,7 +322,9 @@ proptest! {
     #[test]
     fn what_cannot_succeed_is_told_before_anything_is_written(case in case()) {
         let homes = case.candidates.iter().filter(|candidate| candidate.home).count();
-        let usable = |candidate: &&Candidate| candidate.state == NodeState::Up || (case.local && candidate.node == case.me);
+        let usable = |candidate: &&Candidate| {
+            candidate.state == NodeState::Up || (case.local && candidate.node == case.me)
+        };
         let counted = |candidate: &&Candidate| case.settings.sloppy || candidate.home;
         let mut reachable = case.candidates.iter().filter(usable).filter(counted).count();
         let outside = !case.candidates.iter().any(|candidate| candidate.node == case.me);

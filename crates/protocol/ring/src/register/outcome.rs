@@ -55,7 +55,8 @@ impl fmt::Display for Outcome {
             }
             Self::NoMajority { answered, needed, of } => write!(
                 f,
-                "{answered} of {of} voters answered and {needed} are needed: nothing was changed, try again when they are up"
+                "{answered} of {of} voters answered and {needed} are needed: nothing was changed, try again when they \
+                 are up"
             ),
             Self::Preempted { by } => write!(
                 f,

@@ -42,18 +42,21 @@ impl fmt::Display for RingConfigError {
         match self {
             Self::UnderWay { id, what } => write!(
                 f,
-                "change {id} is under way ({what}): nothing was changed; wait for its end (`dynamo ring status`) or take it back (`dynamo ring cancel`)"
+                "change {id} is under way ({what}): nothing was changed; wait for its end (`dynamo ring status`) or \
+                 take it back (`dynamo ring cancel`)"
             ),
             Self::NoChange => f.write_str("no change of the ring is under way: nothing was changed"),
             Self::Cancelled(id) => write!(f, "change {id} is being taken back already: wait for its end"),
             Self::Nothing => f.write_str("the ring is like that already: there is nothing to change"),
             Self::Returned(name) => write!(
                 f,
-                "{name} left this cluster or was removed with the disk that it has: nothing was changed; start it with an empty data directory to let it join as a new node"
+                "{name} left this cluster or was removed with the disk that it has: nothing was changed; start it with \
+                 an empty data directory to let it join as a new node"
             ),
             Self::Unheard(name) => write!(
                 f,
-                "this node has not heard of {name} itself since it started: nothing was changed; try again in a second, or at another node"
+                "this node has not heard of {name} itself since it started: nothing was changed; try again in a \
+                 second, or at another node"
             ),
             Self::NoMember(id) => write!(f, "node {id} is no member of the ring: nothing was changed"),
             Self::Ring(error) => write!(f, "a step of the change makes no ring: {error}; nothing was changed"),

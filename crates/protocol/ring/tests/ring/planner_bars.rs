@@ -92,8 +92,11 @@ proptest! {
                 members.push(member(next, next % zones, 1));
                 next += 1;
             } else {
-                let last_of_its_zone = |at: usize| members.iter().filter(|other| other.zone == members[at].zone).count() < 2;
-                let leaves = (0..members.len()).map(|step| (whom + step) % members.len()).find(|at| !last_of_its_zone(*at));
+                let last_of_its_zone = |at: usize| {
+                    members.iter().filter(|other| other.zone == members[at].zone).count() < 2
+                };
+                let leaves =
+                    (0..members.len()).map(|step| (whom + step) % members.len()).find(|at| !last_of_its_zone(*at));
                 members.remove(leaves.expect("more nodes than zones"));
             }
             let plan = planner::plan(&ring, &members).expect("members that make a ring");

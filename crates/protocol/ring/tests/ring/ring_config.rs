@@ -227,7 +227,10 @@ proptest! {
     fn a_change_ends_where_it_is_to_or_where_it_began(
         tokens in proptest::collection::btree_set(0..Q as u16, 1..12),
         at_once in 1_usize..5,
-        steps in proptest::collection::vec(prop_oneof![4 => Just(Step::SwitchEpoch), 1 => Just(Step::Unseal), 1 => Just(Step::Cancel)], 0..20),
+        steps in proptest::collection::vec(
+            prop_oneof![4 => Just(Step::SwitchEpoch), 1 => Just(Step::Unseal), 1 => Just(Step::Cancel)],
+            0..20
+        ),
     ) {
         let start = first(5);
         let tokens: Vec<u16> = tokens.into_iter().collect();

@@ -291,7 +291,9 @@ proptest! {
             while let Some(effect) = pending.pop() {
                 match effect {
                     AnsweringEffect::Reply { .. } => replies += 1,
-                    AnsweringEffect::ReadLeaf { read, .. } => answering.on_leaf(read.ticket, Ok(store.leaf(&read)), &mut pending),
+                    AnsweringEffect::ReadLeaf { read, .. } => {
+                        answering.on_leaf(read.ticket, Ok(store.leaf(&read)), &mut pending)
+                    }
                     AnsweringEffect::ReadRecords { ticket, keys, .. } => {
                         answering.on_records(ticket, Ok(store.records(&keys, false)), &mut pending);
                     }

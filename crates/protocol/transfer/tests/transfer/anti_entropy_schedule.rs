@@ -206,9 +206,15 @@ proptest! {
         // another one.
         cluster.mishaps.clear();
         cluster.run(120 * SECOND);
-        prop_assert!(cluster.roots[0] == cluster.roots[1] && cluster.roots[1] == cluster.roots[2], "{:?}", cluster.roots);
+        prop_assert!(
+            cluster.roots[0] == cluster.roots[1] && cluster.roots[1] == cluster.roots[2],
+            "{:?}",
+            cluster.roots
+        );
         for (node, schedule) in cluster.nodes.iter().enumerate() {
-            for (peer, partition) in (0..3).filter(|&peer| peer != node).flat_map(|peer| (0..5).map(move |at| (peer, at))) {
+            for (peer, partition) in
+                (0..3).filter(|&peer| peer != node).flat_map(|peer| (0..5).map(move |at| (peer, at)))
+            {
                 let last = schedule.last_equal(partition, id(peer));
                 prop_assert!(last.is_some_and(|at| at + 10 * SECOND > cluster.now), "{:?} at {}", last, cluster.now);
             }

@@ -113,7 +113,8 @@ proptest! {
         let differing = |key: &&merkle::Key| mine.get(*key) != theirs.get(*key);
         let wanted = theirs.keys().filter(differing).count() as u64;
         prop_assert_eq!(outcome.moved.fetched, if pulls(purpose) { wanted } else { 0 });
-        let behind = mine.iter().filter(|(key, set)| theirs.get(*key).is_none_or(|theirs| union(set, theirs) != *theirs));
+        let behind =
+            mine.iter().filter(|(key, set)| theirs.get(*key).is_none_or(|theirs| union(set, theirs) != *theirs));
         let offered = mine.keys().filter(differing).count() as u64;
         let offered = if pulls(purpose) { behind.count() as u64 } else { offered };
         prop_assert_eq!(outcome.moved.pushed, if pushes(purpose) { offered } else { 0 });
@@ -134,13 +135,16 @@ proptest! {
         let weight = |key: &merkle::Key, set: &bytes::Bytes| (key.len() + set.len()) as u64;
         let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
         let wanted = theirs.iter().filter(|(key, set)| mine.get(*key) != Some(*set)).map(|(key, set)| weight(key, set));
-        let offered = mine.iter().filter(|(key, set)| theirs.get(*key) != Some(*set)).map(|(key, set)| weight(key, set));
+        let offered =
+            mine.iter().filter(|(key, set)| theirs.get(*key) != Some(*set)).map(|(key, set)| weight(key, set));
         let wanted = if pulls(purpose) { wanted.sum() } else { 0 };
         let offered = if pushes(purpose) { offered.sum() } else { 0 };
         // If records move only one way, a key that both sides have with different states still differs afterwards. So
         // each attempt moves it again.
         let again = |had: &BTreeMap<merkle::Key, bytes::Bytes>, has: &BTreeMap<merkle::Key, bytes::Bytes>| -> u64 {
-            let stays = |key: &merkle::Key, set: &bytes::Bytes| has.get(key).is_some_and(|other| union(set, other) != *set);
+            let stays = |key: &merkle::Key, set: &bytes::Bytes| {
+                has.get(key).is_some_and(|other| union(set, other) != *set)
+            };
             had.iter().filter(|(key, set)| stays(key, set)).map(|(key, set)| weight(key, set)).sum()
         };
         let again = match purpose {
@@ -197,7 +201,8 @@ proptest! {
         world.mine.damaged = world.mine.states.keys().take(2).cloned().collect();
         let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
         let differing = |key: &&merkle::Key| mine.get(*key) != theirs.get(*key);
-        let met = world.mine.damaged.iter().filter(differing).filter(|key| pushes(purpose) || theirs.contains_key(*key));
+        let met =
+            world.mine.damaged.iter().filter(differing).filter(|key| pushes(purpose) || theirs.contains_key(*key));
         let met = met.count() as u64;
         world.begin(1, purpose, None, false);
         match world.run(&choices).ended {

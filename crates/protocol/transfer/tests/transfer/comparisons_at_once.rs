@@ -48,7 +48,8 @@ proptest! {
         (fetch_keys, fetch_bytes, in_flight) in (1usize..9, 1u32..200, 1usize..5),
     ) {
         let shape = Shape::new(1).expect("a depth in range");
-        let settings = ComparisonSettings { fetch_keys, fetch_bytes, in_flight, ..ComparisonSettings::new(hash, shape) };
+        let settings =
+            ComparisonSettings { fetch_keys, fetch_bytes, in_flight, ..ComparisonSettings::new(hash, shape) };
         let side = |side: usize| {
             let mut store = Store::new(shape, union);
             for (number, states) in states.iter().enumerate().filter(|(_, states)| states[side] != 0) {

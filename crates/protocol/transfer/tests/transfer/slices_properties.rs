@@ -124,7 +124,8 @@ proptest! {
         let (mut slices, mut taken, mut next) = (Slices::new(settings, 0), [0u64; CLASSES], [0u64; CLASSES]);
         slices.on_sample(p99, None, settings.window_us);
         let (from, until) = (settings.window_us, settings.window_us + 5_000_000);
-        let whole: u64 = wants.iter().zip(weights).filter(|((wants, _), _)| *wants).map(|(_, weight)| u64::from(weight)).sum();
+        let whole: u64 =
+            wants.iter().zip(weights).filter(|((wants, _), _)| *wants).map(|(_, weight)| u64::from(weight)).sum();
         let rate = rate(&slices, from);
         for now in (from..until).step_by(1_000) {
             for class in Class::ALL {

@@ -99,7 +99,8 @@ proptest! {
         machine.seconds(300, true);
         let a_second = machine.seconds(88, true) / 88;
         prop_assert!(a_second >= 16 * MIB, "{a_second} a second");
-        prop_assert!(machine.slices.state(machine.now).target_us >= 4 * quiet_us, "it still holds what was in the morning");
+        prop_assert!(machine.slices.state(machine.now).target_us >= 4 * quiet_us, "it still holds what was in the \
+            morning");
     }
 }
 

@@ -38,7 +38,10 @@ proptest! {
     ) {
         let context = codec().seal(&one.0, one.1.as_bytes(), &Causality::new(), Timestamp(1));
         let opened = codec().open(&other.0, other.1.as_bytes(), &context);
-        prop_assert_eq!(opened, if one == other { Ok((Causality::new(), Timestamp(1))) } else { Err(ContextError::OtherKey) });
+        prop_assert_eq!(
+            opened,
+            if one == other { Ok((Causality::new(), Timestamp(1))) } else { Err(ContextError::OtherKey) }
+        );
     }
 }
 

@@ -104,7 +104,8 @@ impl Case {
         }
         let told = self.real.tend().await.since(&self.before.1);
         panic!(
-            "{}: after {:?}, the last of these acts: {acts:?}\nthe model: {expected:#?}\nthe real controller: {told:#?}",
+            "{}: after {:?}, the last of these acts: {acts:?}\nthe model: {expected:#?}\nthe real controller: \
+             {told:#?}",
             self.name, self.done
         );
     }

@@ -26,7 +26,8 @@ pub fn coverage(coverage: &Coverage) {
 /// Prints the result of one run.
 pub fn one(plan: &Plan, report: &Report) {
     dynamo_output::outln!(
-        "seed {} ({}): {:.1} s of virtual time, {} events, {} writes acknowledged, {} reads answered, fingerprint {:016x}",
+        "seed {} ({}): {:.1} s of virtual time, {} events, {} writes acknowledged, {} reads answered, fingerprint \
+         {:016x}",
         plan.seed,
         plan.scenario,
         report.virtual_us as f64 / 1e6,
@@ -85,7 +86,8 @@ pub fn many(campaign: &Campaign, tally: &Tally, shrunk: &[Shrunk], took: Duratio
     }
     let (all, each) = speed(tally, took, campaign.jobs);
     dynamo_output::outln!(
-        "seeds {}..{}: {} writes acknowledged, {} reads answered, {} events; {all:.0} virtual seconds a second ({each:.0} on each of {} threads)",
+        "seeds {}..{}: {} writes acknowledged, {} reads answered, {} events; {all:.0} virtual seconds a second \
+         ({each:.0} on each of {} threads)",
         campaign.first,
         campaign.end,
         tally.acknowledged,

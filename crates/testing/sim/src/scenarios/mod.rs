@@ -202,7 +202,8 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "operator-chaos",
-        about: "in Kubernetes: all of it, with two operators that see what is old, and nodes that crash and are cut off",
+        about: "in Kubernetes: all of it, with two operators that see what is old, and nodes that crash and are cut \
+            off",
         plan: operator::chaos,
     },
 ];

@@ -39,7 +39,12 @@ pub struct Command {
     #[arg(long, default_value_t = 1024, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub partitions: u32,
     /// Keys that are asked for
-    #[arg(long, default_value_t = 1_000_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    #[arg(
+        long,
+        default_value_t = 1_000_000,
+        value_name = "N",
+        value_parser = clap::value_parser!(u64).range(1..=100_000_000)
+    )]
     pub keys: u64,
     /// The key of rank k is asked for as often as 1/k^SKEW
     #[arg(long, value_delimiter = ',', default_value = "0,0.5,0.7,0.8", value_name = "SKEW,...", value_parser = skew)]
@@ -149,7 +154,8 @@ fn text(rows: &[Row]) -> String {
     let (low, high) = FIG6_PERCENT;
     show::table(&format!("REQUESTS A NODE{}", columns.concat()), (0..RATES.len()).map(line))
         + &format!(
-            "\nNodes whose load is more than 15 % off the mean. The paper: {low} % at an eighth of its peak's load, {high} % at the peak\n"
+            "\nNodes whose load is more than 15 % off the mean. The paper: {low} % at an eighth of its peak's load, \
+             {high} % at the peak\n"
         )
 }
 

@@ -137,7 +137,8 @@ fn text(rows: &[Row]) -> String {
         line
     };
     show::table("UNITS|STRATEGY 1|PAPER|STRATEGY 2|PAPER|STRATEGY 3|PAPER|UNITS|OURS", rows.chunks(4).map(line))
-        + "\nMean load over the largest; units are tokens that a node has to know. Ours: strategy 3 by this project's planner\n"
+        + "\nMean load over the largest; units are tokens that a node has to know. Ours: strategy 3 by this project's \
+            planner\n"
 }
 
 fn draw(output: &Output, rows: &[Row]) -> Result<()> {

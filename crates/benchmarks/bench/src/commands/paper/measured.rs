@@ -34,7 +34,12 @@ pub struct Measured {
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Rate {
     /// Requests a second, whatever becomes of those before (open loop)
-    #[arg(long = "rate", default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    #[arg(
+        long = "rate",
+        default_value_t = 1000,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=10_000_000)
+    )]
     pub per_s: u32,
 }
 

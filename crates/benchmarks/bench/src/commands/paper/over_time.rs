@@ -222,7 +222,8 @@ fn text(figure: Figure, all: &[Series]) -> String {
             let factor = direct.write_p999_ms / buffered.write_p999_ms;
             let (told, least, most) = FIG5_FACTOR;
             text += &format!(
-                "\nDirect writes' 99.9 % are {factor:.1} times those of buffered ones; the paper: {told} times by its text, {least} to {most} by its plot\n"
+                "\nDirect writes' 99.9 % are {factor:.1} times those of buffered ones; the paper: {told} times by its \
+                 text, {least} to {most} by its plot\n"
             );
         }
         _ => text += "\nLatency counts from when a request was due\n",

@@ -31,7 +31,8 @@ use crate::{
 const IN_FLIGHT: usize = 8192;
 
 const EXAMPLES: &str = "\
-Each fault is a run of its own: as many seconds before it, during it (but for `join`, which takes what it takes) and after it. How it is done:
+Each fault is a run of its own: as many seconds before it, during it (but for `join`, which takes what it takes) and \
+    after it. How it is done:
 
   pause         SIGSTOP, then SIGCONT
   slow-disk     writes a second of the node's process, by the blkio controller of control groups v1; as root
@@ -74,7 +75,12 @@ pub struct Command {
     #[arg(long, default_value_t = 50, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=200))]
     percent: u32,
     /// Arrivals a second, the same for all stores, in place of a share
-    #[arg(long, conflicts_with = "percent", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    #[arg(
+        long,
+        conflicts_with = "percent",
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=10_000_000)
+    )]
     rate: Option<u32>,
     /// Writes a second of a slow disk; a sync is some three
     #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

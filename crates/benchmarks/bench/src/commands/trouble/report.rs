@@ -91,10 +91,12 @@ pub fn text(rows: &[Row]) -> String {
             of.back_after_s.map_or("never".to_owned(), |seconds| seconds.to_string()),
         ]
     };
-    let header = "FAULT|STORE|DURABILITY|ROUND|OFFERED/S|P99.9 BEFORE MS|DURING|AFTER|QUOTIENT|ITS 2ND HALF|FAILED BEFORE|FAILED SINCE|BACK AFTER S";
+    let header = "FAULT|STORE|DURABILITY|ROUND|OFFERED/S|P99.9 BEFORE MS|DURING|AFTER|QUOTIENT|ITS 2ND HALF|FAILED \
+        BEFORE|FAILED SINCE|BACK AFTER S";
     let mut text = show::table(header, rows.iter().map(line));
     text += &format!(
-        "\nThe quotient is p99.9 during the fault over that before it; it is back when it is at most {BAR} times that for five seconds\n"
+        "\nThe quotient is p99.9 during the fault over that before it; it is back when it is at most {BAR} times that \
+         for five seconds\n"
     );
     for name in names(rows) {
         text += &bar(rows, &name).unwrap_or_default();
@@ -110,7 +112,8 @@ fn bar(rows: &[Row], name: &str) -> Option<String> {
     let verdict = if quotient <= BAR { "within" } else { "over" };
     quotient.is_finite().then(|| {
         format!(
-            "{name}: with one of three nodes down p99.9 is {quotient:.2} times that with all up, {verdict} the bar of {BAR}; {late:.2} times in the second half\n"
+            "{name}: with one of three nodes down p99.9 is {quotient:.2} times that with all up, {verdict} the bar of \
+             {BAR}; {late:.2} times in the second half\n"
         )
     })
 }

@@ -76,7 +76,8 @@ proptest! {
         prop_assert_eq!(lost, removed);
         for (id, role) in &wanted.roles {
             let name = format!("node-{}", id.0);
-            let expected = if joins.contains(&name) { "joins" } else if goes.contains(&name) { "leaves" } else { "stays" };
+            let expected =
+                if joins.contains(&name) { "joins" } else if goes.contains(&name) { "leaves" } else { "stays" };
             prop_assert_eq!(*role, expected, "{}", name);
             prop_assert_eq!(wanted.proposed.incarnations[id], incarnation_of(id.0));
         }

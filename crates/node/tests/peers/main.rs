@@ -57,8 +57,9 @@ fn without(first: &RingConfig, leaves: NodeId) -> [RingConfig; 2] {
     let to = members[0].id;
     let moves = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == leaves);
     let steps = vec![moves.map(|partition| Move { partition, to }).collect()];
-    let (what, lives) = ("one leaves".to_owned(), BTreeMap::from([(leaves, 5)]));
-    let begun = first.begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, lives }).unwrap();
+    let (what, incarnations) = ("one leaves".to_owned(), BTreeMap::from([(leaves, 5)]));
+    let begun =
+        first.begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations }).unwrap();
     let turned = begun.switch_epoch().unwrap();
     [begun, turned]
 }

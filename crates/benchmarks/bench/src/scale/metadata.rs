@@ -181,9 +181,15 @@ pub fn ring(nodes: usize, partitions: u32) -> Planned {
     let settled = RingConfig::first(ring);
     let (settled_bytes, count) = (settled.encode().len(), steps.len());
     let what = "a node joins".to_owned();
-    let lives = [(joins.id, 1)].into_iter().collect();
-    let proposed =
-        Proposed { what, members: plan.ring().members().to_vec(), steps, lost: Vec::new(), accept_loss: false, lives };
+    let incarnations = [(joins.id, 1)].into_iter().collect();
+    let proposed = Proposed {
+        what,
+        members: plan.ring().members().to_vec(),
+        steps,
+        lost: Vec::new(),
+        accept_loss: false,
+        incarnations,
+    };
     let changing = settled.begin(1, proposed).expect("a change");
     Planned { nodes, partitions, settled_bytes, joining_bytes: changing.encode().len(), steps: count }
 }

@@ -247,7 +247,7 @@ fn start(config: Config, (taken, warnings): (&[Taken], &[String]), exit_with_std
     let listening = built(Builder::new_multi_thread().worker_threads(1))?;
     let (stop, stopped) = watch::channel(false);
     listening.block_on(async {
-        let signals = Signals::listen(exit_with_stdin).context("signals can't be listened to")?;
+        let signals = Signals::listen(exit_with_stdin).context("signal handlers can't be installed")?;
         tokio::spawn(async move {
             signals.told_twice(stop).await;
             tracing::warn!("told to stop twice: stopping at once; nothing acknowledged is lost");

@@ -1,7 +1,7 @@
 //! Writes that the API server or the nodes refuse for a reason that does not pass by itself: a quota that is used up,
 //! an admission webhook, a missing right.
 //!
-//! The operator tells each refusal and goes on with everything that does not need the refused write:
+//! The operator reports each refusal and goes on with everything that does not need the refused write:
 //! - [`Action::needs`] says which later actions of a plan are dropped together with a refused one.
 //! - A refused action is not sent again for some seconds, and each time for longer, up to [`RESTS_MAX_S`]. One that
 //!   protects pods (the disruption budget, a parked partition) is sent again after [`RESTS_S`] each time.

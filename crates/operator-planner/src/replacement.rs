@@ -111,7 +111,7 @@ fn may_start_anew(ring: &RingView, pod: &PodId) -> Result<(), Why> {
     }
     let goes_on = |change: &&ChangeView| change.blocked_by.is_empty() && change.joins.contains(pod);
     match ring.change.as_ref().filter(goes_on) {
-        Some(change) => Err(Why::ChangeUnderWay { id: change.id, what: "an empty disk for who joins" }),
+        Some(change) => Err(Why::ChangeUnderWay { id: change.id, what: "an empty disk for a joining node" }),
         None => Ok(()),
     }
 }

@@ -118,7 +118,7 @@ impl fmt::Display for Why {
             ),
             Why::NewZone { zone } => write!(
                 f,
-                "machines in zone {zone} have come, which this cluster does not use: \
+                "there are machines in zone {zone}, which this cluster does not use: \
                 name it in spec.zones to have nodes there"
             ),
             Why::VolumesElsewhere { pods } => {
@@ -141,14 +141,13 @@ impl fmt::Display for Why {
             }
             Why::FoundersLost => f.write_str(
                 "there are volumes, but the ConfigMap that names the members of the first \
-                ring is gone, and it can't be made anew from the present spec: restore <cluster>-founders from a \
+                ring is gone, and it can't be rebuilt from the present spec: restore <cluster>-founders from a \
                 backup, or, if nothing on the volumes is needed, delete them",
             ),
             Why::NoNodeAnswers => f.write_str("no node answers: the ring is unknown, so nothing that needs it is done"),
-            Why::RingNotConfirmed => f.write_str(
-                "no majority of the members confirms the ring: nothing that depends \
-                on who is in it is done",
-            ),
+            Why::RingNotConfirmed => {
+                f.write_str("no majority of the members confirms the ring: nothing that depends on its members is done")
+            }
             Why::PodsNotReady { pods } => write!(
                 f,
                 "waiting for {} to be ready, to let all new nodes join at \
@@ -184,7 +183,7 @@ impl fmt::Display for Why {
             ),
             Why::RemovalWouldLose { pod } => write!(
                 f,
-                "{pod} is gone for good, but without it too few whole replicas \
+                "{pod} is gone for good, but without it too few complete replicas \
                 of some ranges are left: waiting for the others; if they will not return, accept the loss with `dynamo \
                 node remove {pod} --accept-loss`, as docs/operating/tasks/LOST-NODES.md shows"
             ),
@@ -200,8 +199,8 @@ impl fmt::Display for Why {
             ),
             Why::OnlyCopies { pod } => write!(
                 f,
-                "the disk of {pod} is lost or to be given up, but too few whole \
-                replicas of some ranges are elsewhere: waiting for the others"
+                "the disk of {pod} is lost or to be given up, but too few complete replicas of some ranges are \
+                 elsewhere: waiting for the others"
             ),
             Why::ReplacementWouldBreakQuorum { pod } => write!(
                 f,
@@ -285,8 +284,8 @@ impl fmt::Display for Why {
             ),
             Why::GrowthWaitsForRollout { set } => write!(
                 f,
-                "StatefulSet {set} is made anew with larger claims once \
-                its rollout is through and nothing else is under way"
+                "StatefulSet {set} is recreated with larger claims once its rollout is done and \
+                 nothing else is under way"
             ),
             Why::DiskRefuses { pods } => write!(
                 f,
@@ -327,8 +326,8 @@ impl fmt::Display for Why {
             ),
             Why::SetEdited { set, .. } => write!(
                 f,
-                "StatefulSet {set} was edited by hand, which changes no node and \
-                is set right: edit the DynamoCluster instead"
+                "StatefulSet {set} was edited by hand, which changes no node and is undone: \
+                 edit the DynamoCluster instead"
             ),
             Why::Refused { action, message, others, .. } => {
                 write!(f, "{action}: {message}")?;
@@ -339,8 +338,7 @@ impl fmt::Display for Why {
                 }
             }
             Why::PlanOnly => f.write_str(
-                "spec.maintenance.planOnly is set: nothing is done, but that evictions are \
-                held back where they would do harm",
+                "spec.maintenance.planOnly is set: nothing is done, except that harmful evictions are held back",
             ),
         }
     }

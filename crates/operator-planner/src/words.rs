@@ -28,13 +28,13 @@ impl fmt::Display for Action {
             Action::DeleteSet { set, orphan: true, .. } => {
                 write!(f, "recreate StatefulSet {set}; its pods stay")
             }
-            Action::DeleteSet { set, .. } => write!(f, "delete StatefulSet {set}, whose zone is no more"),
+            Action::DeleteSet { set, .. } => write!(f, "delete StatefulSet {set}, whose zone was removed"),
             Action::SetTemplate { set, .. } => {
-                write!(f, "give StatefulSet {set} the new template; nobody restarts yet")
+                write!(f, "give StatefulSet {set} the new template; no pod restarts yet")
             }
-            Action::LowerPartition { set, to, .. } => write!(f, "let the pods of {set} from {to} on be made anew"),
-            Action::ParkPartition { set, .. } => write!(f, "let no pod of {set} be made anew"),
-            Action::CheckSets(_) => f.write_str("look whether the StatefulSets are as they were seen"),
+            Action::LowerPartition { set, to, .. } => write!(f, "let the pods of {set} from {to} on be recreated"),
+            Action::ParkPartition { set, .. } => write!(f, "let no pod of {set} be recreated"),
+            Action::CheckSets(_) => f.write_str("check that the StatefulSets have not changed"),
             Action::DeletePod { pod, .. } => write!(f, "restart {pod}"),
             Action::MarkClaim { pod, mark, .. } => write!(f, "note on the claim of {pod} that {}", of_disk(mark)),
             Action::DeleteClaim { pod, .. } => write!(f, "delete the disk of {pod}"),
@@ -90,7 +90,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Step::Make => f.write_str("make a new certificate authority"),
-            Step::Trust(name) => write!(f, "let everybody trust authority {name:.12}"),
+            Step::Trust(name) => write!(f, "let all nodes trust authority {name:.12}"),
             Step::Sign(name) => write!(f, "sign with authority {name:.12}"),
             Step::Distrust(name) => write!(f, "withdraw authority {name:.12}"),
             Step::Forget(name) => write!(f, "delete the key of authority {name:.12}"),

@@ -102,7 +102,7 @@ impl fmt::Display for Words<'_> {
 fn conflict(wanted: &v1::Bucket, found: Option<&v1::Bucket>) -> Trouble {
     let is = found.map(|found| format!(" ({})", Words(found))).unwrap_or_default();
     let message = format!(
-        "bucket {} is there with other settings{is} than the spec has ({}): what a bucket is cannot change, so it \
+        "bucket {} is there with other settings{is} than the spec has ({}): a bucket's settings cannot change, so it \
          stays as \
          it is; write its settings into spec.buckets, or give the other one another name",
         wanted.name,

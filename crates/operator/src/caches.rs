@@ -69,7 +69,7 @@ type Trouble = Arc<Mutex<Option<Missing>>>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
     /// The API server has not listed them yet.
-    #[error("the API server was not heard yet on {0}: nothing was done")]
+    #[error("the API server has not listed {0} yet: nothing was done")]
     Unheard(String),
     /// The operator lacks the right to list them.
     #[error("{0}: nothing was done; give the operator's ServiceAccount that right")]

@@ -128,7 +128,7 @@ fn failed(cluster: &DynamoCluster, error: &TendError, context: &Context) -> Acti
     let failures = context.memories.failed(cluster);
     let (namespace, name) = id_of(cluster);
     let pause = context.clock.pause(back_off(failures));
-    tracing::warn!(namespace, cluster = name, %error, failures, ?pause, "the cluster was not tended: trying again");
+    tracing::warn!(namespace, cluster = name, %error, failures, ?pause, "the cluster was not reconciled: trying again");
     Action::requeue(pause)
 }
 
@@ -166,7 +166,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
     let outcome = look_and_act(context, cluster, rival).await;
     metrics::reconciled(ended(&outcome), began.elapsed());
     if let Err(TendError::Observe(ObserveError::Missing(Missing::Unheard(kind)))) = &outcome {
-        tracing::debug!(kind, "nothing is done until the API server was heard");
+        tracing::debug!(kind, "nothing is done until the API server answers");
         return Ok(Action::requeue(AGAIN));
     }
     let told = match &outcome {

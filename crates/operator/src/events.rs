@@ -157,7 +157,7 @@ fn of_node(former: &NodeStatus, node: &NodeStatus) -> Vec<Told> {
     let name = &node.name;
     match (former.state, node.state) {
         (before, NodeState::Down) if before != NodeState::Down => {
-            told.push(Told::warning("NodeDown", format!("nobody reaches {name}: others stand in for it")));
+            told.push(Told::warning("NodeDown", format!("no node reaches {name}: others stand in for it")));
         }
         (before, NodeState::Suspect) if ![NodeState::Down, NodeState::Suspect].contains(&before) => {
             told.push(Told::warning("NodeSuspect", format!("some nodes do not reach {name}: it is not relied on")));

@@ -1,7 +1,7 @@
 //! Leader election with a Lease, so that only one of several replicas works.
 //!
 //! Safety does not depend on this. An operator that lost the Lease may have slept and act late, and the disruption
-//! slots protect against that (see `planner::disruption_slot`). The Lease only avoids double work, so this code is
+//! slots protect against that (see the planner's `disruption_slot`). The Lease only avoids double work, so this code is
 //! small. The Lease is taken and renewed by compare-and-set. An operator that does not hold it counts by its own clock
 //! how long it has seen no renewal, so clocks of two machines are never compared.
 

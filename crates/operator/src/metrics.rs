@@ -51,20 +51,20 @@ pub fn install() -> anyhow::Result<Metrics> {
 }
 
 fn describe() {
-    describe_counter!("dynamo_operator_reconciles_total", "Looks at a cluster, by how they ended");
-    describe_histogram!("dynamo_operator_reconcile_seconds", "How long a look at a cluster takes");
+    describe_counter!("dynamo_operator_reconciles_total", "Reconciliations of a cluster, by outcome");
+    describe_histogram!("dynamo_operator_reconcile_seconds", "Duration of a reconciliation");
     describe_counter!("dynamo_operator_errors_total", "What failed, by kind");
     describe_counter!(
         "dynamo_operator_api_writes_total",
         "Writes that were sent to the API server, by verb and resource"
     );
-    describe_counter!("dynamo_operator_signed_total", "Requests to the signer, by what came of them");
+    describe_counter!("dynamo_operator_signed_total", "Requests to the signer, by outcome");
     describe_gauge!("dynamo_cluster_waits", "1 where something of the cluster waits for this reason");
     describe_gauge!("dynamo_cluster_nodes", "Nodes of the cluster: wanted, pods, members, up");
     describe_gauge!("dynamo_cluster_ring_epoch", "The epoch of the cluster's ring");
     describe_gauge!("dynamo_cluster_condition", "1 where the condition holds");
     describe_gauge!("dynamo_node_hints_held", "Hints that a node holds for others");
-    describe_gauge!("dynamo_node_refilling_partitions", "Partitions that a node is not whole in");
+    describe_gauge!("dynamo_node_refilling_partitions", "Partitions that are incomplete on a node");
 }
 
 /// How a look at a cluster ended.

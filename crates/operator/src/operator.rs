@@ -28,7 +28,7 @@ pub fn main_with(settings: Settings) -> ExitCode {
         return ExitCode::from(2);
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let outcome = runtime.context("no threads can be had").and_then(|runtime| runtime.block_on(run(settings)));
+    let outcome = runtime.context("threads can't be started").and_then(|runtime| runtime.block_on(run(settings)));
     let code = match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -72,7 +72,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let client = client().await?;
     let leadership = Leadership::new(client.clone(), &settings.namespace, &settings.lease_name, &settings.identity);
-    let mut signals = Stop::listen().context("signals can't be listened to")?;
+    let mut signals = Stop::listen().context("signal handlers can't be installed")?;
     let stop = signals.told();
     tokio::pin!(stop);
     let ports = ports(client.clone(), settings.clone());
@@ -84,7 +84,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     }
     let outcome = tokio::select! {
         () = work(client, settings, Clock::start()) => Err(anyhow::anyhow!("the work ended by itself")),
-        lost = leadership.hold() => Err(anyhow::anyhow!("{lost}: this process ends, so that nothing is done by two")),
+        lost = leadership.hold() => Err(anyhow::anyhow!("{lost}: this process ends, so that only one operator acts")),
         failed = &mut ports => failed,
         _ = &mut stop => Ok(()),
     };

@@ -20,7 +20,7 @@ const ANSWER_BYTES: u64 = 64 << 10;
 /// Prints the answer, or why there was none.
 pub fn main_with(url: &str) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.context("no threads can be had").and_then(|runtime| runtime.block_on(probe(url))) {
+    match runtime.context("threads can't be started").and_then(|runtime| runtime.block_on(probe(url))) {
         Ok(answer) => {
             dynamo_output::outln!("{answer}");
             ExitCode::SUCCESS
@@ -68,7 +68,7 @@ async fn ask(authority: &str, path: &str) -> Result<String> {
     let mut answer = Vec::new();
     stream.take(ANSWER_BYTES).read_to_end(&mut answer).await.context("reading the answer")?;
     let answer = String::from_utf8_lossy(&answer);
-    let (head, body) = answer.split_once("\r\n\r\n").context("that is no answer of HTTP")?;
+    let (head, body) = answer.split_once("\r\n\r\n").context("the answer is not HTTP")?;
     let status = head.lines().next().unwrap_or_default();
     ensure!(status.split(' ').nth(1) == Some("200"), "it answers {status:?}: {}", body.trim());
     Ok(body.trim().to_owned())

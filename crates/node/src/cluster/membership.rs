@@ -339,7 +339,7 @@ impl Membership {
             Target::Node(id) => (self.address(*id), Some(*id)),
         };
         let receipt = self.hand_over((&address, whom), &self.my_address, message).await?;
-        gossip_wire::id_from_wire(&receipt.from).ok_or_else(|| Status::internal("a receipt of nobody"))
+        gossip_wire::id_from_wire(&receipt.from).ok_or_else(|| Status::internal("the receipt names no node"))
     }
 
     /// Sends a message to the node at an address, and returns its receipt. With an id, only that node may take the

@@ -88,7 +88,7 @@ impl Config {
                 address => format!("clients are told {address}, by this node's address for peers"),
             };
             said.push(format!(
-                "{} stands for all addresses of a machine, and nobody else can connect to it: {instead}; say where \
+                "{} stands for all addresses of a machine, and other hosts can't connect to it: {instead}; say where \
                  clients \
                  reach this node in node.advertise_client",
                 given.client_address

@@ -122,7 +122,7 @@ pub struct MaintenanceTask {
 pub fn open(node: &LocalNode, config: &Config, first: &RingConfig, start: &Start) -> anyhow::Result<Maintenance> {
     let (store, background) = (&node.store, &config.background);
     let disk = OnDisk::read(first, |read| store.read_now(read), |partition| store.fence(partition))
-        .context("the ring's value on this disk can't be read")?;
+        .context("the ring configuration on this disk can't be read")?;
     let limits = Limits {
         rate_min_bytes_per_s: background.rate_min_bytes_per_s,
         rate_max_bytes_per_s: background.rate_max_bytes_per_s,
@@ -266,7 +266,7 @@ impl MaintenanceTask {
                 tracing::warn!(
                     target: "dynamo_node::keeping",
                     partition = key.first_chunk().map(|two| u16::from_be_bytes(*two)),
-                    "a record is damaged: it is had again from the other homes"
+                    "a record is damaged: the node fetches it from the other homes"
                 );
                 self.drive(|maintenance, _, effects| maintenance.damaged(key, effects));
             }

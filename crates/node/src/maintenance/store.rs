@@ -66,7 +66,7 @@ impl Pending {
     /// The engine has finished one of the operations. Called on the engine's threads.
     pub fn done(&self, result: Result<Outcome, StoreError>) {
         if let Err(error) = &result {
-            tracing::debug!(target: "dynamo_node::keeping::store", %error, "the store failed the keeper");
+            tracing::debug!(target: "dynamo_node::keeping::store", %error, "a store operation of maintenance failed");
         }
         let done = self.task.lock().done(result);
         if let Some(done) = done {

@@ -138,7 +138,7 @@ impl<F: Framed> Door<F> {
     fn new(port: &'static str, tls: Option<Acceptor>, frames: F) -> Self {
         describe_counter!(
             "dynamo_tls_handshakes_failed_total",
-            "Connections that ended before TLS was spoken, by port"
+            "Connections that ended during the TLS handshake, by port"
         );
         let failed = counter!("dynamo_tls_handshakes_failed_total", "port" => port);
         Self { port, tls, frames, failed, told: Mutex::new(None) }
@@ -178,7 +178,7 @@ impl<F: Framed> Door<F> {
         let (call, pending) = Pending::read(connection).await?;
         let admitted = match call.path == F::PATH {
             true => self.frames.admit(&speaker, &call.headers),
-            false => Err(Status::unimplemented(format!("{:?} is nothing that is served in frames here", call.path))),
+            false => Err(Status::unimplemented(format!("{:?} is not served over frames on this port", call.path))),
         };
         match admitted {
             Ok((caller, headers)) => Ok((caller, pending.consent(&headers).await?)),
@@ -198,7 +198,7 @@ impl<F: Framed> Door<F> {
                     target: "dynamo_node::connections",
                     port,
                     from,
-                    "a connection was refused (this is told now and then): {why}"
+                    "a connection was refused (not each refusal is logged): {why}"
                 );
             }
             NotIn::Refused(why) => {
@@ -209,7 +209,7 @@ impl<F: Framed> Door<F> {
                     target: "dynamo_node::connections",
                     port,
                     from,
-                    "a connection ended before TLS was spoken: {why}"
+                    "a connection ended during the TLS handshake: {why}"
                 )
             }
         }

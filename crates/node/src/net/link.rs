@@ -248,7 +248,7 @@ impl Link {
             peer = %self.peer,
             class = ?self.class,
             common,
-            "the stream is open, in the newest common language"
+            "the stream is open, in the newest common protocol version"
         );
         Ok(opened)
     }
@@ -362,7 +362,7 @@ impl StreamIdentity {
         let mut headers = HeaderMap::new();
         for (name, value) in said {
             let value = HeaderValue::try_from(value)
-                .map_err(|_| Status::invalid_argument("the cluster's name is no header value"))?;
+                .map_err(|_| Status::invalid_argument("the cluster's name is not a valid header value"))?;
             headers.insert(HeaderName::from_static(name), value);
         }
         Ok(Call { path: EXCHANGE_PATH.to_owned(), headers })

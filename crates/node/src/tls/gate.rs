@@ -23,7 +23,7 @@ const METRICS: &str = "/metrics";
 
 /// Adds the check to these calls, and serves the metrics. With TLS, they are served nowhere else.
 pub fn gated(routes: Routes, tls: &Arc<NodeTls>, metrics: Metrics) -> Routes {
-    describe_counter!("dynamo_calls_not_allowed_total", "Calls of those who may not make them, or are not known");
+    describe_counter!("dynamo_calls_not_allowed_total", "Calls refused as unauthenticated or unauthorized");
     let figures = move || ready(([("content-type", CONTENT_TYPE)], metrics.render()));
     let router = routes.into_axum_router().route(METRICS, get(figures));
     router.layer(from_fn_with_state(tls.clone(), check)).into()
@@ -65,8 +65,8 @@ pub fn allowed(tls: &Arc<NodeTls>, path: &str, speaker: &Speaker, headers: &Head
 fn refusal(held: Option<Right>, needed: Right, shown: bool) -> Status {
     counter!("dynamo_calls_not_allowed_total").increment(1);
     let (code, why) = match (held, shown) {
-        (Some(_), _) => (Code::PermissionDenied, "what you show is not enough for this"),
-        (None, true) => (Code::Unauthenticated, "what you show is not known here"),
+        (Some(_), _) => (Code::PermissionDenied, "your credentials do not allow this"),
+        (None, true) => (Code::Unauthenticated, "your credentials are not known here"),
         (None, false) => (Code::Unauthenticated, "you have not shown who you are"),
     };
     let what = match needed {

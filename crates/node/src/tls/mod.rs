@@ -135,7 +135,7 @@ fn configured(tls: &TlsConfig) -> Files {
 impl NodeTls {
     fn open(config: &Config, files: Files) -> anyhow::Result<Arc<Self>> {
         let (cluster, me) = (config.cluster.name.clone(), config.node.name.clone());
-        let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be spoken: {why}"))?;
+        let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
         let held = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
         let (loaded, tokens) = (ArcSwap::from_pointee(loaded), ArcSwap::from_pointee(held));
         let troubles = Mutex::default();

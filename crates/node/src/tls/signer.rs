@@ -127,7 +127,7 @@ impl Signer {
 
     /// Renews the certificate when it is time, until `stop` turns true. A new one is loaded at once.
     pub async fn run(self, tls: Arc<NodeTls>, mut stop: watch::Receiver<bool>) {
-        describe_counter!("dynamo_tls_renewals_total", "Certificates that were asked for, by whether they came");
+        describe_counter!("dynamo_tls_renewals_total", "Certificate requests, by outcome");
         let (mut lot, mut pause) = (rand::random(), Duration::ZERO);
         loop {
             let wait = match self.due_in_s(&tls, lot) {

@@ -17,7 +17,7 @@ pub async fn watch(tls: Arc<NodeTls>, membership: Arc<Membership>, every: Durati
         "dynamo_tls_problem",
         "1 while the node's status says that something is wrong with its certificate"
     );
-    describe_counter!("dynamo_tls_reloads_total", "Looks at changed files, by whether what they hold could be used");
+    describe_counter!("dynamo_tls_reloads_total", "Reloads of changed TLS files, by outcome");
     let mut shown = tls.report();
     show(&shown, 1.0);
     membership.set_credentials(&shown);

@@ -52,7 +52,7 @@ fn run(case: &Case) {
 }
 
 /// Each run draws other cases, but only a few in a debug build. You can have as many as you like: `PROPTEST_CASES=400
-/// cargo test --release -p dynamo-operator-planner --test planner converges`. A case that fails is printed as a `Life`.
+/// cargo test --release -p dynamo-operator-planner --test planner converges`. A case that fails is printed as a `Case`.
 /// Add it to `cases_that_once_failed`.
 fn chosen_at_random() -> ProptestConfig {
     let told = ProptestConfig::default();

@@ -22,7 +22,7 @@ pub enum Dropped {
 impl fmt::Display for Dropped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Dropped::Mended => f.write_str("something was set right first"),
+            Dropped::Mended => f.write_str("an edit was undone first"),
             Dropped::Stale(what) => write!(f, "{what}: looking again"),
             Dropped::SlotIsOver => f.write_str("its turn is over"),
             Dropped::Late => f.write_str("it took too long: looking again"),
@@ -156,7 +156,7 @@ pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &k
     // The object is missing, exists already, or has changed: the observation is out of date.
     let stale = status.is_conflict() || status.is_already_exists() || status.is_not_found();
     if stale {
-        return Dropped::Stale(format!("{resource} {name} is another by now ({})", status.message)).into();
+        return Dropped::Stale(format!("{resource} {name} has changed ({})", status.message)).into();
     }
     if let Some(right) = right_that_lacks(error) {
         return ActError::Forbidden(right.to_owned()).into();

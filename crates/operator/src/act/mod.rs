@@ -10,7 +10,7 @@
 //! - No write is repeated automatically.
 //! - Nothing is written for a resource that is being deleted.
 //!
-//! `sets`, `claims` and `records` write the kinds of objects. `tend` undoes edits by others that could cost data,
+//! `sets`, `claims` and `records` write the kinds of objects. `ownership` undoes edits by others that could cost data,
 //! which needs no plan. `refresh_mounts` lets kubelets bring new certificates sooner.
 
 mod claims;
@@ -258,7 +258,7 @@ impl Writer<'_> {
     async fn delete_pod(&self, pod: &PodId, uid: &str) -> Result<(), Failure> {
         let seen = self.seen.objects.pods.get(pod).filter(|seen| seen.uid().as_deref() == Some(uid));
         let Some(version) = seen.and_then(|seen| seen.resource_version()) else {
-            return Err(Dropped::Stale(format!("pod {pod} is another")).into());
+            return Err(Dropped::Stale(format!("pod {pod} was replaced")).into());
         };
         self.delete::<Pod>("pods", &pod.to_string(), (uid, &version), false).await
     }

@@ -39,7 +39,7 @@ impl Writer<'_> {
                 tracing::info!(
                     target: "dynamo_operator::act::tend",
                     set = name,
-                    "a StatefulSet was edited by somebody else: it is set right"
+                    "a StatefulSet was edited: the operator undoes the edit"
                 );
                 let before = done.not_mended.len();
                 self.note(&mut done, self.mend::<StatefulSet>("statefulsets", name, patch)).await?;
@@ -69,7 +69,7 @@ impl Writer<'_> {
             Ok(mended) => done.written += mended,
             // The object has changed. The next look sees it as it is then.
             Err(Failure::Dropped(dropped)) => {
-                tracing::debug!(target: "dynamo_operator::act::tend", %dropped, "something was not set right");
+                tracing::debug!(target: "dynamo_operator::act::tend", %dropped, "an edit could not be undone");
                 done.written += 1;
             }
             Err(Failure::Error(error)) if matches!(error, ActError::Unreached { .. }) => return Err(error),
@@ -79,7 +79,7 @@ impl Writer<'_> {
                     namespace = self.namespace(),
                     cluster = self.cluster_name(),
                     %error,
-                    "not set right"
+                    "an edit could not be undone"
                 );
                 done.not_mended.push(error);
             }

@@ -66,7 +66,7 @@ impl Writer<'_> {
             claims.map_err(|error| self.failed("list", "persistentvolumeclaims", "of the namespace", error))?;
         if let Some(claim) = claims.items.iter().find(|claim| is_of(claim, self.cluster)) {
             let message = format!(
-                "claim {} may hold data of this cluster, and who founded it is not written down: nothing was founded; \
+                "claim {} may hold data of this cluster, and its founders are not recorded: nothing was founded; \
                  restore ConfigMap {}, or delete the claim if nothing on it is needed",
                 claim.name_any(),
                 names::founders(&self.cluster_name())

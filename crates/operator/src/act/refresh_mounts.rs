@@ -44,7 +44,7 @@ impl Writer<'_> {
                         target: "dynamo_operator::act::hasten",
                         %pod,
                         %dropped,
-                        "its kubelet was not called"
+                        "the pod's mounts were not refreshed"
                     )
                 }
                 Err(Failure::Error(error)) => return Err(error),

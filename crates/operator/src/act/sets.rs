@@ -70,7 +70,7 @@ impl Writer<'_> {
     /// fields.
     pub async fn set_template(&self, name: &str, version: &str) -> Result<(), Failure> {
         let seen = self.seen.objects.sets.get(name).filter(|set| set.resource_version().as_deref() == Some(version));
-        let Some(seen) = seen else { return Err(Dropped::Stale(format!("StatefulSet {name} is another")).into()) };
+        let Some(seen) = seen else { return Err(Dropped::Stale(format!("StatefulSet {name} has changed")).into()) };
         let view = &self.seen.observed.sets[name];
         let rendered = self.rendered(&view.zone, view.replicas, view.storage_bytes)?;
         let mut set = StatefulSet::clone(seen);
@@ -122,6 +122,6 @@ impl Writer<'_> {
         let generation = |set: &StatefulSet| set.meta().generation.unwrap_or_default().unsigned_abs();
         let now: BTreeMap<String, u64> =
             listed.items.iter().filter(ours).map(|set| (set.name_any(), generation(set))).collect();
-        if now == *seen { Ok(()) } else { Err(Dropped::Stale("a StatefulSet is another by now".to_owned()).into()) }
+        if now == *seen { Ok(()) } else { Err(Dropped::Stale("a StatefulSet has changed".to_owned()).into()) }
     }
 }

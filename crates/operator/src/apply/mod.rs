@@ -159,7 +159,7 @@ impl Work<'_> {
             cluster = self.cluster(),
             namespace = self.namespace(),
             %error,
-            "an object is not as it is to be"
+            "an object could not be applied"
         );
         self.failed.push(error);
     }

@@ -37,7 +37,7 @@ impl Work<'_> {
             cluster = self.cluster(),
             namespace = self.namespace(),
             %call,
-            "it was left by an earlier resource of this name, and is taken up"
+            "adopting an object that an earlier resource of this name left"
         );
         self.changed.applied.push(call);
         Ok(true)

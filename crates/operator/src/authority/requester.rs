@@ -77,7 +77,7 @@ pub fn holder(status: TokenReviewStatus) -> Result<Holder, Refusal> {
     let unknown = |why: &str| Err(Refusal::Unknown(why.to_owned()));
     if status.authenticated != Some(true) {
         return unknown(
-            "the API server does not accept the token: it has expired, its pod is gone, or it is for somebody else",
+            "the API server does not accept the token: it has expired, its pod is gone, or it has another audience",
         );
     }
     // An API server that does not know audiences accepts tokens for any of them.
@@ -120,7 +120,7 @@ pub fn node_of(holder: &Holder, pod: Option<Pod>) -> Result<(Pod, String, OwnerR
     let refused = |why: String| Err(Refusal::NoNode(why));
     let name = &holder.pod;
     let Some(pod) = pod.filter(|pod| pod.uid().as_ref() == Some(&holder.uid)) else {
-        return refused(format!("pod {name} is not there any more, or is another by now"));
+        return refused(format!("pod {name} is not there any more, or was replaced"));
     };
     let Some(cluster) = pod.labels().get(names::LABEL_CLUSTER).cloned() else {
         return refused(format!("pod {name} has no label {}: it is no node of a cluster", names::LABEL_CLUSTER));

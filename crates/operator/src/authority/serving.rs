@@ -107,7 +107,7 @@ impl Serving {
             let wait = match self.keep(wall_s()).await {
                 Ok(()) => LOOK,
                 Err(error) => {
-                    tracing::error!("the signer's certificate could not be looked after: {error}");
+                    tracing::error!("the signer's certificate could not be checked or renewed: {error}");
                     Duration::from_secs(5)
                 }
             };

@@ -72,7 +72,9 @@ impl State {
             let key = secret.get(&key_entry(name)).map(String::as_str).unwrap_or_default();
             match Ca::read(certificate, key) {
                 Ok(ca) if ca.anchor.fingerprint == name => drop(keys.insert(name.to_owned(), ca)),
-                Ok(_) => tracing::warn!(entry = name, "a certificate authority stands under another's name: not used"),
+                Ok(_) => {
+                    tracing::warn!(entry = name, "a certificate authority is stored under the wrong name: not used")
+                }
                 Err(why) => tracing::warn!(entry = name, "a certificate authority is not used: {why}"),
             }
         }

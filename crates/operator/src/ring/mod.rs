@@ -85,7 +85,7 @@ pub enum ChangeError {
     #[error("{0}")]
     Refused(String),
     /// The change may have been made. The next look at the ring shows whether it was.
-    #[error("{0}: the change may or may not have begun, which is looked at next")]
+    #[error("{0}: the change may or may not have begun, which the operator checks next")]
     Lost(String),
 }
 
@@ -186,7 +186,7 @@ impl Nodes<'_> {
                 None
             }
             Ok(Err(status)) => {
-                tracing::debug!(pod = %target.pod, %status, "a node did not tell the ring");
+                tracing::debug!(pod = %target.pod, %status, "a node did not report the ring");
                 self.failed(target, &status);
                 None
             }

@@ -67,8 +67,8 @@ impl Hindrance {
             Hindrance::NoClass(Some(class)) => (
                 "StorageClassMissing",
                 format!(
-                    "{} to be of StorageClass {class}, which is not there: make it; or name another in a resource that \
-                     is made anew",
+                    "{} to be of StorageClass {class}, which is not there: make it; or name another and \
+                     recreate the resource",
                     said_of(pods.len(), &format!("the volume of {names} is"), &format!("the volumes of {names} are"))
                 ),
             ),
@@ -81,7 +81,7 @@ impl Hindrance {
             ),
             Hindrance::NoMachine(why) => (
                 "PodUnschedulable",
-                format!("no machine takes {names}: {why}; kubectl describe pod {first} has it whole"),
+                format!("no machine takes {names}: {why}; kubectl describe pod {first} has the details"),
             ),
             Hindrance::NoImage(image) => (
                 "ImageNotPulled",

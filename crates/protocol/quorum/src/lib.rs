@@ -14,7 +14,7 @@
 //! [`Candidate`]s.
 //!
 //! This crate does not mint versions: `version` does, on the storage engine's thread. It does not deliver hints:
-//! `transfer` does. It does not retry a request on a newer ring: the caller does, if [`NotEnough`] counts sealed
+//! `request` does. It does not retry a request on a newer ring: the caller does, if [`NotEnough`] counts sealed
 //! replicas.
 
 #![forbid(unsafe_code)]

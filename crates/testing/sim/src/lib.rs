@@ -7,7 +7,7 @@
 //! - A [`Scenario`] makes a [`Plan`] from a seed, and [`run`] carries it out.
 //! - [`fault`] lists what can go wrong.
 //! - `crates/testing/history` and `check/` have the rules that must hold.
-//! - `node/` is the simulated node. It does what `crates/node/src` does in a real one.
+//! - `node/` is the simulated node. It gives the protocol crates a queue, a network and a disk.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

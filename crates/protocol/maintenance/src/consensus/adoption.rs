@@ -1,5 +1,5 @@
 //! Adopts a newer ring configuration, in three steps. The node first refuses what belongs to the older epoch, then
-//! stores the new configuration, then goes by it.
+//! stores the new configuration, then uses it.
 //!
 //! Because of this order, a crash in between leaves a node that refuses too much, never one that serves two epochs.
 

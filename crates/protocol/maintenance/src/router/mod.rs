@@ -39,7 +39,7 @@ use crate::{
 pub struct Kept {
     /// For the register.
     pub register: registry::Kept,
-    /// The value under [`COMPLETE_KEY`].
+    /// The value under [`crate::COMPLETE_KEY`].
     pub complete: Option<Bytes>,
     /// By partition: the oldest epoch that the store accepts.
     pub fences: Vec<u64>,

@@ -1,5 +1,5 @@
-//! The first stage of a round. A token's owner finds what is spent in its partitions, and asks the other homes whether
-//! they have exactly that.
+//! The first stage of a round. A token's owner finds the tombstones and unused actors in its partitions, and asks the
+//! other homes whether they have exactly that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -2,12 +2,12 @@
 //! (§4.4).
 //!
 //! Collection goes in *rounds*. One member calls a round and asks all members, stage by stage (`caller.rs`):
-//! 1. The owner of each token finds what is spent in its partition, and asks the other homes whether they have exactly
+//! 1. The owner of each token lists the garbage in its partition, and asks the other homes whether they have exactly
 //!    that (`listing.rs`).
 //! 2. All members say for which partitions they hold nothing for others (`participant.rs`).
-//! 3. The register switches the epoch and keeps all owners. This switch is the *barrier*. A node that goes by the new
+//! 3. The register switches the epoch and keeps all owners. This switch is the *barrier*. A node that uses the new
 //!    epoch takes nothing older any more, neither as a home nor as a hint.
-//! 4. When all members go by the new epoch and have held nothing in between, no state is left anywhere that is older
+//! 4. When all members use the new epoch and have held nothing in between, no state is left anywhere that is older
 //!    than what the homes agreed on.
 //! 5. The owners have the homes remove what they agreed on, at any later time (`removal.rs`).
 //!

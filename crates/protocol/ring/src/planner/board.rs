@@ -1,4 +1,4 @@
-//! The tokens while they are being given away, and what a gift does to the walks around it.
+//! The tokens while the planner assigns them, and how each assignment (a *gift*) changes the walks around it.
 
 use super::shape::{Shape, VACANT};
 use crate::ring::REPLICAS_MAX;

@@ -60,9 +60,9 @@ impl fmt::Display for RingConfigError {
             ),
             Self::NoMember(id) => write!(f, "node {id} is no member of the ring: nothing was changed"),
             Self::Ring(error) => write!(f, "a step of the change makes no ring: {error}; nothing was changed"),
-            Self::Malformed(what) => write!(f, "these bytes are no charter of a cluster: {what}"),
+            Self::Malformed(what) => write!(f, "these bytes are not a ring configuration: {what}"),
             Self::NewerFormat { found } => {
-                write!(f, "the cluster's charter has format {found}, newer than this version reads: upgrade this node")
+                write!(f, "the ring configuration has format {found}, newer than this version reads: upgrade this node")
             }
         }
     }

@@ -22,11 +22,7 @@ pub const ALL: &[Scenario] = &[
         plan: nodes::crashes,
     },
     Scenario { name: "restarts", about: "nodes are restarted in order, one after the other", plan: nodes::restarts },
-    Scenario {
-        name: "pauses",
-        about: "nodes stand still for a while, and go on as if nothing had been",
-        plan: nodes::pauses,
-    },
+    Scenario { name: "pauses", about: "nodes pause for a while, and then resume", plan: nodes::pauses },
     Scenario {
         name: "partitions",
         about: "the cluster is cut in two, one way too, and cuts come and go",
@@ -34,17 +30,17 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "bad-network",
-        about: "slow, lossy ways; messages doubled and overtaken; resets",
+        about: "slow, lossy links; duplicated and reordered messages; resets",
         plan: network::bad,
     },
     Scenario {
         name: "long-cut",
-        about: "nothing changes for long: who reaches W nodes must be able to write",
+        about: "nothing changes for long: a client that reaches W nodes must be able to write",
         plan: network::long_cut,
     },
     Scenario {
         name: "hot-keys",
-        about: "a few keys that everybody writes, blindly and not (riak_kv 746, scylladb 4703)",
+        about: "a few keys that all clients write, with and without context (riak_kv 746, scylladb 4703)",
         plan: workload::hot_keys,
     },
     Scenario {
@@ -54,7 +50,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "deletes-apart",
-        about: "the cluster is in two for long, and either side deletes (scylladb 15243, 23712)",
+        about: "the cluster is split for a long time, and either side deletes (scylladb 15243, 23712)",
         plan: workload::deletes_apart,
     },
     Scenario {
@@ -82,7 +78,7 @@ pub const ALL: &[Scenario] = &[
         about: "one durable copy of W, and power cuts of a node at a time (§6.1)",
         plan: disks::one_fsync,
     },
-    Scenario { name: "blackouts", about: "slow disks, and power that goes everywhere at once", plan: disks::blackouts },
+    Scenario { name: "blackouts", about: "slow disks, and power cuts everywhere at once", plan: disks::blackouts },
     Scenario { name: "full-disks", about: "disks without space, slow ones, failing ones", plan: disks::full },
     Scenario {
         name: "hint-flood",
@@ -111,7 +107,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "slow-ways",
-        about: "every way is slow in its own measure, and a few keys are read and written all the time",
+        about: "each link has its own delay, and a few keys are read and written all the time",
         plan: network::slow_ways,
     },
     Scenario {
@@ -121,12 +117,12 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "ring-strict",
-        about: "nodes join and leave under strict clients, over slow ways",
+        about: "nodes join and leave under strict clients, over slow links",
         plan: ring::strict,
     },
     Scenario {
         name: "ring-rivals",
-        about: "two administrators at once, and one who takes back what he finds",
+        about: "two administrators at once, and one who cancels running changes",
         plan: ring::rivals,
     },
     Scenario {
@@ -136,7 +132,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "ring-cut-short",
-        about: "who asks for a change is cut off while it is voted on, or who joins while the others seal",
+        about: "a proposer is cut off during the vote, or a joining node while the others seal",
         plan: ring::cut_short,
     },
     Scenario {
@@ -161,7 +157,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "ring-troubled",
-        about: "the ring changes while nodes crash, stand still and are cut off",
+        about: "the ring changes while nodes crash, pause and are cut off",
         plan: ring::troubled,
     },
     Scenario { name: "ring-wiped", about: "a member's disk is emptied while the ring changes", plan: ring::wiped },
@@ -187,7 +183,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "operator-scale",
-        about: "in Kubernetes: the cluster grows and shrinks, disks go or are kept, and operators die over it",
+        about: "in Kubernetes: the cluster grows and shrinks, disks go or are kept, and operators crash",
         plan: operator::scale,
     },
     Scenario {
@@ -197,12 +193,12 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "operator-rollout",
-        about: "in Kubernetes: pods are made anew, now and then from what no process comes up from",
+        about: "in Kubernetes: pods are recreated, sometimes from a template that does not start",
         plan: operator::rollout,
     },
     Scenario {
         name: "operator-chaos",
-        about: "in Kubernetes: all of it, with two operators that see what is old, and nodes that crash and are cut \
+        about: "in Kubernetes: all faults, two operators with stale caches, and nodes that crash and are cut \
             off",
         plan: operator::chaos,
     },

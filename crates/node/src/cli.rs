@@ -13,14 +13,10 @@ use tokio::{
 };
 
 use crate::{
-    config::{
-        Config, ENV_PREFIX, Setting, Taken, {self},
-    },
+    config::{self, Config, ENV_PREFIX, Setting, Taken},
     lifecycle::{
         drain, prestop,
-        run::{
-            Ended, {self},
-        },
+        run::{self, Ended},
         signals::Signals,
     },
     system::cgroup_limits::Machine,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use dynamo_maintenance::Started;
 use dynamo_ring::NodeId;
 use dynamo_storage::{

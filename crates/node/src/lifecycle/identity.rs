@@ -6,12 +6,8 @@
 //! as long as it runs. If a second process is started on the directory by mistake, it raises no number.
 
 use std::{
-    fs::{
-        File, {self},
-    },
-    io::{
-        Write, {self},
-    },
+    fs::{self, File},
+    io::{self, Write},
     path::{Path, PathBuf},
 };
 

@@ -11,9 +11,7 @@ use crate::{
     local_node::LocalNode,
     maintenance::{MaintenanceEvent, MaintenanceQueue},
     net::link::LinkEvents,
-    requests::{
-        NodeHost, {self},
-    },
+    requests::{self, NodeHost},
 };
 
 pub struct Events {

@@ -20,48 +20,34 @@ use crate::{
     cluster::{
         Cluster, View,
         buckets::Buckets,
-        membership::{
-            Membership, {self},
-        },
+        membership::{self, Membership},
         ring_mark::RingMark,
     },
     config::{Config, EngineKind, MemberConfig},
-    handoff::{
-        HandoffInbox, {self},
-    },
+    handoff::{self, HandoffInbox},
     lifecycle::{
         drain::Drain,
-        identity::{
-            Identity, {self},
-        },
+        identity::{self, Identity},
         startup_peers::StartupPeers,
     },
     local_node::LocalNode,
-    maintenance::{
-        MaintenanceTask, {self},
-    },
+    maintenance::{self, MaintenanceTask},
     net::{
         graceful_close::GracefulClose,
         link::{LinkEvents, StreamIdentity},
         listen::listen,
         peers::Network,
     },
-    requests::{
-        Requests, {self},
-    },
+    requests::{self, Requests},
     service::{
-        http::{
-            Readiness, {self},
-        },
+        http::{self, Readiness},
         ports::{Clients, serve_clients, serve_peers},
         ring::RingService,
     },
     store::LocalStore,
     system::clock::Clock,
     telemetry::metrics::NodeMetrics,
-    tls::{
-        NodeTls, Signer, {self},
-    },
+    tls::{self, NodeTls, Signer},
 };
 
 /// Why a node has ended.

@@ -6,9 +6,7 @@
 
 use std::{
     error::Error,
-    io::{
-        ErrorKind, {self},
-    },
+    io::{self, ErrorKind},
 };
 
 use dynamo_request::Lost;

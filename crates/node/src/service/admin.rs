@@ -13,9 +13,7 @@ use dynamo_wire::v1::{
 use tonic::{Request, Response, Status};
 
 use crate::{
-    cluster::membership::{
-        Membership, {self},
-    },
+    cluster::membership::{self, Membership},
     local_node::LocalNode,
     requests::reply::status,
     system::clock::Clock,

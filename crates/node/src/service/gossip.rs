@@ -9,9 +9,7 @@ use tonic::{Request, Response, Status};
 use crate::{
     cluster::{
         gossip_wire,
-        membership::{
-            Membership, {self},
-        },
+        membership::{self, Membership},
         protocol_version::Versions,
     },
     tls::Speaker,

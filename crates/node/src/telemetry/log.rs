@@ -3,9 +3,7 @@
 use std::fmt::Display;
 
 pub use dynamo_process::log::filter;
-use dynamo_process::log::{
-    Format, {self},
-};
+use dynamo_process::log::{self, Format};
 
 use crate::config::{LogConfig, LogFormat};
 

@@ -7,12 +7,8 @@
 //! in the bundle. In this way all nodes move to a new authority without further instructions.
 
 use std::{
-    fs::{
-        File, OpenOptions, {self},
-    },
-    io::{
-        Write, {self},
-    },
+    fs::{self, File, OpenOptions},
+    io::{self, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::Arc,

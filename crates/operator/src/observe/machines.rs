@@ -149,7 +149,10 @@ mod tests {
             ]}, term]});
             json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": demanded}}})
         };
-        let rule = |key: &str, operator: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
+        let rule = |key: &str, operator: &str, values: &[&str]| {
+            let expression = json!({"key": key, "operator": operator, "values": values});
+            json!({"matchExpressions": [expression]})
+        };
         for (term, expected) in [
             (rule("arch", "In", &["amd64", "arm64"]), true),
             (rule("arch", "NotIn", &["arm64"]), false),

@@ -73,13 +73,8 @@ fn plan() -> impl Strategy<Value = Plan> {
     let key = 0u8..24;
     let (target, partition) = (0u8..2, 0..PARTITIONS);
     prop_oneof![
-        8 => {
-            (
-                key.clone(),
-                0u64..6,
-                any::<bool>()
-            ).prop_map(|(key, epoch, over)| Plan::Put { key, epoch: epoch + 3, over })
-        }
+        8 => (key.clone(), 0u64..6, any::<bool>())
+            .prop_map(|(key, epoch, over)| Plan::Put { key, epoch: epoch + 3, over }),
         3 => key.clone().prop_map(|key| Plan::Delete { key }),
         2 => (key.clone(), target.clone()).prop_map(|(key, target)| Plan::Hint { key, target }),
         2 => (key.clone(), target.clone()).prop_map(|(key, target)| Plan::Note { key, target }),

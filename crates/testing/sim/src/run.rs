@@ -3,9 +3,7 @@
 use dynamo_version::Payload;
 
 use crate::{
-    coverage::{
-        Coverage, {self},
-    },
+    coverage::{self, Coverage},
     history::{Ending, Evidence, Violation, check},
     known_bad::KnownBad,
     plan::Plan,

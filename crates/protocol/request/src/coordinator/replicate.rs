@@ -41,6 +41,7 @@ pub(super) struct Replication {
     stage: Stage,
 }
 
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each write")]
 enum Stage {
     /// The store creates the version. The writer has `seen` this causal history, up to the timestamp `latest`.
     Minting { seen: Causality, latest: Timestamp },

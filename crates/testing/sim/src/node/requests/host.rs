@@ -16,9 +16,7 @@ use super::observe::Notes;
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
-    message::{
-        About, PeerRequest, Place, {self},
-    },
+    message::{self, About, PeerRequest, Place},
     node::{Done, Node},
     world::{Kernel, NodeEvent, View, index_of, say},
 };

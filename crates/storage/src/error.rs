@@ -70,7 +70,7 @@ pub enum StoreError {
     Corrupt {
         /// The key, escaped.
         key: String,
-        /// The record, for [`Op::Mend`](crate::Op::Mend). None if the key itself is damaged.
+        /// The record, for [`Op::Mend`](crate::Op::Mend). None if the key itself or a hint is damaged.
         record: Option<RecordKey>,
     },
     /// A state from a peer does not match its digest, or can't be decoded. Nothing was changed.

@@ -306,17 +306,19 @@ pub(crate) fn node_meta_key(key: &[u8]) -> Bytes {
 }
 
 pub(crate) fn decode(slot: &[u8], bytes: Bytes, key: &RecordKey) -> Result<Record, StoreError> {
-    Record::decode(slot, bytes).map_err(|error| damaged(key, error))
+    Record::decode(slot, bytes).map_err(|error| damaged(slot, key, error))
 }
 
 /// For a record from memory, which was checked before.
 pub(crate) fn decode_checked(slot: &[u8], bytes: Bytes, key: &RecordKey) -> Result<Record, StoreError> {
-    Record::decode_checked(slot, bytes).map_err(|error| damaged(key, error))
+    Record::decode_checked(slot, bytes).map_err(|error| damaged(slot, key, error))
 }
 
-fn damaged(key: &RecordKey, error: RecordError) -> StoreError {
+fn damaged(slot: &[u8], key: &RecordKey, error: RecordError) -> StoreError {
     tracing::error!(?key, %error, "damaged record");
-    corrupt(key)
+    // A damaged hint says nothing about the node's own record, so there is nothing to mend.
+    let record = (slot == key.as_bytes()).then(|| key.clone());
+    StoreError::Corrupt { key: format!("{key:?}"), record }
 }
 
 pub(crate) fn corrupt(key: &RecordKey) -> StoreError {

@@ -427,7 +427,7 @@ fn a_damaged_record_is_an_error_and_never_missing() {
     let Outcome::Scan { entries, .. } = store.read_now(&scan).unwrap() else { panic!() };
     assert!(matches!(entries[0].state, Err(StoreError::Corrupt { .. })), "one damaged record does not end a scan");
     let hint = store.read_now(&Read::Hint { target: OTHER, key: key("h") });
-    assert!(matches!(hint, Err(StoreError::Corrupt { .. })));
+    assert!(matches!(hint, Err(StoreError::Corrupt { record: None, .. })), "the own record needs no repair");
     assert!(drop_hint(&store, "h", 0), "a hint that cannot be delivered can be given up");
 }
 

@@ -56,7 +56,8 @@ pub async fn replace(target: &Target, nodes: &[String], sure: &Sure) -> Result<(
     confirm(
         sure,
         &format!(
-            "{} get empty disks, one at a time and while enough other replicas have everything; what is on the present \
+            "{} will get empty disks, one at a time and while enough other replicas have everything; what is on the \
+             present \
              ones is deleted",
             nodes.join(", ")
         ),

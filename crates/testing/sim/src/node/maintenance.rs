@@ -113,7 +113,7 @@ impl Node {
     pub(super) fn maintenance_time(&mut self, kernel: &mut Kernel) {
         let now = kernel.clock_us();
         for call in self.maintenance.calls.late(now) {
-            cover!("keeper.answer_late");
+            cover!("maintenance.answer_late");
             self.maintenance_answered(call, None, kernel);
         }
         let (reachable, needed, durable) = (self.background_open(), self.needed(), self.store.durable());
@@ -220,7 +220,7 @@ impl Node {
     /// Notes that the disk is free of suspicion.
     pub(super) fn note_clear(&self, kernel: &mut Kernel) {
         if !self.maintenance.start.empty {
-            cover!("doubt.over");
+            cover!("quarantine.over");
             say!(kernel, "node-{}'s disk is out of quarantine", self.me);
         }
     }
@@ -256,9 +256,9 @@ impl Node {
                 Effect::Adopt { version, ring_config } => self.adopt(version, ring_config, kernel),
                 Effect::Complete(complete) => {
                     if complete.iter().zip(&*self.complete).any(|(now, before)| *now && !*before) {
-                        cover!("keeper.whole");
+                        cover!("maintenance.whole");
                         if self.emptied {
-                            cover!("keeper.refilled");
+                            cover!("maintenance.refilled");
                         }
                     }
                     self.complete = complete;
@@ -300,7 +300,7 @@ impl Node {
                 say!(kernel, "node-{} asks node-{peer} to seal", self.me);
             }
             Question::Compare(question) => {
-                cover!("keeper.compared");
+                cover!("maintenance.compared");
                 say!(kernel, "node-{} compares partition {} with node-{peer}", self.me, question.call.partition);
             }
             Question::Vote(_) => say!(kernel, "node-{} asks node-{peer} for its vote", self.me),

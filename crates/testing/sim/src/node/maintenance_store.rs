@@ -51,9 +51,9 @@ impl Node {
             }
             StoreAsk::Forget { partition, .. } => {
                 say!(kernel, "node-{} forgets partition {partition}, which it gave away", self.me);
-                cover!("keeper.leftover_forgotten");
+                cover!("maintenance.leftover_forgotten");
             }
-            StoreAsk::Mend { .. } => cover!("keeper.mended"),
+            StoreAsk::Mend { .. } => cover!("maintenance.mended"),
             StoreAsk::Collect { items, .. } => items.iter().for_each(|item| self.note_tombstones(item, kernel)),
             _ => {}
         }
@@ -94,7 +94,7 @@ impl Node {
         self.maintenance.tasks.remove(&ticket);
         match (&done, failed) {
             (StoreDone::Failed, Some(error)) => {
-                cover!("keeper.store_failed");
+                cover!("maintenance.store_failed");
                 say!(kernel, "node-{}'s engine fails a maintenance operation: {error}", self.me);
             }
             (StoreDone::Collected { gone, pruned }, _) => {

@@ -351,7 +351,7 @@ fn is_born(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: 
     if opened.lost_tail || gone {
         identity.begin_incarnation(kernel.wall_ms(identity.node), (0, 0));
         store.loss_is_known();
-        cover!("life.after_loss");
+        cover!("incarnation.after_loss");
         say!(kernel, "node-{} begins life {} on what is left of its disk", identity.node, identity.incarnation);
     }
     first || opened.lost_tail || gone

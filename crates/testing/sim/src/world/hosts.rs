@@ -271,12 +271,12 @@ impl World {
         let identity = host.beside.identity.as_mut().expect("it was started");
         match outlived {
             Outlived::Copy(superseded) => {
-                cover!("life.superseded");
+                cover!("incarnation.superseded");
                 say!(self.kernel, "node-{node}: {superseded}");
                 identity.begin_incarnation(now, (superseded.newest_incarnation, superseded.mark.boot));
             }
             Outlived::Collected => {
-                cover!("doubt.emptied");
+                cover!("quarantine.emptied");
                 say!(
                     self.kernel,
                     "node-{node}: something was collected since this disk was written, and it is emptied"

@@ -146,7 +146,7 @@ impl Node {
             Notice::NewerRing(peer) => self.pull_ring_from(index_of(peer), kernel),
             Notice::OlderRing(peer) => self.tell_ring_to(index_of(peer), kernel),
             Notice::Damaged(record) => {
-                cover!("keeper.damage_met");
+                cover!("maintenance.damage_met");
                 let key = record.as_bytes().clone();
                 self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
             }

@@ -120,7 +120,7 @@ fn count(observation: Observation<'_>, me: NodeId) {
         Observation::Retry { sealed: false } => cover!("link.request_again"),
         Observation::Resent { from_record: false } => cover!("ring.sent_again"),
         Observation::Resent { from_record: true } => cover!("ring.sent_from_record"),
-        Observation::Rejected(Rejection::Quarantined) => cover!("doubt.newer_refused"),
+        Observation::Rejected(Rejection::Quarantined) => cover!("quarantine.newer_refused"),
         Observation::Rejected(Rejection::NoMember) => cover!("collect.outsider_refused"),
         Observation::Rejected(Rejection::BeforeCollection) => cover!("collect.old_read_refused"),
         Observation::Rejected(Rejection::Behind) => cover!("ring.behind"),
@@ -131,7 +131,7 @@ fn count(observation: Observation<'_>, me: NodeId) {
         Observation::HintConfirmed { dropped: false } => cover!("handoff.moved_on"),
         Observation::HintRefused { .. } => cover!("handoff.refused"),
         Observation::HintsInterrupted => cover!("handoff.interrupted"),
-        Observation::HintQuarantined => cover!("doubt.hint_kept"),
+        Observation::HintQuarantined => cover!("quarantine.hint_kept"),
         _ => {}
     }
 }

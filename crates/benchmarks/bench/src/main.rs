@@ -7,7 +7,7 @@
 //! | `workload` | the load, which knows no store |
 //! | `drivers` | the stores as the load sees them |
 //! | `stores` | starts, kills and stops the stores |
-//! | `usage` | the CPU and memory that they use |
+//! | `usage`, `costs` | the CPU and memory that they use, and where their time goes |
 //! | `rows`, `medians`, `show`, `plots` | the results |
 //! | `paper` | models for the paper's experiments |
 //! | `trouble` | faults |
@@ -15,6 +15,7 @@
 
 mod cell;
 mod commands;
+mod costs;
 mod drivers;
 mod medians;
 mod paper;
@@ -47,6 +48,8 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Compare(commands::compare::Command),
+    Disk(commands::disk::Command),
+    Floor(commands::floor::Command),
     Latency(commands::latency::Command),
     Paper(commands::paper::Command),
     Scale(commands::scale::Command),
@@ -84,6 +87,8 @@ impl Cli {
         let command = async {
             match self.command {
                 Command::Compare(command) => command.run().await,
+                Command::Disk(command) => command.run().await,
+                Command::Floor(command) => tokio::task::spawn_blocking(|| command.run()).await?,
                 Command::Latency(command) => command.run().await,
                 Command::Paper(command) => command.run().await,
                 Command::Scale(command) => command.run().await,

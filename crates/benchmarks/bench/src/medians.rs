@@ -71,6 +71,7 @@ fn of(runs: &[&Row]) -> Median {
         p999_ms: of(|row| row.p999_ms),
         server_us_per_op: of(|row| row.server_us_per_op),
         client_us_per_op: None,
+        jit_percent: None,
         rss_mib: of(|row| row.rss_mib),
         errors: runs.iter().map(|row| row.errors).sum(),
         ..runs[0].clone()
@@ -163,6 +164,7 @@ pub(crate) mod tests {
             p999_ms: 200_000.0 / ops_per_s,
             server_us_per_op: 1_000_000.0 / ops_per_s,
             client_us_per_op: None,
+            jit_percent: None,
             rss_mib: if store == "dynamo" { 300.0 } else { 6000.0 },
             errors: 1,
         };

@@ -42,6 +42,9 @@ pub struct Row {
     /// The CPU time of the load generator. Old rows do not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_us_per_op: Option<f64>,
+    /// The share of the servers' CPU time that JIT compilers took. It shows whether a JVM was warm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jit_percent: Option<f64>,
     /// The memory of all servers together, at the end.
     pub rss_mib: f64,
     /// Requests that failed, and reads that found nothing.
@@ -64,6 +67,7 @@ impl Row {
             p999_ms: quantile_ms(&latencies, 0.999),
             server_us_per_op: rounded(outcome.usage.server_us_per_op),
             client_us_per_op: Some(rounded(outcome.usage.client_us_per_op)),
+            jit_percent: outcome.costs.jit_percent().map(rounded),
             rss_mib: rounded(outcome.usage.rss_mib),
             errors: outcome.tally.errors(),
         }
@@ -155,7 +159,7 @@ impl OpenRow {
 }
 
 /// Rounds to a tenth. More digits would say nothing.
-fn rounded(number: f64) -> f64 {
+pub fn rounded(number: f64) -> f64 {
     (number * 10.0).round() / 10.0
 }
 
@@ -191,6 +195,7 @@ mod tests {
 
     use super::*;
     use crate::{
+        costs::Costs,
         usage::Usage,
         workload::{Answer, tally::Tally},
     };
@@ -219,7 +224,8 @@ mod tests {
 
     #[test]
     fn a_row_has_the_fields_that_are_promised_and_comes_back_from_its_file() {
-        let outcome = Outcome { tally: tally(), usage: usage(), measured: Duration::from_secs(20) };
+        let outcome =
+            Outcome { tally: tally(), usage: usage(), costs: Costs::default(), measured: Duration::from_secs(20) };
         let cell = Cell { value_bytes: 1024, read_percent: 50, clients: 32 };
         let row = Row::of(&label(), cell, &outcome);
         assert_eq!((row.ops_per_s, row.errors, row.server_us_per_op, row.rss_mib), (100.0, 1, 123.5, 77.8));

@@ -14,6 +14,8 @@ const LOOKS_MAX: u32 = 60;
 const LOOKS_FOR_SERVERS: u32 = 5;
 /// Servers that use less of the machine than this have settled.
 const SETTLED_PERCENT: f64 = 20.0;
+/// Idle JVMs use up to this much of a small machine.
+const IDLE_PERCENT: f64 = 10.0;
 
 /// The values of the counters at one moment.
 #[derive(Debug, Clone, PartialEq)]
@@ -138,6 +140,19 @@ pub async fn until_quiet(servers: &[u32], percent: f64, waiting: impl Fn(String)
         ));
     }
     dynamo_output::errln!("the machine did not become quiet; measuring all the same");
+}
+
+/// Waits until the servers have finished their work in the background. Returns whether they have in time.
+pub async fn until_settled(servers: &[u32], within: Duration) -> bool {
+    let until = Instant::now() + within;
+    while Instant::now() < until {
+        let before = Snapshot::take(servers);
+        tokio::time::sleep(LOOK).await;
+        if Snapshot::take(servers).since(&before, 1).server_percent < IDLE_PERCENT {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]

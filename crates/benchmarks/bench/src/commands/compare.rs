@@ -19,8 +19,8 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   dynamo-bench compare                                       # ours alone
-  DYNAMO_PEERS=../peers dynamo-bench compare --peers cassandra,etcd
-  DYNAMO_PEERS=../peers dynamo-bench compare --peers cassandra-batch --durability fsync
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench compare --peers cassandra,etcd
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench compare --peers cassandra-batch --durability fsync
   dynamo-bench compare --tls --cells quick --rounds 5
   dynamo-bench compare --before ./dynamo-bench-of-yesterday --durability fsync --cells quick
 

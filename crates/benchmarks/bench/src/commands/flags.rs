@@ -56,19 +56,20 @@ pub struct Keys {
 /// Of those that stand ours beside others.
 #[derive(Debug, Clone, Args)]
 pub struct Beside {
-    /// Stores to stand beside, from the peers checkout that DYNAMO_PEERS names
+    /// Stores to stand beside, started by the scripts in DYNAMO_PEERS (docs/bench/peers)
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,...")]
     pub peers: Vec<Peer>,
     /// When ours acknowledge a write: each is a store of its own
     #[arg(long, value_enum, value_delimiter = ',', default_value = "fsync,interval", value_name = "WHEN,...")]
     pub durability: Vec<Durability>,
-    /// Measure each of ours with TLS, too
-    #[arg(long)]
-    pub tls: bool,
+    /// Measure each of ours with TLS, too, or only those with these durabilities
+    #[arg(long, value_enum, value_delimiter = ',', num_args = 0..=1, value_name = "WHEN,...",
+          default_missing_value = "fsync,one-fsync,interval")]
+    pub tls: Vec<Durability>,
     /// Another build of this program, whose nodes stand beside ours as `dynamo-before`
     #[arg(long, value_name = "PROGRAM")]
     pub before: Option<PathBuf>,
-    /// Seconds of load after a JVM was started [default: 440]
+    /// Seconds of load after a JVM was started; as root, it ends once the JIT compilers are done [default: 440]
     #[arg(long, value_name = "S")]
     pub heat: Option<u64>,
     #[command(flatten)]
@@ -101,6 +102,7 @@ impl Loading {
             nodes: REPLICATION,
             routing: Routing::Coordinator,
             program: None,
+            memory: None,
         }
     }
 }
@@ -111,8 +113,8 @@ impl Beside {
     /// # Errors
     /// A peer was not found.
     pub fn session(&self) -> Result<Session> {
-        let settings = Settings { tls: self.tls, ..self.loading.settings() };
-        let stores = stores::all(&settings, &self.durability, self.before.as_deref(), &self.peers)?;
+        let settings = self.loading.settings();
+        let stores = stores::all(&settings, &self.durability, &self.tls, self.before.as_deref(), &self.peers)?;
         Ok(Session::new(self.loading.clone(), self.keys.count, self.heat, stores))
     }
 }

@@ -18,7 +18,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   dynamo-bench latency                                       # ours, at half and at 80 % of what they can do
-  DYNAMO_PEERS=../peers dynamo-bench latency --peers cassandra --rate 5000
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench latency --peers cassandra --rate 5000
 
 Appends a row a run to OUT/latency.jsonl, and draws OUT/latency-quantiles.svg of this run.";
 

@@ -2,7 +2,9 @@
 //! measure.
 
 pub mod compare;
+pub mod disk;
 mod flags;
+pub mod floor;
 pub mod latency;
 pub mod paper;
 pub mod scale;

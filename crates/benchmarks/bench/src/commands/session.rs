@@ -1,6 +1,9 @@
 //! A session of measurements: it has the stores, fills them, and lets each run in its turn.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Result, bail};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -9,6 +12,7 @@ use tokio::task::AbortHandle;
 use super::flags::Loading;
 use crate::{
     cell::Cell,
+    costs::CompilersFirst,
     drivers::Connected,
     stores::{Store, check::Checked},
     usage::until_quiet,
@@ -27,6 +31,9 @@ const DISTURBED_PERCENT: f64 = 5.0;
 const TRIES: u32 = 3;
 /// The number of clients while a JVM compiles.
 const HEAT_CLIENTS: usize = 64;
+/// A JVM is warm once its compilers, though they have priority, take less of its CPU time than this for one step.
+const WARM_PERCENT: f64 = 4.0;
+const HEAT_STEP: Duration = Duration::from_secs(10);
 /// The warm-up before the first run of a combination. Later runs have a shorter one.
 const WARMUP_FIRST: Duration = Duration::from_secs(10);
 const WARMUP: Duration = Duration::from_secs(3);
@@ -94,8 +101,10 @@ impl Session {
         self.bar.set_length(load.keys);
         let label = self.stores[store].label();
         self.bar.set_message(format!("{label}: writing {} keys of {} B", load.keys, load.value_bytes));
-        let counted = self.bar.clone();
+        let (counted, began) = (self.bar.clone(), Instant::now());
         let heat = self.stores[store].load(load, move || counted.inc(1)).await?;
+        let label = self.stores[store].label();
+        self.say(format!("{label}: started and filled with {} keys in {} s", load.keys, began.elapsed().as_secs()));
         self.heat(store, load, heat).await
     }
 
@@ -110,8 +119,24 @@ impl Session {
         }
         let (load, store) = (Load { clients: HEAT_CLIENTS, ..load }, &mut self.stores[store]);
         self.bar.set_message(format!("{}: {} s of load, not counted", store.label(), heat.as_secs()));
-        let run = Run { warmup: Duration::ZERO, measured: heat, servers: store.pids(), seed: 0 };
-        closed::run(store.asking(load).await?, &run).await?;
+        let (label, servers) = (store.label().clone(), store.pids());
+        let compilers = CompilersFirst::of(&servers);
+        let mut done = Duration::ZERO;
+        while done < heat {
+            // Turns begin with a new connection, so the JVM has to compile that code, too.
+            store.disconnect();
+            let measured = HEAT_STEP.min(heat.saturating_sub(done));
+            // No measurement has these seeds, so none finds its keys in a cache because of this.
+            let run = Run { warmup: Duration::ZERO, measured, servers: servers.clone(), seed: !done.as_secs() };
+            let outcome = closed::run(store.asking(load).await?, &run).await?;
+            done += measured;
+            let (rate, jit) = (outcome.rate(), outcome.costs.jit_percent().unwrap_or_default());
+            let line = format!("{label}: {done:?} of warm-up: {rate:.0} operations/s, {jit:.0} % of its CPU compiles");
+            self.bar.suspend(|| dynamo_output::errln!("{line}"));
+            if compilers.is_some() && jit < WARM_PERCENT {
+                break;
+            }
+        }
         Ok(())
     }
 
@@ -153,6 +178,19 @@ impl Session {
             self.ticking.take().inspect(AbortHandle::abort);
             self.stores[store].pause()?;
         }
+        let outcomes = self.in_turns(cell, round, slices).await?;
+        for store in 0..self.stores.len() {
+            self.crash(store, load).await?;
+        }
+        Ok(outcomes)
+    }
+
+    /// Lets stores that are filled and paused take turns in slices. They are paused again afterwards.
+    ///
+    /// # Errors
+    /// A store failed.
+    pub async fn in_turns(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<Outcome>> {
+        let load = self.load(cell);
         let mut outcomes: Vec<Option<Outcome>> = self.stores.iter().map(|_| None).collect();
         for slice in 0..slices {
             for turn in 0..self.stores.len() {
@@ -167,7 +205,6 @@ impl Session {
         }
         for (store, outcome) in outcomes.iter().enumerate() {
             self.tell_errors(store, outcome.as_ref().and_then(|outcome| outcome.tally.example.as_deref()));
-            self.crash(store, load).await?;
         }
         Ok(outcomes.into_iter().flatten().collect())
     }
@@ -180,7 +217,8 @@ impl Session {
             warmup: if slice == 0 { self.warmup(round) } else { WARMUP_SLICE },
             measured: Duration::from_secs(self.loading.seconds) / of,
             servers: self.stores[store].pids(),
-            seed: u64::from(round * of + slice) + 1,
+            // Each share of reads has its own keys, which the run before it has not brought into a cache.
+            seed: (u64::from(load.read_percent) << 32) + u64::from(round * of + slice) + 1,
         };
         let outcome = closed::run(asking, &run).await?;
         self.stores[store].pause()?;

@@ -3,6 +3,7 @@
 //! - [`ours`]: this project's nodes, with [`authority`] for TLS
 //! - [`peers`]: other stores, through their own scripts
 //! - [`check`]: whether acknowledged writes have survived a crash
+//! - [`memory`]: a limit for each node's memory
 //! - [`victim`]: faults of a single node
 //!
 //! Only one store gets requests at a time. Between two of its slices, a store is paused. Between two runs, our nodes
@@ -10,6 +11,7 @@
 
 mod authority;
 pub mod check;
+mod memory;
 pub mod ours;
 pub mod peers;
 mod victim;
@@ -19,8 +21,9 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::{Result, ensure};
 use dynamo_client::Routing;
 
-use self::{check::Checked, ours::Durability, peers::Peer};
+use self::{check::Checked, memory::MemoryLimit, ours::Durability, peers::Peer};
 use crate::{
+    costs::CompilersFirst,
     drivers::{
         Connected,
         ours::{Contexts, Ours},
@@ -92,6 +95,18 @@ impl Store {
         &self.label
     }
 
+    /// Limits the memory of each node, with its page cache. Call it before the store is loaded.
+    ///
+    /// # Errors
+    /// Those of [`MemoryLimit::make`].
+    pub fn limit_memory(&mut self, mib: u64) -> Result<()> {
+        match &mut self.kind {
+            Kind::Ours { settings, .. } => settings.memory = Some(Arc::new(MemoryLimit::make(settings.nodes, mib)?)),
+            Kind::Peer(cluster) => cluster.limit_memory(MemoryLimit::make(ours::REPLICATION, mib)?),
+        }
+        Ok(())
+    }
+
     /// The processes of its nodes.
     pub fn pids(&self) -> Vec<u32> {
         match &self.kind {
@@ -124,6 +139,7 @@ impl Store {
             }
             Kind::Peer(cluster) => cluster.renew().await?,
         };
+        let _compilers = CompilersFirst::of(&self.pids());
         preload(self.asking(load).await?, done).await?;
         Ok(heat)
     }
@@ -188,6 +204,11 @@ impl Store {
         Ok(Some(checked))
     }
 
+    /// Closes the connections. The next load opens new ones.
+    pub fn disconnect(&mut self) {
+        self.driver = None;
+    }
+
     /// Pauses all processes until the next request, so that they do not disturb the other stores.
     ///
     /// # Errors
@@ -231,6 +252,7 @@ impl Store {
 pub fn all(
     settings: &ours::Settings,
     durabilities: &[Durability],
+    with_tls: &[Durability],
     before: Option<&Path>,
     peers: &[Peer],
 ) -> Result<Vec<Store>> {
@@ -238,7 +260,7 @@ pub fn all(
     let mut stores = Vec::new();
     for &durability in durabilities {
         let plain = ours::Settings { durability, tls: false, ..settings.clone() };
-        let tls = settings.tls.then(|| ours::Settings { tls: true, ..plain.clone() });
+        let tls = with_tls.contains(&durability).then(|| ours::Settings { tls: true, ..plain.clone() });
         let before = before.map(|program| ours::Settings { program: Some(program.to_owned()), ..plain.clone() });
         for of in [Some(plain), tls, before].into_iter().flatten() {
             // Our clusters run at the same time, so each needs its own port.

@@ -8,6 +8,7 @@ use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::Stdio,
+    sync::Arc,
     time::Duration,
 };
 
@@ -26,7 +27,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::authority::Authority;
+use super::{authority::Authority, memory::MemoryLimit};
 use crate::trouble::process::Paused;
 
 const CLUSTER: &str = "bench";
@@ -89,6 +90,8 @@ pub struct Settings {
     pub routing: Routing,
     /// Another build of this program to run as the nodes. None means this one.
     pub program: Option<PathBuf>,
+    /// The limit of each node's memory. A node sizes its caches by it.
+    pub memory: Option<Arc<MemoryLimit>>,
 }
 
 /// The nodes, running or not. Dropping it deletes their files.
@@ -289,7 +292,10 @@ impl Cluster {
         }
         let log = File::options().create(true).append(true).open(self.log(node))?;
         let program = self.settings.program.clone().map_or_else(std::env::current_exe, Ok)?;
-        let mut command = Command::new(program);
+        let mut command = match &self.settings.memory {
+            Some(limit) => limit.command(node, &program),
+            None => Command::new(program),
+        };
         command.arg("node").arg("--config").arg(self.dir(node).join("node.yaml")).arg("--exit-with-stdin");
         command.args(self.settings.sets.iter().flat_map(|set| ["--set", set]));
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
@@ -374,6 +380,7 @@ mod tests {
             nodes: REPLICATION,
             routing: Routing::Coordinator,
             program: None,
+            memory: None,
         };
         let in_memory = Path::new("/dev/shm");
         let is_tmpfs = rustix::fs::statfs(in_memory).is_ok_and(|found| found.f_type == TMPFS);
@@ -396,6 +403,7 @@ mod tests {
             nodes: REPLICATION,
             routing: Routing::Coordinator,
             program: None,
+            memory: None,
         })
         .unwrap();
         assert_eq!(cluster.endpoints(), ["127.0.0.1:27400", "127.0.0.2:27400", "127.0.0.3:27400"]);

@@ -1,8 +1,8 @@
-//! Other stores, started and stopped by the scripts of a peers checkout: `$DYNAMO_PEERS/STORE/cluster.sh
+//! Other stores, started and stopped by the scripts in docs/bench/peers: `$DYNAMO_PEERS/STORE/cluster.sh
 //! fetch|start|stop|wipe|pids`.
 //!
-//! Each store has three nodes on 127.0.0.1 to 127.0.0.3. A script may download and build what it starts. The
-//! checkout's README says what it needs.
+//! Each store has three nodes on 127.0.0.1 to 127.0.0.3. A script may download and build what it starts. Its
+//! head says what it needs.
 
 use std::{
     env,
@@ -14,6 +14,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 
+use super::memory::MemoryLimit;
 use crate::{
     drivers::{
         Connected,
@@ -26,7 +27,7 @@ use crate::{
 /// The environment variable with the checkout's folder.
 pub const VARIABLE: &str = "DYNAMO_PEERS";
 const HOSTS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
-/// How long a JVM is loaded before the first measurement, so that it has compiled the code that is used.
+/// The longest that a JVM is loaded before the first measurement, so that it has compiled the code that is used.
 const JIT: Duration = Duration::from_secs(440);
 
 /// What to stand beside.
@@ -107,6 +108,7 @@ pub struct Cluster {
     resting: Vec<Paused>,
     /// Its last node, after it was killed here.
     victim: Option<Victim>,
+    memory: Option<MemoryLimit>,
 }
 
 /// The scripts can only start or stop all nodes together. So a single node is started here, in the same way as the
@@ -135,7 +137,7 @@ impl Cluster {
     pub fn find(peer: Peer) -> Result<Self> {
         let (name, _) = peer.label();
         let folder = env::var_os(VARIABLE).with_context(|| {
-            format!("no {name} can be started: {VARIABLE} is not set. It names the folder of a peers checkout; without --peers ours is measured alone")
+            format!("no {name} can be started: {VARIABLE} is not set. Set it to docs/bench/peers; without --peers ours is measured alone")
         })?;
         Self::of(peer, PathBuf::from(folder))
     }
@@ -144,7 +146,12 @@ impl Cluster {
         let folder = std::path::absolute(folder)?;
         let script = folder.join(peer.folder()).join("cluster.sh");
         ensure!(script.is_file(), "{VARIABLE} is {}, and {} is not there", folder.display(), script.display());
-        Ok(Self { peer, script, started: false, pids: Vec::new(), resting: Vec::new(), victim: None })
+        Ok(Self { peer, script, started: false, pids: Vec::new(), resting: Vec::new(), victim: None, memory: None })
+    }
+
+    /// Tells the script to start the nodes within this limit.
+    pub fn limit_memory(&mut self, limit: MemoryLimit) {
+        self.memory = Some(limit);
     }
 
     /// The store.
@@ -251,7 +258,7 @@ impl Cluster {
     fn command(&self, what: &str) -> Command {
         use std::os::unix::process::CommandExt;
         let mut command = Command::new(&self.script);
-        command.arg(what).stdin(Stdio::null());
+        command.arg(what).stdin(Stdio::null()).envs(self.memory.iter().flat_map(MemoryLimit::variables));
         // The script gets its own process group, so that Ctrl-C does not stop its nodes without our knowledge.
         command.process_group(0);
         if let (name @ "cassandra", durability) = self.peer.label() {

@@ -65,14 +65,19 @@ impl SlowDisk {
 impl Drop for SlowDisk {
     fn drop(&mut self) {
         self.free();
-        for _ in 0..REMOVALS {
-            if fs::remove_dir(&self.group).is_ok() {
-                return;
-            }
-            sleep(Duration::from_millis(20));
-        }
-        dynamo_output::errln!("{} is left: remove it with rmdir", self.group.display());
+        remove_group(&self.group);
     }
+}
+
+/// Removes a control group that has no processes, or says that it is left.
+pub fn remove_group(group: &Path) {
+    for _ in 0..REMOVALS {
+        if fs::remove_dir(group).is_ok() {
+            return;
+        }
+        sleep(Duration::from_millis(20));
+    }
+    dynamo_output::errln!("{} is left: remove it with rmdir", group.display());
 }
 
 /// Finds the controller's folder in /proc/mounts.

@@ -9,7 +9,10 @@ use anyhow::Result;
 use tokio::task::JoinSet;
 
 use super::{Asking, Driver, draw::Draws, tally::Tally};
-use crate::usage::{Snapshot, Usage};
+use crate::{
+    costs::Costs,
+    usage::{Snapshot, Usage},
+};
 
 /// How long a client waits after a failed request. Otherwise, a store that refuses at once would get a million
 /// requests a second.
@@ -35,6 +38,8 @@ pub struct Outcome {
     pub tally: Tally,
     /// What was used within that time.
     pub usage: Usage,
+    /// Where that time went.
+    pub costs: Costs,
     /// The measured time.
     pub measured: Duration,
 }
@@ -47,6 +52,7 @@ impl Outcome {
             &other.usage,
             (other.tally.operations() as f64, other.measured.as_secs_f64()),
         );
+        self.costs.add(&other.costs);
         self.tally.add(&other.tally);
         self.measured += other.measured;
     }
@@ -71,15 +77,15 @@ pub async fn run<D: Driver>(asking: Arc<Asking<D>>, run: &Run) -> Result<Outcome
         clients.spawn(client(asking, number, draws, from, to));
     }
     tokio::time::sleep_until(from.into()).await;
-    let before = Snapshot::take(&run.servers);
+    let (before, costs) = (Snapshot::take(&run.servers), Costs::take(&run.servers));
     tokio::time::sleep_until(to.into()).await;
-    let after = Snapshot::take(&run.servers);
+    let (after, costs) = (Snapshot::take(&run.servers), Costs::take(&run.servers).since(&costs));
     let mut tally = Tally::default();
     while let Some(ended) = clients.join_next().await {
         tally.add(&ended?);
     }
     let usage = after.since(&before, tally.operations());
-    Ok(Outcome { tally, usage, measured: run.measured })
+    Ok(Outcome { tally, usage, costs, measured: run.measured })
 }
 
 /// Runs one client. It counts the requests that end within the measured time.

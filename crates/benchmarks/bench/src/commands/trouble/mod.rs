@@ -45,7 +45,7 @@ What can't be done on this machine, or to a peer, is said and left out.
 Examples:
   dynamo-bench trouble
   dynamo-bench trouble --faults kill,rejoin --rate 3000 --rounds 3
-  DYNAMO_PEERS=../peers dynamo-bench trouble --peers cassandra
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench trouble --peers cassandra
 
 Appends a row a run to OUT/trouble.jsonl, and draws OUT/trouble-FAULT.svg of this run.";
 

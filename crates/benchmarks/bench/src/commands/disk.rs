@@ -1,0 +1,157 @@
+//! `dynamo-bench disk`: measures stores that have more data than memory, and records where their time goes.
+//!
+//! Filling such a store takes minutes. So, unlike `compare`, this fills each store once and crashes ours only at the
+//! end.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use anyhow::{Result, ensure};
+use serde::Serialize;
+
+use super::flags::{Beside, Output};
+use crate::{
+    cell::Cells,
+    costs::Counter,
+    rows::{self, append},
+    show::{self, Format},
+    usage::until_settled,
+    workload::closed::Outcome,
+};
+
+const EXAMPLES: &str = "\
+Each node runs in a control group of its own, so this needs root. Each node holds all keys. By default their values are
+twice as large as its memory.
+
+Examples:
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench disk --peers cassandra
+  dynamo-bench disk --memory-mib 4096 --keys 8388608 --cells 1024:95:32
+
+Appends a row a run to OUT/disk.jsonl.";
+
+/// Throughput with more data than memory, and where the time goes
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = EXAMPLES,
+    mut_arg("durability", |arg| arg.default_value("fsync")),
+    mut_arg("count", |arg| arg.default_value("262144"))
+)]
+pub struct Command {
+    /// Memory of each node, with its page cache
+    #[arg(long, default_value_t = 1024, value_name = "MIB", value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
+    memory_mib: u64,
+    /// Which combinations, all with one size of values
+    #[arg(long, default_value = "8192:100:32,8192:50:32", value_name = "VALUE:READS:CLIENTS,...")]
+    cells: Cells,
+    /// Parts of a run, in each of which the stores take turns
+    #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    slices: u32,
+    /// The most seconds that a store gets to finish its compactions after it was filled
+    #[arg(long, default_value_t = 300, value_name = "S", value_parser = clap::value_parser!(u64).range(0..=86_400))]
+    settle: u64,
+    #[command(flatten)]
+    beside: Beside,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// The result of a run. Sizes are those of one node, and costs those of all nodes together.
+#[derive(Debug, Serialize)]
+struct Row {
+    #[serde(flatten)]
+    run: rows::Row,
+    memory_mib: u64,
+    values_mib: u64,
+    /// Whether the store had finished its compactions before the first run.
+    settled: bool,
+    user_us_per_op: f64,
+    system_us_per_op: f64,
+    disk_reads_per_op: f64,
+    disk_read_kib_per_op: f64,
+    disk_written_kib_per_op: f64,
+    us_per_disk_read: f64,
+    iowait_percent: f64,
+    /// The kinds of threads that took at least 1 % of the servers' CPU time.
+    thread_percents: BTreeMap<String, f64>,
+}
+
+impl Command {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// Memory can't be limited, or a store failed or lost acknowledged writes. The rows until then are kept.
+    pub async fn run(self) -> Result<()> {
+        let first = self.cells.0[0];
+        let one_size = self.cells.0.iter().all(|cell| cell.value_bytes == first.value_bytes);
+        ensure!(one_size, "--cells: all need the same size of values, because the stores are filled once");
+        let only_cassandra = self.beside.peers.iter().all(|peer| peer.label().0 == "cassandra");
+        ensure!(only_cassandra, "--peers: only Cassandra's script can limit memory");
+        let mut session = self.beside.session()?;
+        session.stores.iter_mut().try_for_each(|store| store.limit_memory(self.memory_mib))?;
+        let load = session.load(first);
+        let mut settled = Vec::new();
+        for store in 0..session.stores.len() {
+            session.fill_one(store, load).await?;
+            settled.push(until_settled(&session.stores[store].pids(), Duration::from_secs(self.settle)).await);
+            session.stores[store].pause()?;
+        }
+        let mut rows = Vec::new();
+        for &cell in &self.cells.0 {
+            for round in 0..self.beside.loading.rounds {
+                for (store, outcome) in session.in_turns(cell, round, self.slices).await?.iter().enumerate() {
+                    let label = session.stores[store].label();
+                    session.say(format!("round {}: {label}, {cell}: {:.0} operations/s", round + 1, outcome.rate()));
+                    let row = self.row(rows::Row::of(label, cell, outcome), outcome, settled[store]);
+                    append(&self.output.out.join("disk.jsonl"), &row)?;
+                    rows.push(row);
+                }
+            }
+        }
+        for store in 0..session.stores.len() {
+            session.crash(store, load).await?;
+        }
+        session.end().await?;
+        match self.output.output {
+            Format::Json => show::print(&serde_json::to_string_pretty(&rows)?),
+            Format::Text => show::print(&text(&rows)),
+        }
+    }
+
+    fn row(&self, run: rows::Row, Outcome { costs, tally, .. }: &Outcome, settled: bool) -> Row {
+        let divided = |one: f64, by: f64| if by > 0.0 { (100.0 * one / by).round() / 100.0 } else { 0.0 };
+        let each = |counter: Counter, scale: f64| divided(costs.of(&counter) * scale, tally.operations() as f64);
+        let threads = costs.thread_percents().into_iter().filter(|(_, percent)| *percent >= 1.0);
+        Row {
+            memory_mib: self.memory_mib,
+            values_mib: (self.beside.keys.count * run.value_bytes as u64) >> 20,
+            run,
+            settled,
+            user_us_per_op: each(Counter::User, 1e6),
+            system_us_per_op: each(Counter::System, 1e6),
+            disk_reads_per_op: each(Counter::DiskReads, 1.0),
+            disk_read_kib_per_op: each(Counter::DiskReadBytes, 1.0 / 1024.0),
+            disk_written_kib_per_op: each(Counter::DiskWrittenBytes, 1.0 / 1024.0),
+            us_per_disk_read: divided(1e6 * costs.of(&Counter::DiskReadTime), costs.of(&Counter::DiskReads)),
+            iowait_percent: divided(100.0 * costs.of(&Counter::IoWait), costs.of(&Counter::Cores)),
+            thread_percents: threads.map(|(kind, percent)| (kind, percent.round())).collect(),
+        }
+    }
+}
+
+fn text(rows: &[Row]) -> String {
+    let line = |row: &Row| {
+        let figures = [
+            row.run.ops_per_s,
+            row.run.p99_ms,
+            row.user_us_per_op,
+            row.system_us_per_op,
+            row.disk_reads_per_op,
+            row.disk_read_kib_per_op,
+            row.iowait_percent,
+        ];
+        let names = [row.run.label().to_string(), row.run.cell().to_string()];
+        let figures = figures.map(|figure| format!("{figure:.1}"));
+        names.into_iter().chain(figures).chain([row.run.errors.to_string()]).collect()
+    };
+    let header = "STORE|LOAD|OPS/S|P99 MS|USER US/OP|SYSTEM US/OP|DISK READS/OP|KIB READ/OP|IOWAIT %|ERRORS";
+    show::table(header, rows.iter().map(line))
+}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The figures of docs/BENCHMARKS.md: `dynamo bench` against `dynamo local`, each cell in turn, and the medians.
+"""Measures each durability: `dynamo bench` against `dynamo local`, each cell in turn, and the medians.
 
     cargo build --profile dist -p dynamo-cli
     docs/bench/local.py [--rounds 3] [--seconds 20] [--out FILE]

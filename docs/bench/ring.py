@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""The figures of docs/BENCHMARKS.md on a ring that changes and on anti-entropy, from `dynamo local`.
+"""The figures of docs/BENCHMARKS.md and SCALE.md on a ring that changes and on anti-entropy, from `dynamo local`.
 
     cargo build --profile dist -p dynamo-cli
-    docs/bench/ring.py join [--keys 350000] [--rate 500] [--rounds 3]
+    docs/bench/ring.py join [--keys 350000] [--rate 500] [--before 4] [--rounds 3]
     docs/bench/ring.py quick [--keys 350000] [--rounds 3]
     docs/bench/ring.py idle [--keys 1000000] [--rounds 3]
 
 join  Five nodes in three zones, N = 3, hold KEYS values of 1 KiB (350,000 are 1 GiB on the nodes); `dynamo local add-node` adds a sixth while requests
       (half of them reads) come at RATE a second by the clock. The p99 of stretches of 15 s of which more than half lies within the
-      join, against that of four before. Then the bytes of the keys that the new node got are sent over loopback into a
+      join, against that of BEFORE before it. Then the bytes of the keys that the new node got are sent over loopback into a
       file and synced: what copying alone costs. Between rounds `dynamo local remove-node` takes the node out again.
 quick The same with nobody asking anything meanwhile.
 idle  Five nodes with KEYS small values, nothing to do: the nodes' CPU and the bytes on loopback. Then one key is deleted
@@ -19,7 +19,7 @@ A line of JSON a round; all rounds use one cluster.
 """
 import argparse, json, os, pathlib, random, signal, socket, statistics, subprocess, sys, tempfile, threading, time, urllib.request
 
-PORT, NODES, WARMUP, STRETCH, QUIET = 27400, 5, 3, 15, 4
+PORT, NODES, WARMUP, STRETCH = 27400, 5, 3, 15
 TICKS = os.sysconf("SC_CLK_TCK")
 DYNAMO = os.path.join(os.environ.get("CARGO_TARGET_DIR", "target"), "dist", "dynamo")
 
@@ -127,7 +127,9 @@ def join(cluster, chosen):
     load = threading.Thread(target=stretches, args=(cluster, chosen.keys, chosen.rate, rows, stop))
     if chosen.rate:
         load.start()
-        time.sleep(QUIET * (WARMUP + STRETCH) + 1)
+        while len(rows) < chosen.before and load.is_alive():
+            time.sleep(0.1)
+        time.sleep(WARMUP)  # The join begins with a stretch.
     before, began = cluster.cpu_seconds(), time.monotonic()
     dynamo("local", "add-node", "--dir", cluster.dir)
     ended = time.monotonic()
@@ -146,7 +148,6 @@ def join(cluster, chosen):
         for kind in ("reads", "writes"):
             if quiet and joining:
                 row[f"{kind}_p99_ms"] = [p99_ms(quiet, kind), p99_ms(joining, kind)]
-    dynamo("local", "remove-node", new["id"], "--dir", cluster.dir)
     return row
 
 
@@ -184,19 +185,25 @@ def idle(cluster, chosen):
 
 
 def main():
+    global DYNAMO
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("what", choices=["join", "quick", "idle"])
     arguments.add_argument("--keys", type=int, default=None)
     arguments.add_argument("--rate", type=int, default=500)
     arguments.add_argument("--rounds", type=int, default=3)
+    arguments.add_argument("--before", type=int, default=4)
+    arguments.add_argument("--dynamo", default=DYNAMO, help="the program")
     chosen = arguments.parse_args()
+    DYNAMO = chosen.dynamo
     chosen.keys = chosen.keys or (1_000_000 if chosen.what == "idle" else 350_000)
     chosen.rate = chosen.rate if chosen.what == "join" else 0
     with Cluster() as cluster:
         dynamo("bucket", "create", "bench", "--mode", "last-write-wins", "--endpoint", f"127.0.0.1:{PORT}")
         cluster.bench("--keys", chosen.keys, "--value-size", 16 if chosen.what == "idle" else 1024, "--concurrency", 128,
                       "--duration", "1s", "--warmup", "0s")
-        for _ in range(chosen.rounds):
+        for number in range(chosen.rounds):
+            if number and chosen.what != "idle":
+                dynamo("local", "remove-node", newest(cluster)["id"], "--dir", cluster.dir)
             print(json.dumps({"join": join, "quick": join, "idle": idle}[chosen.what](cluster, chosen)), flush=True)
 
 

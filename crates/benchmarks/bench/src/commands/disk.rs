@@ -37,7 +37,8 @@ Appends a row a run to OUT/disk.jsonl.";
 )]
 pub struct Command {
     /// Memory of each node, with its page cache
-    #[arg(long, default_value_t = 1024, value_name = "MIB", value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
+    #[arg(long, default_value_t = 1024, value_name = "MIB")]
+    #[arg(value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
     memory_mib: u64,
     /// Which combinations, all with one size of values
     #[arg(long, default_value = "8192:100:32,8192:50:32", value_name = "VALUE:READS:CLIENTS,...")]

@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::{
+    channel::NodeChannel,
     connect::{Connector, unreachable, untrusted},
     error::{Code, Error, cause_of, no_node},
-    line::Line,
 };
 
 /// After this time the client reads the map again, so that it also learns of changes that cause no errors.
@@ -35,7 +35,8 @@ impl Map {
     pub(crate) fn of(description: &DescribeRingResponse) -> Result<Self, Error> {
         let ring = Ring::decode(&description.ring).map_err(|error| {
             let message = format!(
-                "the ring of cluster {:?} can't be read ({error}): nothing was read or written; is this client older than the cluster?",
+                "the ring of cluster {:?} can't be read ({error}): nothing was read or written; is this client older \
+                 than the cluster?",
                 description.cluster
             );
             Error::new(Code::Internal, message)
@@ -97,8 +98,8 @@ pub(crate) async fn describe(
     within: Duration,
 ) -> Result<DescribeRingResponse, Error> {
     let asking = async {
-        let line = connector.unchecked_line(address).await?;
-        describe_over(&line, connector, address, within).await
+        let channel = connector.unchecked_channel(address).await?;
+        describe_over(&channel, connector, address, within).await
     };
     timeout(within, asking).await.unwrap_or_else(|_| Err(silent(address)))
 }
@@ -108,12 +109,12 @@ pub(crate) async fn describe(
 /// # Errors
 /// Among others: the node belongs to another cluster than the client.
 pub(crate) async fn describe_over(
-    line: &Line,
+    channel: &NodeChannel,
     connector: &Connector,
     address: &str,
     within: Duration,
 ) -> Result<DescribeRingResponse, Error> {
-    let mut client = KvClient::new(line.clone()).max_decoding_message_size(DESCRIPTION_BYTES);
+    let mut client = KvClient::new(channel.clone()).max_decoding_message_size(DESCRIPTION_BYTES);
     let described = timeout(within, client.describe_ring(DescribeRingRequest {})).await.map_err(|_| silent(address))?;
     let described = described.map_err(|status| not_described(&status, address))?.into_inner();
     connector.check(address, &described.cluster)?;
@@ -122,7 +123,8 @@ pub(crate) async fn describe_over(
 
 fn silent(address: &str) -> Error {
     let message = format!(
-        "{address} does not answer: nothing was read or written; is it a node, and is it running? Try again, or name another endpoint"
+        "{address} does not answer: nothing was read or written; is it a node, and is it running? Try again, or name \
+         another endpoint"
     );
     Error::new(Code::Unreachable, message)
 }
@@ -151,7 +153,8 @@ fn not_described(status: &Status, address: &str) -> Error {
 
 fn bad(address: &str, cause: &str) -> Error {
     let message = format!(
-        "{address} does not answer as a node of a Dynamo cluster ({cause}): nothing was read or written; check the address, and whether it wants TLS (--tls-ca) or has none"
+        "{address} does not answer as a node of a Dynamo cluster ({cause}): nothing was read or written; check the \
+         address, and whether it wants TLS (--tls-ca) or has none"
     );
     Error::new(Code::BadEndpoint, message)
 }

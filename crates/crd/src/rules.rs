@@ -1,10 +1,13 @@
-//! Every rule that the API server checks beyond types and bounds: in CEL, with what a person is told who breaks it.
+//! The validation rules that the API server checks beyond types and bounds. Each has a CEL expression and a message.
 //!
-//! A rule sees one object, and no other. Only where a change may be taken back as long as it has not come about does
-//! one read the status; without a status it is stricter. One that compares with what was there before stands where
-//! both sides always are (at the spec, whose parts have defaults), so that taking a key out and putting another value
-//! in later is caught as well as changing it. Lists have bounds, for the API server estimates what a rule may cost at
-//! worst and refuses the whole definition when that is too much.
+//! A rule sees only one object. It reads the status only to let users take back a change that has not happened yet.
+//! Without a status such a rule is stricter.
+//!
+//! A rule that compares with the old value is attached to the spec, which always exists because it has defaults. So it
+//! also catches a user who removes a key and later adds another value.
+//!
+//! All lists have bounds. The API server estimates the worst cost of each rule, and refuses the whole definition if
+//! that is too high.
 
 use kube::core::{Reason, Rule};
 
@@ -15,11 +18,11 @@ pub struct Check {
     pub name: &'static str,
     /// What has to hold, in CEL.
     pub rule: &'static str,
-    /// What is wrong otherwise, why, and what to do.
+    /// The error message: what is wrong, why, and what to do.
     pub message: &'static str,
-    /// The field below the place of the rule that is blamed; empty: that place.
+    /// The field that the error names, relative to the rule's place. Empty means the place itself.
     pub field: &'static str,
-    /// Whether it compares with what was there before.
+    /// Whether the rule compares with the old value.
     pub transition: bool,
 }
 
@@ -83,41 +86,45 @@ pub const ALL: &[Check] = &[
 
 // At the root.
 
-/// Pods are called CLUSTER-ZONE-ORDINAL, and a revision label of theirs has 11 characters more than CLUSTER-ZONE, of 63.
+/// Pods are named CLUSTER-ZONE-ORDINAL. Their revision label is CLUSTER-ZONE plus 11 characters, and may have 63.
 pub const CLUSTER_NAME: Check = always(
     "cluster name",
     "",
     "size(self.metadata.name) <= 28 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    "metadata.name is part of the names of Services and pods: choose one of up to 28 characters a-z, 0-9 and -, that begins \
+    "metadata.name is part of the names of Services and pods: choose one of up to 28 characters a-z, 0-9 and -, that \
+     begins \
      with a letter and does not end with -",
 );
 
-/// The Services of the clusters `a` and `a-nodes` would be one.
+/// The clusters `a` and `a-nodes` would need the same Service.
 pub const CLUSTER_NAME_OF_NODES: Check = always(
     "cluster name of nodes",
     "",
     "!self.metadata.name.endsWith('-nodes')",
-    "metadata.name ends with -nodes, and so does the Service under which another cluster's nodes find each other: choose \
+    "metadata.name ends with -nodes, and so does the Service under which another cluster's nodes find each other: \
+     choose \
      another name",
 );
 
 // At the spec: numbers that have to fit each other.
 
-/// N different nodes.
+/// N replicas need N different nodes.
 pub const N_NEEDS_REPLICAS: Check = always(
     "n needs replicas",
     ".replicas",
     "self.replication.factor <= self.replicas",
-    "each key has replication.factor replicas on as many nodes, and replicas is less: set replicas to replication.factor or more (a \
+    "each key has replication.factor replicas on as many nodes, and replicas is less: set replicas to \
+     replication.factor or more (a \
      new cluster of one node needs replication.factor: 1)",
 );
 
-/// A member without a token is none.
+/// Each member needs at least one token.
 pub const REPLICAS_NEED_PARTITIONS: Check = always(
     "replicas need partitions",
     ".replicas",
     "self.replicas <= self.partitions",
-    "each node needs a partition, and replicas is more than partitions: lower replicas; if it has to grow that far, create a \
+    "each node needs a partition, and replicas is more than partitions: lower replicas; if it has to grow that far, \
+     create a \
      cluster with more partitions, since they are fixed",
 );
 
@@ -129,14 +136,15 @@ pub const ZONES_NEED_REPLICAS: Check = always(
     "each zone gets a node, and there are more zones than replicas: raise replicas, or list fewer zones",
 );
 
-/// Zones that are one place do not spread replicas. (Those that are anywhere are not meant to.)
+/// Two zones with the same label value do not spread replicas. Zones with an empty value are exempt.
 pub const ZONES_DIFFER: Check = always(
     "zones differ",
     ".zones",
     "!has(self.zones) || self.zones.all(z, has(z.nodeLabelValue) && z.nodeLabelValue == '' || \
      self.zones.exists_one(o, (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name) == \
      (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name)))",
-    "two zones are the same Kubernetes nodes, so a key's replicas would fail together: give each zone a nodeLabelValue of \
+    "two zones are the same Kubernetes nodes, so a key's replicas would fail together: give each zone a nodeLabelValue \
+     of \
      its own",
 );
 
@@ -146,20 +154,22 @@ pub const ZONE_STAYS_WHERE_IT_IS: Check = on_change(
     ".zones",
     "!has(self.zones) || !has(oldSelf.zones) || self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || \
      (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name) == (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name)))",
-    "a zone's volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back; to move, list a zone with another \
+    "a zone's volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back; to move, list a zone with \
+     another \
      name and the new nodeLabelValue, and take this one out",
 );
 
-/// Majorities would not meet if some counted with another N.
+/// Majorities would not overlap if nodes used different values of N.
 pub const N_IS_FIXED: Check = on_change(
     "n is fixed",
     ".replication.factor",
     "self.replication.factor == oldSelf.replication.factor",
-    "replication.factor is fixed when the cluster is created: set it back; for another number of replicas create another cluster \
+    "replication.factor is fixed when the cluster is created: set it back; for another number of replicas create \
+     another cluster \
      and copy the data",
 );
 
-/// §6.2, strategy 3: Q is the ring's.
+/// §6.2, strategy 3: the ring has Q equal partitions.
 pub const PARTITIONS_ARE_A_POWER_OF_TWO: Check = always(
     "partitions are a power of two",
     ".partitions",
@@ -172,10 +182,11 @@ pub const PARTITIONS_ARE_FIXED: Check = on_change(
     "partitions are fixed",
     ".partitions",
     "self.partitions == oldSelf.partitions",
-    "partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy the data",
+    "partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy \
+     the data",
 );
 
-/// One says which image.
+/// Only one key may choose the image.
 pub const IMAGE_OR_VERSION: Check = always(
     "image or version",
     ".image",
@@ -183,8 +194,8 @@ pub const IMAGE_OR_VERSION: Check = always(
     "image names a whole image, version only its release: give one of them",
 );
 
-/// What the operator sets is not set twice. (What is no key of the node's at all is found by the operator: a regular
-/// expression over keys, whose length has no bound, may cost more than a rule is allowed to.)
+/// Users may not set the keys that the operator sets. Unknown keys are left to the operator to find: keys have no
+/// length limit, so a regular expression over them could exceed a rule's cost limit.
 pub const CONFIG_OF_OTHERS: Check = always(
     "config of others",
     ".config",
@@ -194,8 +205,8 @@ pub const CONFIG_OF_OTHERS: Check = always(
      durability and slo.p99Ms what tls.*, storage.durability and background.p99_target_ms would",
 );
 
-// At the root: volumes, before and after. A size that not all volumes have yet may be taken back, and only the status
-// says what they have.
+// At the root: changes of volumes. A user may take back a size that not all volumes have yet, and only the status has
+// their actual size.
 
 /// Kubernetes grows volumes and never shrinks them.
 pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
@@ -204,11 +215,12 @@ pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
      (has(self.status) && has(self.status.volumeSize) && \
       quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)",
-    "a volume cannot shrink: set storage.size back to status.volumeSize, which all volumes have, or higher; for smaller \
+    "a volume cannot shrink: set storage.size back to status.volumeSize, which all volumes have, or higher; for \
+     smaller \
      volumes list a new zone with a smaller storage.size of its own and take the old zone out",
 );
 
-/// The same for what zones say, whether they were listed or discovered, before and after.
+/// The same for the sizes of zones, whether the zones are listed or discovered.
 pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "zone volumes do not shrink",
     ".spec.zones",
@@ -228,8 +240,10 @@ pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
          quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(\
          quantity(self.status.volumeSize)) >= 0) \
        : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))",
-    "the volumes of a zone cannot shrink: set its storage.size back to status.volumeSize, which all volumes have, or higher; \
-     for smaller volumes list a zone with another name, and when the zones were not listed before, list those that there \
+    "the volumes of a zone cannot shrink: set its storage.size back to status.volumeSize, which all volumes have, or \
+     higher; \
+     for smaller volumes list a zone with another name, and when the zones were not listed before, list those that \
+     there \
      are first, in an edit of its own",
 );
 
@@ -241,11 +255,12 @@ pub const CLASS_IS_FIXED: Check = on_change(
     ".storage.storageClassName",
     "(has(self.storage.storageClassName) ? self.storage.storageClassName : '') == \
      (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '')",
-    "volumes keep their storage class: set storage.storageClassName back (or leave it out, if it was); for another class list \
+    "volumes keep their storage class: set storage.storageClassName back (or leave it out, if it was); for another \
+     class list \
      a new zone with a storage.storageClassName of its own and take the old zone out",
 );
 
-/// The same for what zones say.
+/// The same for the storage classes of zones.
 pub const ZONE_CLASS_IS_FIXED: Check = on_change(
     "zone class is fixed",
     ".zones",
@@ -256,28 +271,31 @@ pub const ZONE_CLASS_IS_FIXED: Check = on_change(
          (has(o.storage) && has(o.storage.storageClassName) ? o.storage.storageClassName : ''))) \
        : self.zones.all(z, !has(z.storage) || !has(z.storage.storageClassName))) \
      : (!has(oldSelf.zones) || oldSelf.zones.all(o, !has(o.storage) || !has(o.storage.storageClassName)))",
-    "the volumes of a zone keep their storage class: set its storage.storageClassName back (or leave it out, if it was); for \
+    "the volumes of a zone keep their storage class: set its storage.storageClassName back (or leave it out, if it \
+     was); for \
      another class list a zone with another name, and when the zones were not listed before, list those that there are \
      first, in an edit of its own",
 );
 
 // At the spec: plaintext and buckets, before and after.
 
-/// Nodes that speak differently do not understand each other.
+/// A node with TLS can't talk to a node without it.
 pub const PLAINTEXT_IS_FIXED: Check = on_change(
     "plaintext is fixed",
     ".tls.mode",
     "(self.tls.mode == 'Plaintext') == (oldSelf.tls.mode == 'Plaintext')",
-    "nodes with certificates and nodes without cannot talk to each other while they restart one by one: set tls.mode back, \
+    "nodes with certificates and nodes without cannot talk to each other while they restart one by one: set tls.mode \
+     back, \
      or create another cluster with the mode that you want and copy the data",
 );
 
-/// Known in every cluster, with settings that are never told to anybody.
+/// Every cluster has the bucket `default`, and nodes never exchange its settings.
 pub const BUCKET_IS_NOT_DEFAULT: Check = always(
     "bucket is not default",
     ".name",
     "self.name != 'default'",
-    "every cluster has the bucket default, with siblings, majorities and sloppy quorums, and it cannot be another: leave it \
+    "every cluster has the bucket default, with siblings, majorities and sloppy quorums, and it cannot be another: \
+     leave it \
      out, and give your bucket another name",
 );
 
@@ -286,7 +304,8 @@ pub const BUCKET_R_WITHIN_N: Check = always(
     "bucket r within n",
     ".buckets",
     "!has(self.buckets) || self.buckets.all(b, !has(b.r) || b.r <= self.replication.factor)",
-    "a bucket's r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 to \
+    "a bucket's r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor",
 );
 
@@ -295,11 +314,12 @@ pub const BUCKET_W_WITHIN_N: Check = always(
     "bucket w within n",
     ".buckets",
     "!has(self.buckets) || self.buckets.all(b, !has(b.w) || b.w <= self.replication.factor)",
-    "a bucket's w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 to \
+    "a bucket's w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor",
 );
 
-/// What an acknowledged write was promised is kept. What a bucket does not say comes from `replication`, so that counts.
+/// The guarantees of acknowledged writes must not change. The rule includes the defaults from `replication`.
 pub const BUCKETS_ARE_FIXED: Check = on_change(
     "buckets are fixed",
     ".buckets",
@@ -309,8 +329,10 @@ pub const BUCKETS_ARE_FIXED: Check = on_change(
      (has(o.r) ? o.r : has(oldSelf.replication.r) ? oldSelf.replication.r : oldSelf.replication.factor / 2 + 1) && \
      (has(b.w) ? b.w : has(self.replication.w) ? self.replication.w : self.replication.factor / 2 + 1) == \
      (has(o.w) ? o.w : has(oldSelf.replication.w) ? oldSelf.replication.w : oldSelf.replication.factor / 2 + 1) && \
-     (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : oldSelf.replication.sloppy))))",
-    "what a bucket is cannot change: set its mode, r, w and sloppy back, or create a bucket with another name; to change \
+     (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : \
+     oldSelf.replication.sloppy))))",
+    "what a bucket is cannot change: set its mode, r, w and sloppy back, or create a bucket with another name; to \
+     change \
      replication.r, w or sloppy for new buckets, write the present values into the buckets that there are",
 );
 
@@ -321,7 +343,8 @@ pub const R_WITHIN_N: Check = always(
     "r within n",
     ".r",
     "!has(self.r) || self.r <= self.factor",
-    "replication.r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 to \
+    "replication.r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor, or leave it out for a majority",
 );
 
@@ -330,7 +353,8 @@ pub const W_WITHIN_N: Check = always(
     "w within n",
     ".w",
     "!has(self.w) || self.w <= self.factor",
-    "replication.w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 to \
+    "replication.w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 \
+     to \
      replication.factor, or leave it out for a majority",
 );
 
@@ -339,7 +363,8 @@ pub const ZONE_NAME: Check = always(
     "zone name",
     ".name",
     "self.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-    "a zone's name is part of its pods' names: choose characters a-z, 0-9 and -, with no - at either end; what the label of \
+    "a zone's name is part of its pods' names: choose characters a-z, 0-9 and -, with no - at either end; what the \
+     label of \
      the Kubernetes nodes says goes into nodeLabelValue",
 );
 
@@ -376,7 +401,7 @@ pub const CLIENT_AUTH_NEEDS_TLS: Check = always(
      tls.clientAuth out",
 );
 
-/// Tokens that nobody has let nobody in.
+/// Without a Secret of tokens, no client could authenticate with one.
 pub const TOKENS_ARE_NAMED: Check = always(
     "tokens are named",
     ".tokensSecretName",
@@ -384,7 +409,7 @@ pub const TOKENS_ARE_NAMED: Check = always(
     "tls.clientAuth Token takes tokens from a Secret: say which in tls.tokensSecretName",
 );
 
-/// Tokens that are not asked for let nobody in.
+/// Tokens have no effect in the other modes.
 pub const TOKENS_ARE_FOR_MODE_TOKEN: Check = always(
     "tokens are for client authentication by token",
     ".tokensSecretName",
@@ -392,7 +417,7 @@ pub const TOKENS_ARE_FOR_MODE_TOKEN: Check = always(
     "tls.tokensSecretName is used with tls.clientAuth Token only: set that, or leave tls.tokensSecretName out",
 );
 
-/// What a CA that is over has signed is not valid.
+/// A certificate is invalid once its authority has expired.
 pub const CA_OUTLIVES_CERTIFICATES: Check = always(
     "ca outlives certificates",
     ".caDays",
@@ -405,7 +430,8 @@ pub const CLIENTS_NEED_THE_OPERATORS_CA: Check = always(
     "clients need the operator's ca",
     ".clients",
     "!has(self.clients) || self.mode == 'OperatorCA'",
-    "the operator signs certificates of clients with tls.mode OperatorCA only: leave tls.clients out, and let who signs for \
+    "the operator signs certificates of clients with tls.mode OperatorCA only: leave tls.clients out, and let who \
+     signs for \
      your nodes sign for your clients, too",
 );
 
@@ -430,7 +456,8 @@ pub const VARIABLES_OF_OTHERS: Check = always(
     "variables of others",
     ".env",
     "!has(self.env) || self.env.all(e, e.name != 'POD_NAME' && !e.name.startsWith('DYNAMO_NODE_'))",
-    "POD_NAME and variables that begin with DYNAMO_NODE_ are the operator's: write the node's settings into spec.config",
+    "POD_NAME and variables that begin with DYNAMO_NODE_ are the operator's: write the node's settings into \
+     spec.config",
 );
 
 /// The node's container.
@@ -449,12 +476,13 @@ pub const VOLUMES_OF_OTHERS: Check = always(
     "the volumes data, config, trust, signer, tls and tokens are the operator's: give yours another name",
 );
 
-/// One address for all nodes would be none of them.
+/// Each node needs an address of its own.
 pub const ADVERTISED_NAMES_POD: Check = always(
     "advertised address names the pod",
     "",
     "self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')",
-    "each node has an address of its own: write it as host:port with {pod} in it, such as {pod}.dynamo.example.com:7400",
+    "each node has an address of its own: write it as host:port with {pod} in it, such as \
+     {pod}.dynamo.example.com:7400",
 );
 
 #[cfg(test)]
@@ -468,7 +496,7 @@ mod tests {
         }
     }
 
-    /// A status that is lost must forbid nothing that was allowed with it but to take a change back.
+    /// A lost status may prevent only one thing: taking a change back.
     #[test]
     fn only_rules_about_changes_read_the_status_and_do_without_one() {
         for check in ALL.iter().filter(|check| check.rule.contains("status")) {

@@ -28,7 +28,7 @@ use crate::{
 /// Without a command it runs the node.
 ///
 /// Configuration comes from defaults, then the file, then DYNAMO_NODE__SECTION__KEY variables, then flags. See
-/// docs/CONFIGURATION.md for every key.
+/// docs/operating/CONFIGURATION.md for every key.
 #[derive(Debug, Parser)]
 #[command(name = "dynamo-node", version, no_binary_name = true, args_conflicts_with_subcommands = true)]
 struct Args {
@@ -72,7 +72,12 @@ struct Prestop {
 #[derive(Debug, clap::Args)]
 struct Sources {
     /// YAML file to read
-    #[arg(long, value_name = "FILE", env = "DYNAMO_NODE_CONFIG", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "DYNAMO_NODE_CONFIG",
+        value_parser = OsStringValueParser::new().map(PathBuf::from)
+    )]
     config: Option<PathBuf>,
     /// Set one key, for example --set storage.durability=interval
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
@@ -238,7 +243,7 @@ fn start(config: Config, (taken, warnings): (&[Taken], &[String]), exit_with_std
     let listening = built(Builder::new_multi_thread().worker_threads(1))?;
     let (stop, stopped) = watch::channel(false);
     listening.block_on(async {
-        let signals = Signals::listen(exit_with_stdin).context("signals can't be listened to")?;
+        let signals = Signals::listen(exit_with_stdin).context("signal handlers can't be installed")?;
         tokio::spawn(async move {
             signals.told_twice(stop).await;
             tracing::warn!("told to stop twice: stopping at once; nothing acknowledged is lost");
@@ -306,7 +311,7 @@ mod tests {
 
     #[test]
     fn each_common_key_has_a_flag_whose_help_and_documentation_name_key_and_default() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/CONFIGURATION.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating/CONFIGURATION.md");
         let page = std::fs::read_to_string(page).unwrap();
         let defaults: serde_yaml::Value = serde_yaml::to_value(Config::default()).unwrap();
         let command = Args::command();
@@ -320,7 +325,7 @@ mod tests {
                 default => format!("[default: {default}]"),
             };
             assert!(help.contains(&format!("({key}")) && help.contains(&says), "{flag}: {help}");
-            assert!(page.contains(&format!("| `{flag}` | `{key}` |")), "docs/CONFIGURATION.md lacks {flag}");
+            assert!(page.contains(&format!("| `{flag}` | `{key}` |")), "docs/operating/CONFIGURATION.md lacks {flag}");
         }
     }
 

@@ -28,9 +28,9 @@ use crate::{
     context::{Context, id_of},
     metrics::{self, Ended},
     observe::{self, ObserveError, Seen},
+    report,
     rivals::{Rivals, Signed, Verdict},
     status::Trouble,
-    tell,
 };
 
 /// How long a look waits after the event that causes it, so that a burst of events leads to one look. Later events do
@@ -42,7 +42,7 @@ const AT_ONCE: u16 = 32;
 const FRESH: Duration = Duration::from_secs(2);
 /// How long to wait for the next look, depending on what is under way.
 const AGAIN: Duration = Duration::from_secs(1);
-const IN_TURN: Duration = Duration::from_secs(2);
+const IN_SLOT: Duration = Duration::from_secs(2);
 const WAITING: Duration = Duration::from_secs(10);
 const SETTLED: Duration = Duration::from_secs(60);
 /// How often to check which optional kinds the API server knows.
@@ -128,7 +128,7 @@ fn failed(cluster: &DynamoCluster, error: &TendError, context: &Context) -> Acti
     let failures = context.memories.failed(cluster);
     let (namespace, name) = id_of(cluster);
     let pause = context.clock.pause(back_off(failures));
-    tracing::warn!(namespace, cluster = name, %error, failures, ?pause, "the cluster was not tended: trying again");
+    tracing::warn!(namespace, cluster = name, %error, failures, ?pause, "the cluster was not reconciled: trying again");
     Action::requeue(pause)
 }
 
@@ -150,7 +150,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
         Verdict::Tends(rival) => rival,
         Verdict::Waits(for_s) => return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s)))),
         Verdict::Claims(for_s) => {
-            if let Err(error) = tell::claims(context, cluster).await {
+            if let Err(error) = report::claims(context, cluster).await {
                 // The other installation's signature is still there, and does not tell whether that operator is gone.
                 context.memories.rivals(cluster, |rivals| *rivals = Rivals::default());
                 return Err(TendError::Status(error));
@@ -158,7 +158,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
             return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s))));
         }
         Verdict::StepsBack(other) => {
-            tell::steps_back(context, cluster, other.as_deref()).await;
+            report::steps_back(context, cluster, other.as_deref()).await;
             return Ok(Action::requeue(AGAIN));
         }
     };
@@ -166,18 +166,18 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
     let outcome = look_and_act(context, cluster, rival).await;
     metrics::reconciled(ended(&outcome), began.elapsed());
     if let Err(TendError::Observe(ObserveError::Missing(Missing::Unheard(kind)))) = &outcome {
-        tracing::debug!(kind, "nothing is done until the API server was heard");
+        tracing::debug!(kind, "nothing is done until the API server answers");
         return Ok(Action::requeue(AGAIN));
     }
     let told = match &outcome {
         Ok(looked) => {
             let Looked { seen, plan, done, troubles } = looked;
-            tell::looked(context, cluster, (seen, plan), done, troubles).await
+            report::looked(context, cluster, (seen, plan), done, troubles).await
         }
         Err(error) => {
             metrics::failed(reason(error));
             let trouble = Trouble { reason: reason(error).to_owned(), message: error.to_string() };
-            tell::failed(context, cluster, &trouble).await
+            report::failed(context, cluster, &trouble).await
         }
     };
     let looked = outcome?;
@@ -243,7 +243,7 @@ async fn look_and_act(context: &Context, cluster: &DynamoCluster, rival: Option<
         Trouble { reason: reason(error).to_owned(), message: error.to_string() }
     });
     let troubles = troubles.chain(done.not_mended.iter().map(Trouble::from));
-    let troubles = troubles.chain(rival.as_deref().map(tell::another_operator));
+    let troubles = troubles.chain(rival.as_deref().map(report::another_operator));
     let strangers = context.rings.strangers(&id);
     let strangers = strangers.map(|message| Trouble { reason: "AnotherCluster".to_owned(), message });
     let troubles = troubles.chain(strangers).collect();
@@ -286,7 +286,7 @@ fn next_look(looked: &Looked) -> Duration {
     // A watch reports what was written.
     let waits = plan.waits.iter().any(|why| !why.is_notice());
     match () {
-        () if seen.observed.turn.turn.is_some() || done.written > 0 => IN_TURN,
+        () if seen.observed.slot.current.is_some() || done.written > 0 => IN_SLOT,
         // Nodes do not report by themselves that they serve or are complete.
         () if done.certificates_load || !is_well(&seen.observed, plan) => WAITING / 2,
         () if waits || !plan.waits.is_empty() || !troubles.is_empty() => WAITING,

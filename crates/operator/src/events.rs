@@ -14,7 +14,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
     status::{ConditionKind, DiskState, NodeState, NodeStatus, RotationPhase},
 };
-use dynamo_operator_planner::{Action, certificates::Step, turn::Work};
+use dynamo_operator_planner::{Action, certificates::Step, disruption_slot::Work};
 use k8s_openapi::{
     api::events::v1::{Event, EventSeries},
     apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
@@ -81,7 +81,7 @@ pub fn of_action(action: &Action) -> Option<Told> {
         Action::ChangeRing { .. } => "RingChange",
         Action::CancelChange { .. } => "RingChangeCancelled",
         Action::Certificates(Step::Make | Step::Trust(_) | Step::Sign(_) | Step::Distrust(_)) => "CertificateAuthority",
-        Action::TakeTurn { turn, .. } => match &turn.work {
+        Action::TakeSlot { slot, .. } => match &slot.work {
             Work::Restart { .. } => "Restarting",
             Work::Replace { .. } => "ReplacingDisk",
             Work::Ring | Work::Shrink { .. } => return None,
@@ -157,7 +157,7 @@ fn of_node(former: &NodeStatus, node: &NodeStatus) -> Vec<Told> {
     let name = &node.name;
     match (former.state, node.state) {
         (before, NodeState::Down) if before != NodeState::Down => {
-            told.push(Told::warning("NodeDown", format!("nobody reaches {name}: others stand in for it")));
+            told.push(Told::warning("NodeDown", format!("no node reaches {name}: others stand in for it")));
         }
         (before, NodeState::Suspect) if ![NodeState::Down, NodeState::Suspect].contains(&before) => {
             told.push(Told::warning("NodeSuspect", format!("some nodes do not reach {name}: it is not relied on")));
@@ -180,7 +180,10 @@ fn of_node(former: &NodeStatus, node: &NodeStatus) -> Vec<Told> {
         )),
         (before, DiskState::Failing) if before != DiskState::Failing => told.push(Told::warning(
             "DiskFailing",
-            format!("the volume of {name} fails: `kubectl dynamo replace {name}` gives it an empty one, filled from the others"),
+            format!(
+                "the volume of {name} fails: `kubectl dynamo replace {name}` gives it an empty one, filled from \
+                the others"
+            ),
         )),
         (DiskState::Full | DiskState::Failing, DiskState::Ok) => {
             told.push(Told::normal("DiskOk", format!("the volume of {name} takes writes again")));

@@ -26,14 +26,15 @@ Examples:
   dynamo load orders.json --key-field customer.id --replace
   zcat events.jsonl.gz | dynamo load - --key-field id --bucket events --concurrency 256
 
-The file holds JSON lines, or one array of objects. The value of a record is its text, byte for byte, without the end of \
+The file holds JSON lines, or one array of objects. The value of a record is its text, byte for byte, without the end \
+    of \
 the line. Of several records with one key the last wins.
 
 The first write of a key has read nothing: where the bucket holds another value, both become siblings, and the summary \
 says how many keys have them. --replace reads each key first, and replaces what it finds.
 
-Failures are listed as `line N: ...`, the rest goes on, and the exit code is 1. Where nothing works, one sentence says why. \
-Memory grows with the number of keys (some 200 bytes each), not with the file.";
+Failures are listed as `line N: ...`, the rest goes on, and the exit code is 1. If all records fail, one message says \
+why. Memory grows with the number of keys (some 200 bytes each), not with the file.";
 
 /// Writes a file of JSON records
 #[derive(Debug, Args)]
@@ -95,7 +96,8 @@ impl Command {
         }
         if summary.siblings > 0 && !self.replace {
             dynamo_output::errln!(
-                "note: these keys had other values, which are kept beside the new ones. To replace them, load again with \
+                "note: these keys had other values, which are kept beside the new ones. To replace them, load again \
+                 with \
                  --replace"
             );
         }

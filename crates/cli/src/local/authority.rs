@@ -2,7 +2,7 @@
 //! for the owner of the directory.
 //!
 //! It is meant for one machine: its key is stored beside the certificates, and nothing expires. For managed
-//! certificates see `tls.signer_url` (docs/SECURITY.md).
+//! certificates see `tls.signer_url` (docs/operating/SECURITY.md).
 
 use std::{fs, io};
 
@@ -105,7 +105,12 @@ impl Layout {
     /// The profile of the running cluster, for `--profile`.
     pub fn profile(&self, endpoints: &[String]) -> Value {
         let file = |name: &str| format!("tls/{name}.pem");
-        json!({ "endpoint": endpoints.join(","), "tls_ca": file("ca"), "tls_cert": file("owner"), "tls_key": file("owner") })
+        json!({
+            "endpoint": endpoints.join(","),
+            "tls_ca": file("ca"),
+            "tls_cert": file("owner"),
+            "tls_key": file("owner")
+        })
     }
 }
 

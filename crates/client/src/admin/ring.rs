@@ -14,13 +14,13 @@ use tonic::{Response, Status};
 use super::{ANSWER_BYTES, nobody};
 use crate::{
     ask::Shared,
+    channel::NodeChannel,
     client::Client,
     connect::unreachable,
     error::{Code, Error, cause_of},
-    line::Line,
 };
 
-type Admin = RingAdminClient<Line>;
+type Admin = RingAdminClient<NodeChannel>;
 
 /// Changes of a cluster's ring, from [`Client::ring_changes`].
 #[derive(Clone, Copy)]
@@ -205,15 +205,15 @@ impl RingChanges<'_> {
         call: &impl AsyncFn(Admin) -> Result<Response<T>, Status>,
     ) -> Asked<T> {
         let nodes = &self.shared.nodes;
-        let line = match timeout_at(to_connect, nodes.line(address)).await {
-            Ok(Ok(line)) => line,
+        let channel = match timeout_at(to_connect, nodes.channel(address)).await {
+            Ok(Ok(channel)) => channel,
             failed => {
                 nodes.failed(address);
                 let in_time = failed.unwrap_or_else(|_| Err(unreachable(address, "not connected in time")));
                 return Asked::Elsewhere(in_time.err().unwrap_or_else(nobody));
             }
         };
-        let admin = RingAdminClient::new(line).max_decoding_message_size(ANSWER_BYTES);
+        let admin = RingAdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
         let ended = match timeout_at(to_answer, call(admin)).await {
             Ok(Ok(response)) => Asked::Answered(response.into_inner()),
             Ok(Err(status)) => refused(&status, address),
@@ -269,7 +269,8 @@ fn lost(address: &str, status: &Status) -> String {
 
 fn older(address: &str) -> Error {
     let message = format!(
-        "{address} knows no changes of the ring: it is older than this client, or no node of a Dynamo cluster. Nothing was \
+        "{address} knows no changes of the ring: it is older than this client, or no node of a Dynamo cluster. Nothing \
+         was \
          changed; finish the upgrade, or check the address"
     );
     Error::new(Code::BadEndpoint, message)
@@ -280,7 +281,7 @@ fn begun(found: &ProgressResponse, planned: u64) -> String {
     match &found.change {
         Some(change) => format!("Change {} is under way ({}), which may be it.", change.change, change.what),
         None if planned > 0 && found.version <= planned => {
-            "The node that was asked next has not heard of a change, which does not say that there is none.".to_owned()
+            "The node that was asked next has not heard of a change, but there may still be one.".to_owned()
         }
         None => format!("The ring is settled at epoch {}, version {}.", found.epoch, found.version),
     }

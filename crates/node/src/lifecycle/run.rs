@@ -1,58 +1,51 @@
 //! Starts a node from its parts, and stops it in order.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
-use dynamo_gossip::{Gossip, NodeInfo, Phase, Settings as GossipSettings};
-use dynamo_maintenance::Started;
+use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
+use dynamo_maintenance::driver::{Departure, Start, Verdict};
 use dynamo_process::metrics::Metrics;
-use dynamo_quorum::Durability;
-use dynamo_ring::{
-    NodeId,
-    ring_config::{Gone, RingConfig},
-};
-use dynamo_storage::{
-    DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
-    engine::MemoryEngine,
-};
-use dynamo_transfer::DeliverySettings;
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::ReplicaReply;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
+use super::{
+    disk::{is_born, open_store, started},
+    link_events::Events,
+    settings::{configured_address, configured_info, my_info, others, request_settings, secret},
+};
 use crate::{
     cluster::{
-        Cluster, Standing, View,
+        Cluster, View,
         buckets::Buckets,
         membership::{self, Membership},
-        protocol_version::Versions,
         ring_mark::RingMark,
     },
-    config::{Config, DurabilityKind, EngineKind, MemberConfig},
-    coordinator::{Coordinator, Parts, RequestLimits, RequestTimes},
-    handoff::{self, Handoff, HandoffEvents, HandoffNews},
+    config::{Config, EngineKind, MemberConfig},
+    handoff::{self, HandoffInbox},
     lifecycle::{
         drain::Drain,
-        identity::{self, Home, Identity},
+        identity::{self, Identity},
         startup_peers::StartupPeers,
     },
-    maintenance::{self, Line, MaintenanceEvent, MaintenanceQueue, MaintenanceTask},
+    local_node::LocalNode,
+    maintenance::{self, MaintenanceTask},
     net::{
-        connection_error::Lost,
         graceful_close::GracefulClose,
-        link::{Class, LinkEvents, StreamIdentity},
+        link::{LinkEvents, StreamIdentity},
         listen::listen,
         peers::Network,
     },
-    replica::Replicas,
+    requests::{self, Requests},
     service::{
         http::{self, Readiness},
         ports::{Clients, serve_clients, serve_peers},
         ring::RingService,
     },
     store::LocalStore,
-    system::{clock::Clock, files_open::FilesOpen},
+    system::clock::Clock,
     telemetry::metrics::NodeMetrics,
     tls::{self, NodeTls, Signer},
 };
@@ -85,84 +78,50 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
     }
     let secured = tls::open(&config, &mut stop).await?;
     // The temporary incarnation of this start. The top bit is set, which no incarnation of a disk has.
-    let stand_in = rand::random::<u64>() | 1 << 63;
+    let temporary_incarnation = rand::random::<u64>() | 1 << 63;
     let left = home.retire(config.retired(), Clock::wall_ms()).context("emptying a disk that left its cluster")?;
     home.remove_discarded().context("removing what is left of a store that was discarded")?;
-    let (store, found) = open_store(&config, home.store(), id, stand_in).await?;
+    let (store, found) = open_store(&config, home.store(), id, temporary_incarnation).await?;
     let store = Arc::new(store);
     let born = left.is_some() || is_born(&config, &mut home, &store, &found)?;
     let start = started(&config, &home.identity, &found);
     let metrics = recorder();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
-    let start = (start, (born, found.new), stand_in);
-    let mut node = Node::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
+    let start = Start { started: start, temporary_incarnation, born, empty: found.new };
+    let mut node = Assembly::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
     node.signer = secured.and_then(|(_, signer)| signer);
     let outcome = node.serve(&config, listeners, metrics, stop).await;
     tokio::task::spawn_blocking(move || store.close()).await.context("closing the store")?;
     match outcome? {
-        Line::Superseded(superseded) => {
-            home.begin_life(Clock::wall_ms(), (superseded.newest_life, superseded.mark.generation))?;
+        Verdict::Superseded(superseded) => {
+            home.begin_incarnation(Clock::wall_ms(), (superseded.newest_incarnation, superseded.mark.boot))?;
             tracing::error!(
                 target: "dynamo_node::server",
                 node = me.name,
                 life = home.identity.incarnation,
-                "{superseded}: it may have forgotten what it acknowledged and promised, so it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; if another process runs on the newer copy, stop one of them"
+                "{superseded}: it may have forgotten what it acknowledged and promised, so it goes on as a new disk in \
+                 place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here \
+                 until then; if another process runs on the newer copy, stop one of them"
             );
             Ok(Ended::AsAnOldCopy)
         }
-        Line::Outlived => {
-            home.begin_life(Clock::wall_ms(), (0, 0))?;
-            home.discard_store().context("emptying a disk that is older than what was collected since")?;
+        Verdict::Outlived => {
+            home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+            home.discard_store().context("emptying a disk that is older than the last tombstone collection")?;
             tracing::error!(
                 target: "dynamo_node::server",
                 node = me.name,
                 life = home.identity.incarnation,
-                "tombstones were collected since this disk was written, so that it would bring back what was deleted: it was emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched from the replicas, and strict reads are refused here until then"
+                "tombstones were collected since this disk was written, so it could bring back deleted keys: it was \
+                 emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched \
+                 from the replicas, and strict reads are refused here until then"
             );
             Ok(Ended::AsAnOldCopy)
         }
-        Line::Asked | Line::Known => {
+        Verdict::Pending | Verdict::Verified => {
             tracing::info!(target: "dynamo_node::server", node = me.name, "stopped");
             Ok(Ended::Stopped)
         }
-    }
-}
-
-/// Whether the disk's incarnation begins with this start. It does on a new disk, and on one whose store is gone or has
-/// lost durable writes: then the disk gets a new incarnation.
-fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened) -> anyhow::Result<bool> {
-    let first = home.identity.generation == 1;
-    if config.storage.engine == EngineKind::Memory {
-        return Ok(first);
-    }
-    let gone = found.new && !first;
-    if found.lost_tail || gone {
-        home.begin_life(Clock::wall_ms(), (0, 0))?;
-        store.loss_is_known().context("the loss of durable writes can't be noted")?;
-    }
-    if gone {
-        let life = home.identity.incarnation;
-        tracing::warn!(target: "dynamo_node::server", life, "there is no store beside this disk's identity: it goes on as a new disk");
-    } else if found.lost_tail {
-        tracing::error!(
-            target: "dynamo_node::server",
-            found = found.commit,
-            expected = found.high_water,
-            life = home.identity.incarnation,
-            "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
-        );
-    }
-    Ok(first || found.lost_tail || gone)
-}
-
-/// How this start is identified to other nodes.
-fn started(config: &Config, identity: &Identity, found: &Opened) -> Started {
-    let Identity { incarnation: life, generation, .. } = *identity;
-    let lot = rand::random();
-    match config.storage.engine {
-        EngineKind::Fjall => Started { life, generation, lot, found: found.commit, durable: found.commit },
-        // An engine in memory has no durable data, so none can be missing.
-        EngineKind::Memory => Started { life, generation, lot, found: u64::MAX, durable: 0 },
     }
 }
 
@@ -183,43 +142,6 @@ impl Listeners {
     }
 }
 
-/// Opens the store, and returns what was found. New versions get this incarnation at first.
-async fn open_store(
-    config: &Config,
-    at: PathBuf,
-    id: NodeId,
-    incarnation: u64,
-) -> anyhow::Result<(LocalStore, Opened)> {
-    let storage = &config.storage;
-    let settings = StoreSettings {
-        durability: match storage.durability {
-            DurabilityKind::Fsync => StoreDurability::Fsync,
-            DurabilityKind::OneFsync => StoreDurability::OneFsync,
-            DurabilityKind::Interval => StoreDurability::Interval { ms: storage.interval_ms },
-        },
-        cache_bytes: storage.cache_mib << 20,
-        records_bytes: storage.records_mib << 20,
-        memtable_bytes: storage.memtable_mib << 20,
-        reserve_bytes: storage.reserve_mib << 20,
-        hints_bytes_max: storage.hints_max_mib << 20,
-        siblings_max: config.limits.siblings_max,
-        read_threads: storage.readers,
-        files_open_max: FilesOpen::here().engine,
-        ..StoreSettings::default()
-    };
-    let minting = Minting { node: id.0, incarnation };
-    let (engine, dir) = (storage.engine, config.node.data_dir.clone());
-    let opened = tokio::task::spawn_blocking(move || match engine {
-        EngineKind::Fjall => LocalStore::open(DataDir::take(at)?, settings, minting),
-        EngineKind::Memory => {
-            LocalStore::in_memory(MemoryEngine::new(), settings, minting, dynamo_storage::disk_probe(&dir))
-        }
-    });
-    let (store, found) = opened.await.context("opening the store")??;
-    tracing::info!(target: "dynamo_node::server", new = found.new, clean = found.clean, commit = found.commit, "the store is open");
-    Ok((store, found))
-}
-
 /// The metrics recorder of the process. It is installed once, even if the process runs several nodes.
 fn recorder() -> Metrics {
     static HANDLE: std::sync::OnceLock<Metrics> = std::sync::OnceLock::new();
@@ -236,25 +158,23 @@ fn recorder() -> Metrics {
     HANDLE.get_or_init(install).clone()
 }
 
-struct Node {
-    coordinator: Arc<Coordinator>,
+struct Assembly {
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
-    handoff: Handoff,
-    keeping: MaintenanceTask,
+    handoff: HandoffInbox,
+    maintenance: MaintenanceTask,
     network: Arc<Network>,
-    handoff_events: HandoffEvents,
-    maintenance_events: MaintenanceQueue,
     tls: Option<Arc<NodeTls>>,
     signer: Option<Signer>,
 }
 
-impl Node {
+impl Assembly {
     fn assemble(
         config: &Config,
         me: &MemberConfig,
         (id, identity): (NodeId, &Identity),
         store: Arc<LocalStore>,
-        (started, (born, empty), stand_in): (Started, (bool, bool), u64),
+        start: Start,
         tls: Option<Arc<NodeTls>>,
     ) -> anyhow::Result<Self> {
         let clock = Clock::new();
@@ -266,73 +186,53 @@ impl Node {
         let network = Network::new(id, stream, clock, tokio::runtime::Handle::current());
         let ids: Vec<NodeId> = first.ring().members().iter().map(|member| member.id).collect();
         let peers = network.set(ids, |id| configured_address(config, id));
-        let cluster = Cluster::new(name, id, View::new(first.ring().clone(), peers, id), mark);
-        let (handoff_events, inbox) = handoff::channel();
+        let cluster = Cluster::new(name, id, View::new(first.clone(), peers, id), mark);
+        let (handoff_events, handoff) = handoff::channel();
         let (maintenance_events, maintenance_inbox) = maintenance::channel();
-        let coordinator = Coordinator::new(Parts {
+        let node = Arc::new(LocalNode {
             cluster: Arc::new(cluster),
-            buckets: Arc::new(Buckets::new()),
+            buckets: Buckets::default(),
             contexts: ContextCodec::new(&secret(config), &config.cluster.name),
             store: store.clone(),
-            handoff: handoff_events.clone(),
+            handoff: handoff_events,
             maintenance: maintenance_events.clone(),
-            limits: limits(config),
-            times: times(config),
-            durability: durability(config),
+            limits: config.limits.clone(),
+            requests: Requests::new(request_settings(config)),
             clock,
-            metrics: Arc::new(NodeMetrics::new()),
+            metrics: NodeMetrics::new(),
             runtime: tokio::runtime::Handle::current(),
         });
-        let (incarnation, background) = (identity.incarnation, config.background.clone());
-        let collect_every_us = config.tombstones.collect_every_s * 1_000_000;
-        let start = maintenance::Start { incarnation, first, background, collect_every_us, started, born, empty };
-        let maintenance = maintenance::open(&coordinator, &start)?;
+        let maintenance = maintenance::open(&node, config, &first, &start)?;
         let (version, ring_config, _) = maintenance::known(&maintenance);
-        let gone = Gone { id, incarnation: identity.incarnation };
-        // A member with another incarnation has not left. Its disk is an old copy, and the other nodes will report
-        // that.
-        let has_left = ring_config.gone().contains(&gone) && ring_config.ring().member(id).is_none();
-        if has_left && !ring_config.leavers().contains(&id) {
+        let departure = Departure::of(&ring_config, id, identity.incarnation);
+        if departure == Some(Departure::Final) {
             return Err(anyhow!(
-                "this node left its cluster, or was removed, with the data that {} holds, and nobody takes that from it any more: nothing was changed; to let it join as a new node give it an empty node.data_dir, or set node.retired to {}, the life of that disk: then it is emptied at the start",
+                "this node left its cluster, or was removed, with the data that {} holds, and the members no longer \
+                 accept that data: nothing was changed; to let it join as a new node give it an empty node.data_dir, \
+                 or set node.retired to {}, the life of that disk: then it is emptied at the start",
                 config.node.data_dir.display(),
                 identity.incarnation
             ));
         }
-        if has_left {
+        if departure == Some(Departure::HandingOver) {
             // Hints that this node keeps for others may be the only copies.
-            tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and hands over what it holds still: wait for its receipt");
+            tracing::warn!(target: "dynamo_node::server", "this node left its cluster, and is still handing over its \
+                data: wait for its receipt");
         }
         let info = my_info(me, id, identity, ring_config.ring().epoch(), version);
         let address = info.peer_addr.clone();
         let settings = GossipSettings { down_after_us: config.gossip.down_after_ms * 1000 };
         let known = config.cluster.members.iter().filter(|member| member.name != me.name);
         let known = known.map(|member| configured_info(config, member)).collect();
-        let mut machine = Gossip::new(info, identity.generation, config.cluster.seeds.clone(), known, settings);
+        let mut machine = Gossip::new(info, identity.boot, config.cluster.seeds.clone(), known, settings);
         machine.restore_buckets(membership::stored_buckets(&store));
-        let membership = Membership::new(machine, coordinator.clone(), address, connect_timeout, tls.clone());
-        coordinator.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
-        let delivery = DeliverySettings {
-            window: config.handoff.window,
-            page: config.handoff.window * 2,
-            bytes_per_s: config.handoff.bytes_per_s,
-            burst_bytes: config.handoff.bytes_per_s / 4,
-            backoff_min_us: 100_000,
-            backoff_max_us: 10_000_000,
-            confirm_timeout_us: config.timeouts.request_ms * 1000,
-        };
-        let handoff = Handoff::new(coordinator.clone(), inbox, delivery);
-        let queue = (maintenance_events.clone(), maintenance_inbox);
-        let keeping = MaintenanceTask::new(
-            maintenance,
-            coordinator.clone(),
-            membership.clone(),
-            network.clone(),
-            queue,
-            (incarnation, stand_in),
-        );
+        let membership = Membership::new(machine, node.clone(), address, connect_timeout, tls.clone());
+        node.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
+        let queue = (maintenance_events, maintenance_inbox);
+        let maintenance =
+            MaintenanceTask::new(maintenance, node.clone(), membership.clone(), network.clone(), queue, start);
         let signer = None;
-        Ok(Self { coordinator, membership, handoff, keeping, network, handoff_events, maintenance_events, tls, signer })
+        Ok(Self { node, membership, handoff, maintenance, network, tls, signer })
     }
 
     async fn serve(
@@ -341,41 +241,26 @@ impl Node {
         listeners: Listeners,
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
-    ) -> anyhow::Result<Line> {
-        let Self {
-            coordinator,
-            membership,
-            handoff,
-            keeping,
-            network,
-            handoff_events,
-            maintenance_events,
-            tls,
-            signer,
-        } = self;
+    ) -> anyhow::Result<Verdict> {
+        let Self { node, membership, handoff, maintenance, network, tls, signer } = self;
         // The tasks run until the requests in flight are done, which is after `stop` turns true.
         let (ended, end) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        let events: Arc<dyn LinkEvents> = Arc::new(Events {
-            coordinator: coordinator.clone(),
-            membership: membership.clone(),
-            handoff: handoff_events,
-            maintenance: maintenance_events.clone(),
-        });
+        let events: Arc<dyn LinkEvents> = Arc::new(Events { node: node.clone(), membership: membership.clone() });
         let ring_admin = RingService::new(
-            coordinator.clone(),
+            node.clone(),
             membership.clone(),
-            maintenance_events.clone(),
-            keeping.status(),
+            node.maintenance.clone(),
+            maintenance.status(),
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
         );
-        let mut line = keeping.line();
-        tasks.spawn(keeping.run(end.clone()));
-        tasks.spawn(coordinator.clone().run_ticker(end.clone()));
-        tasks.spawn(handoff.run(end.clone()));
+        let mut verdict = maintenance.verdict();
+        tasks.spawn(maintenance.run(end.clone()));
+        tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
+        tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
         let interval = Duration::from_millis(config.gossip.interval_ms);
         tasks.spawn(membership.clone().run(interval, end.clone()));
-        tasks.spawn(upkeep(metrics.clone(), coordinator.clone(), end.clone()));
+        tasks.spawn(upkeep(metrics.clone(), node.clone(), end.clone()));
         if let Some(tls) = &tls {
             let every = Duration::from_millis(config.tls.reload_ms);
             tasks.spawn(tls::watch(tls.clone(), membership.clone(), every, end.clone()));
@@ -390,7 +275,7 @@ impl Node {
         let (sessions, links) = (GracefulClose::default(), GracefulClose::default());
         let clients = Clients {
             limits: config.limits.clone(),
-            coordinator: coordinator.clone(),
+            node: node.clone(),
             membership: membership.clone(),
             ring: ring_admin,
             sessions: sessions.clone(),
@@ -399,16 +284,14 @@ impl Node {
         servers.spawn(serve_clients(listeners.client, clients, health));
         servers.spawn(serve_peers(
             listeners.peer,
-            coordinator.cluster.clone(),
-            Replicas::new(coordinator.clone(), maintenance_events),
+            node.clone(),
             membership.clone(),
             links.clone(),
             tls.as_ref().map(NodeTls::for_peers),
         ));
         // Served from the first moment, because kubelet checks at once whether the process answers.
         let metrics = tls.is_none().then_some(metrics);
-        let drain_hook =
-            Drain { coordinator: coordinator.clone(), membership: membership.clone(), readiness: readiness.clone() };
+        let drain_hook = Drain { node: node.clone(), membership: membership.clone(), readiness: readiness.clone() };
         let http = http::serve(listeners.http, metrics, drain_hook, end.clone());
         tasks.spawn(async move {
             http.await
@@ -419,12 +302,12 @@ impl Node {
         network.start(events);
         // Peers that are up soon report what they remember about this disk. The node does not wait for the others.
         let patience = Duration::from_millis(config.timeouts.connect_ms);
-        let peers = StartupPeers { coordinator: &coordinator, membership: &membership, answered: &answered, patience };
+        let peers = StartupPeers { node: &node, membership: &membership, answered: &answered, patience };
         tokio::select! {
-            () = peers.wait(&mut line) => {}
+            () = peers.wait(&mut verdict) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
-        coordinator.open();
+        node.requests.open();
         if readiness.is_starting().await {
             membership.announce(Phase::Serving).await;
             readiness.ready().await;
@@ -439,8 +322,10 @@ impl Node {
         );
 
         let outcome = tokio::select! {
-            _ = stop.wait_for(|stop| *stop) => Ok(Line::Known),
-            Ok(line) = line.wait_for(|line| matches!(line, Line::Superseded(_) | Line::Outlived)) => Ok(*line),
+            _ = stop.wait_for(|stop| *stop) => Ok(Verdict::Verified),
+            Ok(verdict) = verdict.wait_for(|verdict| matches!(verdict, Verdict::Superseded(_) | Verdict::Outlived)) => {
+                Ok(*verdict)
+            }
             Some(ended) = servers.join_next() => match ended {
                 Ok(Ok(())) => Err(anyhow!("a server ended by itself")),
                 Ok(Err(error)) => Err(anyhow::Error::new(error).context("a server failed")),
@@ -451,8 +336,8 @@ impl Node {
         readiness.draining().await;
         let announced = membership.announce(Phase::Draining);
         let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
-        coordinator.stop();
-        let drained = drain(&coordinator, Duration::from_millis(config.timeouts.drain_ms));
+        node.requests.stop();
+        let drained = drain(&node, Duration::from_millis(config.timeouts.drain_ms));
         tokio::join!(drained, sessions.end(CLOSE_WAIT));
         // Only now: clients' requests may have needed peers, and the requests of peers are answered by now.
         links.end(CLOSE_WAIT).await;
@@ -469,142 +354,27 @@ impl Node {
 /// A client or peer that reads its answers closes its connection at once. Others are not waited for.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
-async fn drain(coordinator: &Coordinator, patience: Duration) {
+async fn drain(node: &LocalNode, patience: Duration) {
     let until = tokio::time::Instant::now() + patience;
-    while coordinator.in_flight() > 0 && tokio::time::Instant::now() < until {
+    while node.requests.in_flight() > 0 && tokio::time::Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    if coordinator.in_flight() > 0 {
+    if node.requests.in_flight() > 0 {
         tracing::warn!(
             target: "dynamo_node::server",
-            requests = coordinator.in_flight(),
+            requests = node.requests.in_flight(),
             "requests were not finished in time; their clients see the connection close"
         );
     }
 }
 
-fn limits(config: &Config) -> RequestLimits {
-    let limits = &config.limits;
-    RequestLimits {
-        key_bytes: limits.key_bytes,
-        value_bytes: limits.value_bytes,
-        batch_items: limits.batch_items,
-        session_inflight: limits.session_inflight,
-        inflight: limits.inflight,
-    }
-}
-
-fn times(config: &Config) -> RequestTimes {
-    let timeouts = &config.timeouts;
-    RequestTimes {
-        deadline_us: timeouts.request_ms * 1000,
-        replica_us: timeouts.replica_ms * 1000,
-        hedge_us: (timeouts.hedge_ms > 0).then_some(timeouts.hedge_ms * 1000),
-    }
-}
-
-fn durability(config: &Config) -> Durability {
-    match config.storage.durability {
-        DurabilityKind::Fsync => Durability::AllDurable,
-        DurabilityKind::OneFsync => Durability::OneDurable,
-        DurabilityKind::Interval => Durability::Buffered,
-    }
-}
-
-/// The key that seals contexts. It comes from the configured secret, or else from the cluster's name.
-fn secret(config: &Config) -> [u8; 16] {
-    let source = config.cluster.secret.as_deref().unwrap_or(&config.cluster.name);
-    xxhash_rust::xxh3::xxh3_128(source.as_bytes()).to_be_bytes()
-}
-
-fn configured_address(config: &Config, id: NodeId) -> String {
-    let of = |member: &&MemberConfig| config.cluster.node_id(&member.name) == id;
-    config.cluster.members.iter().find(of).map(|member| member.address.clone()).unwrap_or_default()
-}
-
-/// The addresses of other nodes.
-fn others(config: &Config) -> Vec<String> {
-    let members = config.cluster.members.iter().filter(|member| member.name != config.node.name);
-    members.map(|member| member.address.clone()).chain(config.cluster.seeds.iter().cloned()).collect()
-}
-
-fn my_info(me: &MemberConfig, id: NodeId, identity: &Identity, ring_epoch: u64, ring_version: u64) -> NodeInfo {
-    NodeInfo {
-        id,
-        name: me.name.clone(),
-        zone: me.zone.clone(),
-        weight: me.weight,
-        peer_addr: me.address.clone(),
-        client_addr: me.client_address.clone(),
-        incarnation: identity.incarnation,
-        ring_epoch,
-        ring_version,
-        protocol: Versions::HERE.highest,
-        protocol_lowest: Versions::HERE.lowest,
-        ..NodeInfo::default()
-    }
-}
-
-fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
-    NodeInfo {
-        id: config.cluster.node_id(&member.name),
-        name: member.name.clone(),
-        zone: member.zone.clone(),
-        weight: member.weight,
-        peer_addr: member.address.clone(),
-        client_addr: member.told_to_clients(),
-        ..NodeInfo::default()
-    }
-}
-
-struct Events {
-    coordinator: Arc<Coordinator>,
-    membership: Arc<Membership>,
-    handoff: HandoffEvents,
-    maintenance: MaintenanceQueue,
-}
-
-impl LinkEvents for Events {
-    fn up(&self, peer: NodeId, class: Class) {
-        if class == Class::Foreground {
-            return self.membership.heard_from(peer);
-        }
-        // If only the background stream was broken, the peer's state has not changed, and no other event would report
-        // that it is reachable.
-        let view = self.coordinator.cluster.view();
-        if view.peer(peer).is_some_and(|peer| peer.standing() == Standing::Up) {
-            self.handoff.send(HandoffNews::Reachable(peer, true));
-        }
-    }
-
-    fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
-        match class {
-            Class::Foreground => self.coordinator.on_reply(peer, reply),
-            Class::Background if MaintenanceQueue::is_own(&reply) => {
-                self.maintenance.send(MaintenanceEvent::Reply(reply))
-            }
-            Class::Background => self.handoff.send(HandoffNews::Reply(reply)),
-        }
-    }
-
-    fn down(&self, peer: NodeId, class: Class, lost: Lost) {
-        if class == Class::Foreground {
-            self.membership.failed(peer, lost);
-            self.coordinator.peer_lost(peer, lost);
-        } else {
-            self.handoff.send(HandoffNews::Reachable(peer, false));
-            self.maintenance.send(MaintenanceEvent::Lost(peer));
-        }
-    }
-}
-
-async fn upkeep(metrics: Metrics, coordinator: Arc<Coordinator>, mut stop: watch::Receiver<bool>) {
+async fn upkeep(metrics: Metrics, node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(Duration::from_secs(1)) => {}
         }
         metrics.run_upkeep();
-        coordinator.metrics.sample(coordinator.in_flight(), &coordinator.store);
+        node.metrics.sample(node.requests.in_flight(), &node.store);
     }
 }

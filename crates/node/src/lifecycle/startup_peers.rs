@@ -5,13 +5,14 @@
 use std::time::Duration;
 
 use dynamo_gossip::PeerState;
+use dynamo_maintenance::driver::Verdict;
+use dynamo_request::Standing;
 use dynamo_ring::NodeId;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
-    cluster::{Peer, Standing, membership::Membership},
-    coordinator::Coordinator,
-    maintenance::Line,
+    cluster::{Peer, membership::Membership},
+    local_node::LocalNode,
 };
 
 /// How often the node checks which peers are connected.
@@ -19,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(5);
 
 /// A starting node, and what it knows about its peers.
 pub struct StartupPeers<'a> {
-    pub coordinator: &'a Coordinator,
+    pub node: &'a LocalNode,
     pub membership: &'a Membership,
     /// The peers that have already answered.
     pub answered: &'a [NodeId],
@@ -31,32 +32,33 @@ impl StartupPeers<'_> {
     /// Waits for the peers that are up, and for what they remember about this node's disk. If no peer answers, the
     /// node waits for as long as it suspects itself: its machine may not be on the network yet. Until then any other
     /// node serves clients better.
-    pub async fn wait(&self, line: &mut watch::Receiver<Line>) {
-        let told = line.wait_for(|line| *line != Line::Asked);
+    pub async fn wait(&self, verdict: &mut watch::Receiver<Verdict>) {
+        let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| !self.is_awaited(peer))) };
         let _ = timeout(self.patience, met).await;
         if !self.is_alone() {
             return;
         }
-        tracing::info!(target: "dynamo_node::meeting", "nobody answers this node yet: requests are taken once somebody does, or soon without");
+        tracing::info!(target: "dynamo_node::meeting", "no peer answers this node yet: it takes requests once a peer \
+            answers, or after a short wait");
         while self.is_alone() {
             tokio::time::sleep(LOOK).await;
         }
         // Where one peer has answered, others are usually up as well.
-        let told = line.wait_for(|line| *line != Line::Asked);
+        let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| self.is_settled(peer))) };
         let _ = timeout(self.patience, met).await;
     }
 
     async fn until(&self, holds: impl Fn(&Peer) -> bool) {
-        while !self.coordinator.cluster.view().peers().iter().all(|peer| holds(peer)) {
+        while !self.node.cluster.view().peers().iter().all(|peer| holds(peer)) {
             tokio::time::sleep(LOOK).await;
         }
     }
 
     fn is_alone(&self) -> bool {
-        let has_peers = self.coordinator.cluster.view().peers().len() > 1;
-        has_peers && self.membership.with(|machine| machine.suspects_itself(self.coordinator.clock.now_us()))
+        let has_peers = self.node.cluster.view().peers().len() > 1;
+        has_peers && self.membership.with(|machine| machine.suspects_itself(self.node.clock.now_us()))
     }
 
     /// Whether the peer has answered and is not connected yet.

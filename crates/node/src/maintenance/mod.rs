@@ -2,7 +2,7 @@
 //! fills, compares and surrenders partitions (§4.7, 4.9).
 //!
 //! One task owns it. Questions of peers, their answers over the background links, results of the engine and requests
-//! of administrators come to this task. It sends, reads and writes what the keeper asks for, and switches requests to
+//! of administrators come to this task. It sends, reads and writes what maintenance asks for, and switches requests to
 //! a newer ring.
 
 mod admin;
@@ -14,40 +14,29 @@ use std::{
     time::Duration,
 };
 
+use admin::QuorumReadSender;
+pub use admin::{Asked, MaintenanceStatus, QuorumReadResult};
+use anyhow::Context;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_maintenance::{
-    Answer, ChangeError, Effect, Effects, Found, Maintenance, Question, Settings, Situation, Started, StoreDone,
-    Superseded,
+    Answer, ChangeError, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, StoreDone,
+    driver::{self, MARK, OnDisk, OpenCalls, Sampler, Start, Verdict},
 };
+use dynamo_request::{Class, hinted_handoff};
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
-use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
-use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
-
-use admin::Looking;
-pub use admin::{Asked, Looked, MaintenanceStatus};
 pub use store::Pending;
+use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
 
 use crate::{
     cluster::{View, membership::Membership},
-    config::BackgroundConfig,
-    coordinator::Coordinator,
+    config::Config,
+    local_node::LocalNode,
     maintenance::store::LocalTrees,
-    net::{link::Class, peers::Network},
+    net::peers::Network,
     telemetry::latency::Fared,
 };
-
-/// How often the keeper is told the time.
-const TICK: Duration = Duration::from_millis(100);
-/// The same while the keeper is busy.
-const TICK_BUSY: Duration = Duration::from_millis(20);
-/// A question without an answer for this long counts as lost, in microseconds.
-const LOST_US: u64 = 5_000_000;
-/// How often the latency of the foreground is checked, in microseconds.
-const SAMPLE_US: u64 = 100_000;
-/// This bit marks the numbers of the keeper's requests. The background links also carry those of handoff.
-const MARK: u64 = 1 << 63;
 
 /// An event for the task.
 pub enum MaintenanceEvent {
@@ -81,7 +70,7 @@ pub enum MaintenanceEvent {
 }
 
 /// Sends events to the task. The queue needs no bound of its own. Questions of peers are bounded by the places in
-/// their streams, results of the engine by the keeper's own requests, and news of gossip by the number of members.
+/// their streams, results of the engine by maintenance's own requests, and news of gossip by the number of members.
 #[derive(Clone)]
 pub struct MaintenanceQueue(mpsc::UnboundedSender<MaintenanceEvent>);
 
@@ -91,7 +80,7 @@ impl MaintenanceQueue {
         let _ = self.0.send(news);
     }
 
-    /// Whether a reply answers one of the keeper's questions.
+    /// Whether a reply answers one of maintenance's questions.
     pub fn is_own(reply: &ReplicaReply) -> bool {
         reply.id & MARK != 0
     }
@@ -106,146 +95,80 @@ pub fn channel() -> (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>
 /// The task.
 pub struct MaintenanceTask {
     maintenance: Maintenance,
-    coordinator: Arc<Coordinator>,
+    node: Arc<LocalNode>,
     membership: Arc<Membership>,
     network: Arc<Network>,
     events: MaintenanceQueue,
     inbox: mpsc::UnboundedReceiver<MaintenanceEvent>,
     status: Arc<ArcSwap<MaintenanceStatus>>,
-    line: watch::Sender<Line>,
-    /// The incarnations under which this node creates versions: that of its disk, and the temporary one.
-    names: (u64, u64),
+    verdict: watch::Sender<Verdict>,
+    start: Start,
     /// Questions of peers that are not answered yet.
     places: HashMap<u64, (u64, OwnedPermit<ReplicaReply>)>,
     next_place: u64,
-    /// This node's own questions, by number: the peer, and the time.
-    asked: HashMap<u64, (NodeId, u64)>,
-    /// Questions that could not be sent because there is no link. They count as lost at the end of the step.
-    unsent: Vec<u64>,
+    calls: OpenCalls,
     changes: HashMap<u64, oneshot::Sender<Result<u64, ChangeError>>>,
-    looks: HashMap<u64, Looking>,
+    quorum_reads: HashMap<u64, QuorumReadSender>,
     next_change: u64,
-    next_sample_us: u64,
-    /// When the keeper last got the time.
+    sampler: Sampler,
+    /// When maintenance last got the time.
     told_us: u64,
 }
 
-/// The parameters of a keeper.
-pub struct Start {
-    /// The incarnation of this node's disk.
-    pub incarnation: u64,
-    /// The ring configuration that the node's configuration describes.
-    pub first: RingConfig,
-    /// The limits for background work.
-    pub background: BackgroundConfig,
-    /// The shortest time between two tombstone collections, in microseconds. 0: never.
-    pub collect_every_us: u64,
-    /// Identifies this start of the disk.
-    pub started: Started,
-    /// Whether the incarnation begins with this start.
-    pub born: bool,
-    /// Whether the disk is empty.
-    pub empty: bool,
-}
-
-/// What rollback detection has found about this node's disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Line {
-    /// Nothing yet: it is still asking the other members.
-    Asked,
-    /// The disk is no old copy, as far as the members that answer remember.
-    Known,
-    /// The disk is an old copy of itself.
-    Superseded(Superseded),
-    /// The disk is older than the last barrier, and has to be emptied.
-    Outlived,
-}
-
-/// Creates a keeper from the state on the disk.
+/// Creates maintenance from the state on the disk.
 ///
 /// # Errors
 /// The state can't be used.
-pub fn open(coordinator: &Coordinator, start: &Start) -> anyhow::Result<Maintenance> {
-    let (kept, [starts, clear, lots]) = store::kept(coordinator, &start.first)?;
-    let shape = coordinator.store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
-    let comparison = ComparisonSettings::new(dynamo_storage::key::tree_hash, shape);
-    let answering =
-        AnsweringSettings { exchange: comparison.exchange, jobs_max: 256, jobs_per_peer_max: 64, bytes_max: 2 << 20 };
-    let background = &start.background;
-    let settings = Settings {
-        comparison,
-        answering,
-        jobs_max: 8,
-        jobs_per_peer_max: 4,
-        schedule: ScheduleSettings {
-            interval_us: background.compare_ms * 1000,
-            parallel: 4,
-            reply_timeout_us: LOST_US,
-            backoff_min_us: 500_000,
-            backoff_max_us: 60_000_000,
-        },
-        slices: SliceSettings {
-            p99_target_us: background.p99_target_ms * 1000,
-            bearable_percent: background.p99_bearable_percent as u32,
-            window_us: 500_000,
-            rate_min_bytes_per_s: background.rate_min_bytes_per_s,
-            rate_max_bytes_per_s: background.rate_max_bytes_per_s.max(background.rate_min_bytes_per_s),
-            increase_bytes_per_s: 1 << 20,
-            decrease_to_percent: 50,
-            busy_permille_max: 1000,
-            burst_bytes: 2 << 20,
-            weights: [4, 4, 2, 1, 1],
-        },
-        forget_max: 64,
-        ask_us: 200_000,
-        ask_sealed_us: 20_000,
-        collect_every_us: start.collect_every_us,
+pub fn open(node: &LocalNode, config: &Config, first: &RingConfig, start: &Start) -> anyhow::Result<Maintenance> {
+    let (store, background) = (&node.store, &config.background);
+    let disk = OnDisk::read(first, |read| store.read_now(read), |partition| store.fence(partition))
+        .context("the ring configuration on this disk can't be read")?;
+    let limits = Limits {
+        rate_min_bytes_per_s: background.rate_min_bytes_per_s,
+        rate_max_bytes_per_s: background.rate_max_bytes_per_s,
+        p99_target_ms: background.p99_target_ms,
+        p99_bearable_percent: background.p99_bearable_percent as u32,
+        compare_ms: background.compare_ms,
     };
-    let me = coordinator.cluster.me;
-    let now = coordinator.clock.now_us();
-    let mut maintenance = Maintenance::new(me, start.incarnation, &start.first, &kept, settings, (now, rand::random()))
-        .map_err(|error| anyhow::anyhow!(error))?;
-    let (starts, clear, lots) = (starts.as_ref(), clear.as_ref(), lots.as_ref());
-    let found = Found { born: start.born, empty: start.empty, starts, clear, lots };
-    let started = maintenance.started(start.started, found, now);
-    started.map_err(|error| anyhow::anyhow!(error))?;
-    Ok(maintenance)
+    let shape = store.with_tree(dynamo_ring::Partition(0), dynamo_merkle::Tree::shape);
+    let settings = Settings::new(shape, limits, config.tombstones.collect_every_s * 1_000_000);
+    let time = (node.clock.now_us(), rand::random());
+    disk.open(node.cluster.me, first, start, settings, time).map_err(anyhow::Error::msg)
 }
 
 impl MaintenanceTask {
-    /// The task around a keeper.
+    /// The task around maintenance.
     pub fn new(
         maintenance: Maintenance,
-        coordinator: Arc<Coordinator>,
+        node: Arc<LocalNode>,
         membership: Arc<Membership>,
         network: Arc<Network>,
         (events, inbox): (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>),
-        names: (u64, u64),
+        start: Start,
     ) -> Self {
         let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
-        coordinator.cluster.set_whole(Arc::new(maintenance.whole().to_vec()));
-        coordinator.cluster.set_in_doubt(maintenance.in_doubt());
+        node.cluster.set_complete(Arc::new(maintenance.complete().to_vec()));
+        node.cluster.set_quarantined(maintenance.is_quarantined());
         // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
         // one that is done.
-        membership.set_upkeep(maintenance.leftovers() as u32, maintenance.refilling() as u32);
+        membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling() as u32);
         Self {
             maintenance,
-            coordinator,
+            node,
             membership,
             network,
             events,
             inbox,
             status,
-            line: watch::Sender::new(Line::Asked),
-            names,
+            verdict: watch::Sender::new(Verdict::Pending),
+            start,
             places: HashMap::new(),
             next_place: 0,
-            asked: HashMap::new(),
-            unsent: Vec::new(),
+            calls: OpenCalls::default(),
             changes: HashMap::new(),
-            looks: HashMap::new(),
+            quorum_reads: HashMap::new(),
             next_change: 0,
-            next_sample_us: 0,
+            sampler: Sampler::default(),
             told_us: 0,
         }
     }
@@ -256,21 +179,21 @@ impl MaintenanceTask {
     }
 
     /// What rollback detection has found about this node's disk.
-    pub fn line(&self) -> watch::Receiver<Line> {
-        self.line.subscribe()
+    pub fn verdict(&self) -> watch::Receiver<Verdict> {
+        self.verdict.subscribe()
     }
 
     /// Runs until `stop` turns true.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         loop {
-            let pause = if self.maintenance.is_busy() { TICK_BUSY } else { TICK };
-            // The pause counts from the last time that the keeper got the time, not from the last event. Under a
+            let pause = Duration::from_micros(driver::tick_us(&self.maintenance));
+            // The pause counts from the last time that maintenance got the time, not from the last event. Under a
             // steady stream of events, time has to pass as well.
-            let passed = self.coordinator.clock.now_us().saturating_sub(self.told_us);
+            let passed = self.node.clock.now_us().saturating_sub(self.told_us);
             let left = pause.saturating_sub(Duration::from_micros(passed));
             if left.is_zero() {
                 self.on_time();
-                self.told_us = self.coordinator.clock.now_us();
+                self.told_us = self.node.clock.now_us();
                 continue;
             }
             tokio::select! {
@@ -283,39 +206,36 @@ impl MaintenanceTask {
     }
 
     fn on_time(&mut self) {
-        let now = self.coordinator.clock.now_us();
-        let late: Vec<u64> =
-            self.asked.iter().filter(|(_, (_, since))| since + LOST_US < now).map(|(id, _)| *id).collect();
-        for id in late {
+        let now = self.node.clock.now_us();
+        for id in self.calls.late(now) {
             self.answered(id, None);
         }
         let reachable = self.reachable();
-        let needed = self.coordinator.buckets.homes_needed(self.coordinator.cluster.view().ring.n());
-        let durable = self.coordinator.store.counters().synced();
+        let needed = self.node.buckets.homes_needed(self.node.cluster.view().ring().n());
+        let durable = self.node.store.counters().synced();
         self.drive(|maintenance, at, effects| {
             maintenance.on_durable(durable);
             maintenance.on_reachable(reachable, needed, at, effects);
             maintenance.on_time(at, effects);
         });
-        self.coordinator.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
-        if now >= self.next_sample_us {
-            self.next_sample_us = now + SAMPLE_US;
-            match self.coordinator.metrics.foreground(self.maintenance.foreground_watch(), now) {
+        self.node.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
+        if self.sampler.take(now) {
+            match self.node.metrics.foreground(self.maintenance.foreground_watch(), now) {
                 Fared::NotKnown => {}
                 Fared::Silent => self.maintenance.on_foreground(None, now),
                 Fared::P99(us) => self.maintenance.on_foreground(Some(us), now),
             }
             let (slices, stalest) = (self.maintenance.slices(now), self.maintenance.stalest_us(now));
-            self.coordinator.metrics.background(&slices, stalest, self.maintenance.scrubbing());
+            self.node.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
-        self.membership.set_upkeep(status.leftovers as u32, status.refilling as u32);
-        self.coordinator.metrics.keeping(&status);
+        self.membership.set_upkeep(status.surrendered as u32, status.refilling as u32);
+        self.node.metrics.maintenance(&status);
     }
 
     /// The peers whose background stream is open.
     fn reachable(&self) -> BTreeSet<NodeId> {
-        let view = self.coordinator.cluster.view();
+        let view = self.node.cluster.view();
         let open =
             |peer: &&Arc<crate::cluster::Peer>| peer.links.as_ref().is_some_and(|links| links.background.is_open());
         view.peers().iter().filter(open).map(|peer| peer.id).collect()
@@ -332,8 +252,7 @@ impl MaintenanceTask {
                 self.answered(id & !MARK, answer);
             }
             MaintenanceEvent::Lost(peer) => {
-                let lost: Vec<u64> = self.asked.iter().filter(|(_, (to, _))| *to == peer).map(|(id, _)| *id).collect();
-                for id in lost {
+                for id in self.calls.to(peer) {
                     self.answered(id, None);
                 }
             }
@@ -347,7 +266,7 @@ impl MaintenanceTask {
                 tracing::warn!(
                     target: "dynamo_node::keeping",
                     partition = key.first_chunk().map(|two| u16::from_be_bytes(*two)),
-                    "a record is damaged: it is had again from the other homes"
+                    "a record is damaged: the node fetches it from the other homes"
                 );
                 self.drive(|maintenance, _, effects| maintenance.damaged(key, effects));
             }
@@ -370,45 +289,36 @@ impl MaintenanceTask {
     }
 
     fn answered(&mut self, call: u64, answer: Option<Answer>) {
-        if self.asked.remove(&call).is_some() {
+        if self.calls.close(call) {
             self.drive(|maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
     }
 
     fn drive(&mut self, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
-        let coordinator = self.coordinator.clone();
-        let trees = LocalTrees(&coordinator.store);
-        let now = coordinator.clock.now_us();
+        let node = self.node.clone();
+        let trees = LocalTrees(&node.store);
+        let now = node.clock.now_us();
         let mut effects = Effects::new();
         step(&mut self.maintenance, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
-        // Questions that could not be sent count as unanswered. The keeper may react to each with another question.
-        while let Some(call) = self.unsent.pop() {
-            if self.asked.remove(&call).is_some() {
-                let mut effects = Effects::new();
-                let at = Situation { now, random: rand::random(), trees: &trees };
-                self.maintenance.on_answer(call, None, &at, &mut effects);
-                self.carry_out(effects);
-            }
+        // Questions that could not be sent count as unanswered. Maintenance may react to each with another question.
+        while let Some(call) = self.calls.close_unsent() {
+            let mut effects = Effects::new();
+            let at = Situation { now, random: rand::random(), trees: &trees };
+            self.maintenance.on_answer(call, None, &at, &mut effects);
+            self.carry_out(effects);
         }
-        self.look_at_line();
+        self.apply_verdict();
     }
 
-    /// Chooses the incarnation for new versions. The disk's own is used only while it is known that no other disk uses
-    /// it.
-    fn look_at_line(&self) {
-        self.coordinator.cluster.set_in_doubt(self.maintenance.in_doubt());
-        let (life, stand_in) = self.names;
-        self.coordinator.store.set_incarnation(if self.maintenance.mints() { life } else { stand_in });
-        let now = match self.maintenance.superseded() {
-            Some(superseded) => Line::Superseded(*superseded),
-            None if self.maintenance.is_to_be_emptied() => Line::Outlived,
-            None if self.maintenance.is_known() => Line::Known,
-            None => Line::Asked,
-        };
-        let changed = *self.line.borrow() != now;
+    /// Passes what is known about the disk to the request path, the store and the lifecycle.
+    fn apply_verdict(&self) {
+        self.node.cluster.set_quarantined(self.maintenance.is_quarantined());
+        self.node.store.set_incarnation(self.start.minting_incarnation(&self.maintenance));
+        let now = Verdict::of(&self.maintenance);
+        let changed = *self.verdict.borrow() != now;
         if changed {
-            self.line.send_replace(now);
+            self.verdict.send_replace(now);
         }
     }
 
@@ -421,11 +331,11 @@ impl MaintenanceTask {
                         answer(id, place, &said);
                     }
                 }
-                Effect::Store { ticket, what } => Pending::begin(&self.coordinator, &self.events, ticket, what),
+                Effect::Store { ticket, what } => Pending::begin(&self.node, &self.events, ticket, what),
                 Effect::Adopt { version, ring_config } => self.adopt(version, &ring_config),
-                Effect::Whole(whole) => self.coordinator.cluster.set_whole(whole),
-                Effect::Looked { request, result } => {
-                    if let Some(waiting) = self.looks.remove(&request) {
+                Effect::Complete(complete) => self.node.cluster.set_complete(complete),
+                Effect::QuorumRead { request, result } => {
+                    if let Some(waiting) = self.quorum_reads.remove(&request) {
                         let status = self.publish();
                         let _ = waiting.send((result, status));
                     }
@@ -440,14 +350,14 @@ impl MaintenanceTask {
     }
 
     fn ask(&mut self, to: NodeId, call: u64, question: Question) {
-        self.asked.insert(call, (to, self.coordinator.clock.now_us()));
-        let view = self.coordinator.cluster.view();
+        self.calls.open(call, to, self.node.clock.now_us());
+        let view = self.node.cluster.view();
         let keep = KeepQuestion { question: question.encode().into() };
         let request = Some(replica_request::Request::Keep(keep));
-        let request = ReplicaRequest { id: call | MARK, epoch: view.ring.epoch(), request };
+        let request = ReplicaRequest { id: call | MARK, epoch: view.ring().epoch(), request };
         let links = view.peer(to).and_then(|peer| peer.links.as_ref());
         if links.is_none_or(|links| links.of(Class::Background).send(request).is_err()) {
-            self.unsent.push(call);
+            self.calls.not_sent(call);
         }
     }
 
@@ -455,10 +365,17 @@ impl MaintenanceTask {
     fn adopt(&mut self, version: u64, ring_config: &RingConfig) {
         let ring = ring_config.ring().clone();
         let settled = ring_config.change().is_none();
-        tracing::info!(target: "dynamo_node::keeping", version, epoch = ring.epoch(), members = ring.members().len(), settled, "the ring has changed");
-        self.coordinator.cluster.adopt(view(&self.network, &self.membership, ring_config));
+        tracing::info!(
+            target: "dynamo_node::keeping",
+            version,
+            epoch = ring.epoch(),
+            members = ring.members().len(),
+            settled,
+            "the ring has changed"
+        );
+        self.node.cluster.adopt(view(&self.network, &self.membership, ring_config));
         self.membership.ring_changed(ring.epoch(), version);
-        self.coordinator.handoff.ring_changed();
+        self.node.handoff.send(hinted_handoff::Event::RingChanged);
         self.publish();
     }
 
@@ -476,8 +393,7 @@ pub fn view(network: &Network, membership: &Membership, ring_config: &RingConfig
     let joining = ring_config.change().map(|change| change.members.clone()).unwrap_or_default();
     let ids: Vec<NodeId> = ring.members().iter().chain(&joining).map(|member| member.id).collect();
     let peers = network.set(ids, |id| membership.address(id));
-    let view = View::new(ring, peers, network.me()).with_leavers(ring_config.leavers().iter().copied().collect());
-    view.with_floor(ring_config.last_barrier().epoch)
+    View::new(ring_config.clone(), peers, network.me())
 }
 
 fn answer(id: u64, place: OwnedPermit<ReplicaReply>, answer: &Answer) {

@@ -91,7 +91,12 @@ pub fn incoming(
                 // A connection that was reset before it was accepted is no failure of the server.
                 Err(error) if is_of_the_connection(&error) => None,
                 Err(error) => {
-                    tracing::warn!(target: "dynamo_node::connections", %error, port, "a connection can't be accepted; trying again");
+                    tracing::warn!(
+                        target: "dynamo_node::connections",
+                        %error,
+                        port,
+                        "a connection can't be accepted; trying again"
+                    );
                     tokio::time::sleep(RETRY).await;
                     None
                 }
@@ -133,7 +138,7 @@ impl<F: Framed> Door<F> {
     fn new(port: &'static str, tls: Option<Acceptor>, frames: F) -> Self {
         describe_counter!(
             "dynamo_tls_handshakes_failed_total",
-            "Connections that ended before TLS was spoken, by port"
+            "Connections that ended during the TLS handshake, by port"
         );
         let failed = counter!("dynamo_tls_handshakes_failed_total", "port" => port);
         Self { port, tls, frames, failed, told: Mutex::new(None) }
@@ -173,7 +178,7 @@ impl<F: Framed> Door<F> {
         let (call, pending) = Pending::read(connection).await?;
         let admitted = match call.path == F::PATH {
             true => self.frames.admit(&speaker, &call.headers),
-            false => Err(Status::unimplemented(format!("{:?} is nothing that is served in frames here", call.path))),
+            false => Err(Status::unimplemented(format!("{:?} is not served over frames on this port", call.path))),
         };
         match admitted {
             Ok((caller, headers)) => Ok((caller, pending.consent(&headers).await?)),
@@ -189,13 +194,23 @@ impl<F: Framed> Door<F> {
         self.failed.increment(1);
         match why {
             NotIn::Refused(why) if is_time(&self.told) => {
-                tracing::warn!(target: "dynamo_node::connections", port, from, "a connection was refused (this is told now and then): {why}");
+                tracing::warn!(
+                    target: "dynamo_node::connections",
+                    port,
+                    from,
+                    "a connection was refused (not each refusal is logged): {why}"
+                );
             }
             NotIn::Refused(why) => {
                 tracing::debug!(target: "dynamo_node::connections", port, from, "a connection was refused: {why}")
             }
             NotIn::Left(why) => {
-                tracing::debug!(target: "dynamo_node::connections", port, from, "a connection ended before TLS was spoken: {why}")
+                tracing::debug!(
+                    target: "dynamo_node::connections",
+                    port,
+                    from,
+                    "a connection ended during the TLS handshake: {why}"
+                )
             }
         }
     }

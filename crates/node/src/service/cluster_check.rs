@@ -12,10 +12,11 @@ use axum::{
     middleware::{Next, from_fn_with_state},
     response::Response,
 };
+use dynamo_request::Refused;
 use dynamo_wire::{CLUSTER_METADATA, v1::ErrorCode};
 use tonic::{Status, service::Routes};
 
-use crate::coordinator::reply::{Refused, status};
+use crate::requests::reply::status;
 
 /// Adds the check to these calls.
 pub fn checked(routes: Routes, cluster: &str) -> Routes {
@@ -39,7 +40,8 @@ pub fn check(cluster: &str, headers: &HeaderMap) -> Result<(), Status> {
     };
     let wanted = String::from_utf8_lossy(wanted.as_bytes());
     let message = format!(
-        "this node belongs to cluster {cluster:?}, and the client looks for cluster {wanted:?}: nothing was read or written; give the address of a node of {wanted:?}, or restart the client to use {cluster:?}"
+        "this node belongs to cluster {cluster:?}, and the client looks for cluster {wanted:?}: nothing was read or \
+         written; give the address of a node of {wanted:?}, or restart the client to use {cluster:?}"
     );
     Err(status(Refused::new(ErrorCode::OtherCluster, message)))
 }

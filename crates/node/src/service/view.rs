@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_keeping::{edits::Known, view};
+use dynamo_maintenance::admin::{edits::Known, view};
 use dynamo_ring::{NodeId, Ring};
 use dynamo_wire::v1::{GoneLife, PreferenceList, Replacement, ViewChange, ViewNode, ViewResponse};
 
@@ -78,7 +78,7 @@ impl View<'_> {
             incarnation: info.incarnation,
             state: state_name(state, info.phase).to_owned(),
             refilling: info.refilling,
-            leftovers: info.leftovers,
+            leftovers: info.surrendered,
             hints: info.load.hints_held,
             keys: info.load.keys,
             disk: disk_name(info.disk).to_owned(),

@@ -107,19 +107,13 @@ const COUNTERS: &[(&str, &str)] = &[
     ),
     ("dynamo_hints_delivered_total", "Hints that reached their home"),
     ("dynamo_writes_forwarded_total", "Writes sent on to a home replica"),
-    ("dynamo_records_in_memory_found_total", "Records that were looked for in memory and found"),
-    (
-        "dynamo_records_in_memory_missed_total",
-        "Records that were looked for in memory in vain, so that the engine was asked",
-    ),
+    ("dynamo_records_in_memory_found_total", "Hits of the record cache"),
+    ("dynamo_records_in_memory_missed_total", "Misses of the record cache"),
     ("dynamo_engine_errors_total", "Engine operations that failed"),
     ("dynamo_requests_tried_again_total", "Requests begun again because the ring changed under them"),
     ("dynamo_corrupt_records_total", "Damaged records that a read or the scrubber has found since the start"),
-    ("dynamo_tombstones_collected_total", "Tombstones removed here since the start, on proof"),
-    (
-        "dynamo_actors_pruned_total",
-        "Records from which actors without a version were removed here since the start, on proof",
-    ),
+    ("dynamo_tombstones_collected_total", "Tombstones collected here since the start"),
+    ("dynamo_actors_pruned_total", "Records from which actors without a version were removed here since the start"),
     ("dynamo_collect_rounds_total", "Rounds of tombstone collection that this node led and that removed something"),
     ("dynamo_collect_rounds_given_up_total", "Rounds of tombstone collection that this node led and gave up"),
     ("dynamo_background_bytes_total", "Bytes that background work was allowed to move, by class"),
@@ -139,7 +133,7 @@ const GAUGES: &[(&str, &str)] = &[
         "dynamo_collect_waiting_for",
         "Nodes that tombstone collection waits for: they do not answer, hold hints, or left and still hold something",
     ),
-    ("dynamo_ring_epoch", "Epoch of the ring that this node goes by"),
+    ("dynamo_ring_epoch", "Epoch of the ring that this node uses"),
     ("dynamo_ring_changing", "1 while a change of the ring is under way"),
     (
         "dynamo_ring_votes",
@@ -154,14 +148,14 @@ const GAUGES: &[(&str, &str)] = &[
         "dynamo_refilling_partitions",
         "Partitions that are being filled from the other replicas after this node's disk was emptied",
     ),
-    ("dynamo_background_rate_bytes_per_second", "What background work may move at present"),
+    ("dynamo_background_rate_bytes_per_second", "Bytes a second that background work may move"),
     (
         "dynamo_background_foreground_p99_seconds",
         "The foreground's 99th percentile as the controller of background work saw it last",
     ),
     (
         "dynamo_background_target_p99_seconds",
-        "What that is to stay below: a little above what it is while background work rests",
+        "Target for the foreground's 99th percentile: a little above its value without background work",
     ),
     (
         "dynamo_anti_entropy_stalest_seconds",
@@ -271,11 +265,11 @@ impl NodeMetrics {
     }
 
     /// Updates the metrics of the ring and of tombstone collection.
-    pub fn keeping(&self, status: &crate::maintenance::MaintenanceStatus) {
+    pub fn maintenance(&self, status: &crate::maintenance::MaintenanceStatus) {
         self.ring_epoch.set(status.ring_config.ring().epoch() as f64);
         self.ring_changing.set(if status.ring_config.change().is_some() { 1.0 } else { 0.0 });
         self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
-        self.leftovers.set(status.leftovers as f64);
+        self.leftovers.set(status.surrendered as f64);
         self.refilling.set(status.refilling as f64);
         let figures = &status.collecting.figures;
         self.collected.set(figures.collected);

@@ -1,4 +1,5 @@
-//! The node's TLS credentials. They are loaded from files, and loaded again when the files change (docs/SECURITY.md).
+//! The node's TLS credentials. They are loaded from files, and loaded again when the files change
+//! (docs/operating/SECURITY.md).
 //!
 //! An open connection keeps the credentials with which it was opened. New connections, in both directions, use those
 //! that were loaded last. So no restart is needed for a new certificate, authority or token. If changed files can't be
@@ -21,20 +22,19 @@ use anyhow::{Context, anyhow};
 use arc_swap::ArcSwap;
 use dynamo_ring::NodeId;
 use dynamo_tls::{ClientConfig, Connector, Dial, Files, Material, Name, Role, ServerConfig, Tokens, client, server};
+pub use gate::{allowed, gated};
 use parking_lot::Mutex;
+pub use rights::{Grant, Right};
+pub use signer::Signer;
+pub use speaker::{Acceptor, NotIn, Speaker};
+pub use stream::Socket;
 use tokio::sync::watch::Receiver;
+pub use watch::watch;
 
 use crate::{
     config::{ClientAuth, Config, TlsConfig, TlsMode},
     system::clock::Clock,
 };
-
-pub use gate::{allowed, gated};
-pub use rights::{Grant, Right};
-pub use signer::Signer;
-pub use speaker::{Acceptor, NotIn, Speaker};
-pub use stream::Socket;
-pub use watch::watch;
 
 /// The loaded credentials, and the files that they come from.
 pub struct NodeTls {
@@ -107,7 +107,7 @@ pub async fn open(
     stop: &mut Receiver<bool>,
 ) -> anyhow::Result<Option<(Arc<NodeTls>, Option<Signer>)>> {
     if config.tls.mode != Some(TlsMode::Tls) {
-        tracing::warn!("TLS is off: whoever reaches this node's ports reads and writes all data (tls.mode)");
+        tracing::warn!("TLS is off: any client that reaches this node's ports can read and write all data (tls.mode)");
         return Ok(None);
     }
     let signer = Signer::of(config)?;
@@ -116,7 +116,8 @@ pub async fn open(
         Some(signer) => {
             tokio::select! {
                 signed = signer.until_signed() => signed?,
-                _ = stop.wait_for(|stop| *stop) => return Err(anyhow!("told to stop before the certificate was signed")),
+                _ = stop.wait_for(|stop| *stop) => return Err(anyhow!("told to stop before the certificate was \
+                    signed")),
             }
             signer.files()
         }
@@ -134,7 +135,7 @@ fn configured(tls: &TlsConfig) -> Files {
 impl NodeTls {
     fn open(config: &Config, files: Files) -> anyhow::Result<Arc<Self>> {
         let (cluster, me) = (config.cluster.name.clone(), config.node.name.clone());
-        let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be spoken: {why}"))?;
+        let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
         let held = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
         let (loaded, tokens) = (ArcSwap::from_pointee(loaded), ArcSwap::from_pointee(held));
         let troubles = Mutex::default();
@@ -181,7 +182,7 @@ impl NodeTls {
             until_s = report.until_s,
             signed_by = report.signed_by,
             trusted = ?report.trusted,
-            "loaded this node's certificate and whom it trusts"
+            "loaded this node's certificate and its trusted authorities"
         );
     }
 
@@ -222,7 +223,9 @@ impl NodeTls {
             let shown: Vec<String> = names.iter().map(Name::to_string).collect();
             let wanted = whom.map_or_else(|| "a node".to_owned(), |whom| format!("node {whom}"));
             Err(format!(
-                "who answers there shows a certificate for {shown:?}, not one for {wanted} of cluster {cluster:?}: nothing was exchanged; has another node its address, or a certificate of another node?"
+                "the peer at this address shows a certificate for {shown:?}, not one for {wanted} of cluster \
+                 {cluster:?}: nothing was exchanged; check whether another node has taken the address, or the peer has \
+                 the wrong certificate"
             ))
         };
         Connector::new(move || Ok(tls.loaded.load().links.clone()), Dial::Node(Arc::new(check)))
@@ -237,7 +240,8 @@ fn made_of(material: Material, settings: &TlsConfig, cluster: &str, me: &str) ->
     if !material.names.iter().any(|name| name.is_node(cluster, |name| name == me)) {
         let shown: Vec<String> = material.names.iter().map(Name::to_string).collect();
         return Err(format!(
-            "the certificate is for {shown:?}, and this is node {me:?} of cluster {cluster:?}: it needs the URI {} among its names",
+            "the certificate is for {shown:?}, and this is node {me:?} of cluster {cluster:?}: it needs the URI {} \
+             among its names",
             Name::new(cluster, Role::Node, me)
         ));
     }
@@ -289,4 +293,5 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
     Ok(Held { files, number: 0 })
 }
 
-const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, or one of these with a dot and whose tokens they are";
+const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, optionally followed by a dot \
+    and the tokens' owner";

@@ -123,7 +123,7 @@ impl Signer {
 
     /// Renews the certificate when it is time, until `stop` turns true. A new one is loaded at once.
     pub async fn run(self, tls: Arc<NodeTls>, mut stop: watch::Receiver<bool>) {
-        describe_counter!("dynamo_tls_renewals_total", "Certificates that were asked for, by whether they came");
+        describe_counter!("dynamo_tls_renewals_total", "Certificate requests, by outcome");
         let (mut lot, mut pause) = (rand::random(), Duration::ZERO);
         loop {
             let wait = match self.due_in_s(&tls, lot) {
@@ -146,7 +146,10 @@ impl Signer {
                 }
                 Err(error) => {
                     counter!("dynamo_tls_renewals_total", "outcome" => "failed").increment(1);
-                    tracing::warn!(signer = %self.url, "the certificate could not be renewed, and is good until it expires: {error:#}");
+                    tracing::warn!(
+                        signer = %self.url,
+                        "the certificate could not be renewed, and is good until it expires: {error:#}"
+                    );
                     tls.note(Trouble::Renewal, &format!("the certificate could not be renewed: {error:#}"));
                 }
             }
@@ -235,13 +238,15 @@ impl Signer {
         let new = self.dir.join(NEW_FILE);
         let failed = || new.display().to_string();
         write(&self.dir, &new, &format!("{key}{chain}")).with_context(failed)?;
-        let material = Material::load(&self.files_at(NEW_FILE)).context("what the signer gave can't be used")?;
+        let material =
+            Material::load(&self.files_at(NEW_FILE)).context("the certificate from the signer can't be used")?;
         if !self.is_mine(&material) {
             return Err(anyhow!("the signer gave a certificate for {:?}, not for {}", material.names, self.name));
         }
         if let Some(why) = wrong_at(&material, now_s()) {
             return Err(anyhow!(
-                "what the signer gave can't be used now: {why}; a signer dates certificates back by some minutes, for clocks that differ"
+                "the certificate from the signer can't be used now: {why}; a signer dates certificates back by some \
+                 minutes, for clocks that differ"
             ));
         }
         if material.signed_by.is_empty() {

@@ -35,7 +35,8 @@ impl Speaker {
         }
         let shown: Vec<String> = names.iter().map(Name::to_string).collect();
         Err(Status::failed_precondition(format!(
-            "the caller says that it is node {says} of cluster {cluster:?}, and shows a certificate for {shown:?}: nothing was exchanged; give each node a certificate of its own name"
+            "the caller says that it is node {says} of cluster {cluster:?}, and shows a certificate for {shown:?}: \
+             nothing was exchanged; give each node a certificate of its own name"
         )))
     }
 }
@@ -95,7 +96,7 @@ impl Acceptor {
         let cluster = &self.tls.cluster;
         if self.peers && !names.iter().any(|name| name.is_node(cluster, |_| true)) {
             let shown: Vec<String> = names.iter().map(Name::to_string).collect();
-            let why = format!("a certificate for {shown:?} is none of a node of cluster {cluster:?}");
+            let why = format!("a certificate for {shown:?} does not belong to a node of cluster {cluster:?}");
             return Err(NotIn::Refused(why));
         }
         Ok((Socket::Tls(Box::new(stream.into())), Speaker { names: Some(names) }))

@@ -9,8 +9,8 @@ pub enum Dropped {
     Mended,
     /// An object has changed since it was observed.
     Stale(String),
-    /// The turn that the action belongs to is over.
-    TurnIsOver,
+    /// The disruption slot that the action belongs to is over.
+    SlotIsOver,
     /// The plan or the write took too long, so the observations are too old to act on.
     Late,
     /// Objects that the pods refer to are missing.
@@ -22,9 +22,9 @@ pub enum Dropped {
 impl fmt::Display for Dropped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Dropped::Mended => f.write_str("something was set right first"),
+            Dropped::Mended => f.write_str("an edit was undone first"),
             Dropped::Stale(what) => write!(f, "{what}: looking again"),
-            Dropped::TurnIsOver => f.write_str("its turn is over"),
+            Dropped::SlotIsOver => f.write_str("its turn is over"),
             Dropped::Late => f.write_str("it took too long: looking again"),
             Dropped::NotRendered => f.write_str("what the pods refer to is not all there"),
             Dropped::Deleted => f.write_str("the resource is being deleted"),
@@ -40,7 +40,8 @@ pub enum ActError {
     Forbidden(String),
     /// An object that does not belong to this cluster has a name that the cluster needs.
     #[error(
-        "{kind} {name} is there and belongs to somebody else: nothing was changed; rename or delete it, or give this cluster another name"
+        "{kind} {name} is there and belongs to somebody else: nothing was changed; rename or delete it, or give this \
+         cluster another name"
     )]
     NotOurs {
         /// The object's kind.
@@ -155,7 +156,7 @@ pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &k
     // The object is missing, exists already, or has changed: the observation is out of date.
     let stale = status.is_conflict() || status.is_already_exists() || status.is_not_found();
     if stale {
-        return Dropped::Stale(format!("{resource} {name} is another by now ({})", status.message)).into();
+        return Dropped::Stale(format!("{resource} {name} has changed ({})", status.message)).into();
     }
     if let Some(right) = right_that_lacks(error) {
         return ActError::Forbidden(right.to_owned()).into();
@@ -186,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_right_that_lacks_is_told_from_a_quota_that_is_used_up() {
-        let rbac = "pods \"a\" is forbidden: User \"x\" cannot patch resource \"pods\" in API group \"\" in the namespace \"n\"";
+        let rbac = "pods \"a\" is forbidden: User \"x\" cannot patch resource \"pods\" in API group \"\" in the \
+            namespace \"n\"";
         let Failure::Error(ActError::Forbidden(told)) = of(403, "Forbidden", rbac) else { panic!("no right") };
         assert_eq!(told, rbac);
         let quota = of(403, "Forbidden", "pods \"a\" is forbidden: exceeded quota: q");

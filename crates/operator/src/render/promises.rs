@@ -24,7 +24,8 @@ fn everything() -> Vec<(&'static str, Sample)> {
     let longest = Sample::named(
         &"n".repeat(63),
         &"c".repeat(28),
-        json!({"zones": [{"name": "z".repeat(23)}], "replicas": 1000, "replication": {"factor": 16}, "partitions": 65536,
+        json!({"zones": [{"name": "z".repeat(23)}], "replicas": 1000, "replication": {"factor": 16},
+               "partitions": 65536,
             "serviceMonitor": true, "tls": {"clientAuth": "Certificate"}}),
     );
     samples::all().into_iter().chain([("longest", longest)]).collect()
@@ -336,7 +337,7 @@ fn kubernetes_puts_nothing_into_what_people_write() {
     assert_eq!(advertised["value"], "$(POD_NAME).$$(HOME).a:7400");
 }
 
-/// docs/OPERATIONS.md says to do this when the operator has moved.
+/// docs/operating/INSTALL.md says to do this when the operator has moved.
 #[test]
 fn nodes_learn_where_the_signer_is_by_a_restart_that_is_asked_for() {
     let configured = |spec: Value, signer: &str| {

@@ -1,4 +1,4 @@
-//! What a keeper asks its driver to do, and what the driver reports when that is done.
+//! What maintenance asks its driver to do, and what the driver reports when that is done.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,14 +10,14 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_transfer::{Record, Stored};
 
 use crate::{
-    collect::Item,
     message::{Answer, Question},
+    tombstones::Item,
 };
 
 /// What the driver has to do.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Keeper::on_answer), once.
+    /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Maintenance::on_answer), once.
     Ask {
         /// The node.
         to: NodeId,
@@ -26,15 +26,15 @@ pub enum Effect {
         /// The question.
         question: Question,
     },
-    /// Answer a question that [`Maintenance::on_question`](crate::Keeper::on_question) was given.
+    /// Answer a question that [`Maintenance::on_question`](crate::Maintenance::on_question) was given.
     Answer {
         /// The driver's name for the question.
         call: u64,
         /// The answer.
         answer: Answer,
     },
-    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Keeper::on_stored), once. Apply
-    /// changes in the order in which they are given.
+    /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once.
+    /// Apply changes in the order in which they are given.
     Store {
         /// The number of this operation.
         ticket: u64,
@@ -50,7 +50,7 @@ pub enum Effect {
     },
     /// By partition: whether this node is complete, which means that it has everything that it acknowledged in any
     /// incarnation. It refuses strict reads of the other partitions.
-    Whole(Arc<Vec<bool>>),
+    Complete(Arc<Vec<bool>>),
     /// The result of an administrator's request.
     Done {
         /// The request's number.
@@ -59,7 +59,7 @@ pub enum Effect {
         result: Result<u64, ChangeError>,
     },
     /// The result of a quorum read of the register.
-    Looked {
+    QuorumRead {
         /// The request's number.
         request: u64,
         /// The version by which this node goes, which was the newest at some moment since the request. Or a sentence
@@ -71,10 +71,10 @@ pub enum Effect {
 /// A list of effects, in order.
 pub type Effects = Vec<Effect>;
 
-/// What a keeper asks of the store.
+/// What maintenance asks of the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreAsk {
-    /// Store a value under a name of the keeper's own, durably.
+    /// Store a value under a name of maintenance's own, durably.
     Put {
         /// The name.
         key: &'static str,
@@ -271,11 +271,13 @@ impl std::fmt::Display for ChangeError {
         match self {
             Self::Outdated { version } => write!(
                 f,
-                "the ring has changed since (the register has version {version}): nothing was changed; plan again and look at the new plan"
+                "the ring has changed since (the register has version {version}): nothing was changed; plan again and \
+                 look at the new plan"
             ),
             Self::NoMajority(what) => write!(f, "{what}; reads and writes go on meanwhile"),
             Self::Unknown => f.write_str(
-                "too few members answered in time: the change may have begun or not; look at `dynamo ring status` before you try again",
+                "too few members answered in time: the change may have begun or not; look at `dynamo ring status` \
+                 before you try again",
             ),
             Self::Refused(what) => f.write_str(what),
             Self::Unable(what) => write!(f, "{what}: nothing was changed"),

@@ -1,5 +1,5 @@
 //! The simulator: runs whole clusters in one thread under virtual time, with a simulated network and simulated disks.
-//! It checks what clients saw. docs/SIMULATOR.md describes its use.
+//! It checks what clients saw. docs/internals/SIMULATOR.md describes its use.
 //!
 //! It drives the same protocol crates as `dynamo-node`. The same seed gives the same run, byte for byte: no part of a
 //! run depends on a real clock, a thread, or the order of a hash map.
@@ -7,7 +7,7 @@
 //! - A [`Scenario`] makes a [`Plan`] from a seed, and [`run`] carries it out.
 //! - [`fault`] lists what can go wrong.
 //! - `crates/testing/history` and `check/` have the rules that must hold.
-//! - `node/` is the simulated node. It does what `crates/node/src` does in a real one.
+//! - `node/` is the simulated node. It gives the protocol crates a queue, a network and a disk.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -35,9 +35,8 @@ pub mod tending;
 mod trace;
 mod world;
 
-use dynamo_history as history;
-
 pub use campaign::{Campaign, Failure, Tally};
+use dynamo_history as history;
 pub use history::Violation;
 pub use plan::Plan;
 pub use run::{Report, Telling, Variant, run};

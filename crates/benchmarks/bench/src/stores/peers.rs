@@ -137,7 +137,10 @@ impl Cluster {
     pub fn find(peer: Peer) -> Result<Self> {
         let (name, _) = peer.label();
         let folder = env::var_os(VARIABLE).with_context(|| {
-            format!("no {name} can be started: {VARIABLE} is not set. Set it to docs/bench/peers; without --peers ours is measured alone")
+            format!(
+                "no {name} can be started: {VARIABLE} is not set. Set it to docs/bench/peers; without --peers ours \
+                is measured alone"
+            )
         })?;
         Self::of(peer, PathBuf::from(folder))
     }

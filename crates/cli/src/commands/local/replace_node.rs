@@ -23,15 +23,16 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo local replace-node node-2
 
-As when a machine is lost with its disk, and another takes its name. The directory that the node had is kept under another \
-name. The others have to be up and full. If the command is interrupted, the same command goes on where it was.";
+This simulates a machine that is lost with its disk and replaced under the same name. The directory that the node had \
+is kept under another name. The other nodes have to be up and have all their data. If the command is interrupted, the \
+same command goes on where it was.";
 
 /// How long to wait until the other nodes have heard that the node is complete.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
 const BAR: &str = "{spinner} {prefix}\n  [{bar:40}] {pos} of {len} partitions";
 
-/// Has a node of the running cluster begin anew with an empty disk
+/// Restarts a node of the running cluster with an empty disk
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -74,7 +75,8 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
     let is_member = ring.members.iter().any(|node| node.name == id);
     if is_member && (ring.replicas == 1 || ring.members.len() == 1) {
         return refuse(format!(
-            "no other node has what {id} has (N is {}, and the ring has {}), so there is nothing to fill it from. To begin \
+            "no other node has what {id} has (N is {}, and the ring has {}), so there is nothing to fill it from. To \
+             begin \
              with no data at all, stop the cluster and use another --dir",
             ring.replicas,
             counted(ring.members.len() as u32, "node"),
@@ -103,7 +105,8 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
     if progress.refilling > 0 {
         let (dynamo, dir) = (called::program(), layout.to_copy());
         return refuse(format!(
-            "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not end \
+            "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not \
+             end \
              because {id} is missing, take it out with `{dynamo} node remove {id}` and \
              `{dynamo} local remove-node {id} --dir {dir}`, and add another"
         ));
@@ -134,7 +137,8 @@ async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failu
     if seen?.is_none() {
         let (dynamo, dir) = (called::program(), layout.to_copy());
         dynamo_output::errln!(
-            "\nStopped waiting. It is filled all the same; go on waiting with\n  {dynamo} local replace-node {id} --dir {dir}"
+            "\nStopped waiting. The node is still being filled. To wait again, run\n  {dynamo} local replace-node {id} \
+             --dir {dir}"
         );
         return Err(Failure::Silent(crate::failure::Exit::Unavailable));
     }

@@ -1,14 +1,15 @@
 //! Answers an operator's calls, as `node/src/service/{ring,view}.rs` do in a real node. The answers come from
-//! `keeping`.
+//! `dynamo_maintenance::admin`.
 
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{Disk, PeerState, Phase};
-use dynamo_keeping::{
+use dynamo_maintenance::admin::{
     edits::{self, Edit, EditError, Edits, Known, Next},
     receipt::Receipt,
     view::View,
 };
+use dynamo_maintenance::driver::WATCH_US;
 use dynamo_operator_planner::{ChangeView, NodeView, ReceiptView, RingView};
 use dynamo_ring::NodeId;
 
@@ -20,14 +21,12 @@ use crate::{
 
 /// A small number of tokens at once, so that a change has several steps.
 const TOKENS_AT_ONCE: usize = 3;
-/// How long the nodes in a step are asked for their progress after an operator has read the ring, microseconds.
-const WATCH_US: u64 = 5_000_000;
 
 impl Node {
     /// Asks for a change of the ring for an operator. The kernel gets the result.
     pub fn operator_changes(&mut self, request: u64, change: &Change, kernel: &mut Kernel) {
         let (version, ring_config) =
-            (self.keeping.maintenance.version(), self.keeping.maintenance.ring_config().clone());
+            (self.maintenance.machine.version(), self.maintenance.machine.ring_config().clone());
         let next = match change {
             Change::Cancel { id } => edits::cancelled(&ring_config, *id).map(|(ring_config, _)| Some(ring_config)),
             Change::Edits { version: planned, .. } if *planned != version => {
@@ -40,7 +39,7 @@ impl Node {
                     known: &known,
                     allow_fewer: *fewer_zones,
                     accept_loss: false,
-                    needed: self.sources(),
+                    needed: self.needed(),
                     tokens_at_once: TOKENS_AT_ONCE,
                     mismatch: |_, _| None,
                 };
@@ -67,8 +66,8 @@ impl Node {
 
     /// Tells an operator the ring, after a quorum read has shown whether it is the newest.
     pub fn operator_looks(&mut self, request: u64, kernel: &mut Kernel) {
-        self.keeping.maintenance.watch(kernel.clock_us() + WATCH_US);
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.look(request, at, effects));
+        self.maintenance.machine.watch(kernel.clock_us() + WATCH_US);
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.quorum_read(request, at, effects));
     }
 
     /// The quorum read has ended.
@@ -81,7 +80,7 @@ impl Node {
     /// What this node still has to hand over.
     pub fn receipt(&self) -> Option<ReceiptView> {
         let known = self.known_nodes().into_iter().find(|known| known.info.id == self.id())?;
-        let receipt = Receipt::of(self.keeping.maintenance.ring_config(), self.keeping.maintenance.version(), &known);
+        let receipt = Receipt::of(self.maintenance.machine.ring_config(), self.maintenance.machine.version(), &known);
         let (complete, incarnation) = (receipt.is_complete(), receipt.incarnation);
         Some(ReceiptView { complete, incarnation, missing: receipt.missing })
     }
@@ -105,7 +104,7 @@ impl Node {
     }
 
     fn ring_view(&self, confirmed: bool, shape: &Shape) -> RingView {
-        let maintenance = &self.keeping.maintenance;
+        let maintenance = &self.maintenance.machine;
         let (ring_config, known) = (maintenance.ring_config(), self.known_nodes());
         let view = View { version: maintenance.version(), ring_config, known: &known };
         let pod = |id: NodeId| shape.pod(index_of(id));
@@ -149,26 +148,9 @@ impl Node {
                 .map(pod)
                 .collect(),
             nodes,
-            quorum: self.largest_quorum() as u32,
-            sources: self.sources() as u32,
+            quorum: self.buckets.quorum(self.view.ring().n(), self.gossip.knows_buckets()) as u32,
+            sources: self.needed() as u32,
         }
-    }
-
-    /// max(R, N - R + 1) for the bucket that needs most. N while this node may not know all buckets.
-    fn sources(&self) -> usize {
-        if self.knows_buckets() { self.needed() } else { usize::from(self.view.ring().n()) }
-    }
-
-    fn largest_quorum(&self) -> usize {
-        let n = self.view.ring().n();
-        if !self.knows_buckets() {
-            return n.into();
-        }
-        self.shape.buckets.iter().map(|bucket| bucket.r.max(bucket.w)).fold(n / 2 + 1, u8::max).into()
-    }
-
-    fn knows_buckets(&self) -> bool {
-        self.buckets.iter().all(|known| *known)
     }
 }
 

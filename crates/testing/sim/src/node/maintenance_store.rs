@@ -1,7 +1,7 @@
-//! Carries out what maintenance (`Maintenance`) asks of the store, as `node/src/keeping/store.rs` does in a real node.
+//! Carries out what maintenance asks of the store, as `node/src/maintenance/store.rs` does in a real node.
 
-use dynamo_keeping::{Asked, Task};
-use dynamo_maintenance::{StoreAsk, StoreDone, collect::Item, registry};
+use dynamo_maintenance::store::{Asked, Task};
+use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 use dynamo_storage::{Outcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;
@@ -18,11 +18,12 @@ impl Node {
     /// Lets the store do it. Maintenance gets the result.
     pub(super) fn maintenance_stores(&mut self, ticket: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
         self.tell_of(&mut ask, kernel);
-        let (task, asked) = match Task::begin(ask, |bucket| self.mode_of(bucket)) {
+        let (_, tombstones, _) = self.store.load();
+        let (task, asked) = match Task::begin(ask, tombstones, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
             Err(done) => return self.maintenance_stored(ticket, done, kernel),
         };
-        self.keeping.tasks.insert(ticket, task);
+        self.maintenance.tasks.insert(ticket, task);
         for asked in asked {
             match asked {
                 Asked::Op(op) => self.submit(op, Done::Maintenance { ticket }, kernel),
@@ -34,7 +35,7 @@ impl Node {
     fn tell_of(&mut self, ask: &mut StoreAsk, kernel: &mut Kernel) {
         match ask {
             // The value begins with the attested incarnation, if there is one.
-            StoreAsk::Put { key: registry::LIVES_KEY, value } if value.iter().take(8).any(|byte| *byte != 0) => {
+            StoreAsk::Put { key: registry::INCARNATIONS_KEY, value } if value.iter().take(8).any(|byte| *byte != 0) => {
                 cover!("ring.life_attested");
             }
             StoreAsk::Put { key: dynamo_maintenance::CLEAR_KEY, .. } => self.note_clear(kernel),
@@ -43,16 +44,16 @@ impl Node {
                 cover!("ring.fenced");
                 kernel.seals.sealed(*epoch, kernel.now);
                 // The first fence of an epoch is the seal. Later ones are raised after the epoch switch.
-                if kernel.known_bad == Some(KnownBad::TurnWithoutSeals) && *epoch > self.keeping.fenced {
+                if kernel.known_bad == Some(KnownBad::TurnWithoutSeals) && *epoch > self.maintenance.fenced {
                     partitions.clear();
                 }
-                self.keeping.fenced = self.keeping.fenced.max(*epoch);
+                self.maintenance.fenced = self.maintenance.fenced.max(*epoch);
             }
             StoreAsk::Forget { partition, .. } => {
                 say!(kernel, "node-{} forgets partition {partition}, which it gave away", self.me);
-                cover!("keeper.leftover_forgotten");
+                cover!("maintenance.leftover_forgotten");
             }
-            StoreAsk::Mend { .. } => cover!("keeper.mended"),
+            StoreAsk::Mend { .. } => cover!("maintenance.mended"),
             StoreAsk::Collect { items, .. } => items.iter().for_each(|item| self.note_tombstones(item, kernel)),
             _ => {}
         }
@@ -77,8 +78,7 @@ impl Node {
 
     /// A bucket's mode, as far as this node knows it.
     fn mode_of(&self, bucket: &str) -> Mode {
-        let at = self.shape.buckets.iter().position(|known| known.name == bucket);
-        at.filter(|at| self.buckets[*at]).map_or(Mode::Siblings, |at| self.shape.buckets[at].mode)
+        self.buckets.get(bucket, true).map_or(Mode::Siblings, |bucket| bucket.mode)
     }
 
     /// The store has finished one of the operations.
@@ -88,14 +88,14 @@ impl Node {
         result: Result<Outcome, StoreError>,
         kernel: &mut Kernel,
     ) {
-        let Some(task) = self.keeping.tasks.get_mut(&ticket) else { return };
+        let Some(task) = self.maintenance.tasks.get_mut(&ticket) else { return };
         let failed = result.as_ref().err().map(ToString::to_string);
         let Some(done) = task.done(result) else { return };
-        self.keeping.tasks.remove(&ticket);
+        self.maintenance.tasks.remove(&ticket);
         match (&done, failed) {
             (StoreDone::Failed, Some(error)) => {
-                cover!("keeper.store_failed");
-                say!(kernel, "node-{}'s engine fails its keeper: {error}", self.me);
+                cover!("maintenance.store_failed");
+                say!(kernel, "node-{}'s engine fails a maintenance operation: {error}", self.me);
             }
             (StoreDone::Collected { gone, pruned }, _) => {
                 if *gone > 0 {
@@ -104,7 +104,7 @@ impl Node {
                 }
                 if *pruned > 0 {
                     cover!("collect.actor_retired");
-                    say!(kernel, "node-{} drops names of who is gone from {pruned} records", self.me);
+                    say!(kernel, "node-{} drops names of departed nodes from {pruned} records", self.me);
                 }
             }
             _ => {}
@@ -114,14 +114,5 @@ impl Node {
 
     pub(super) fn maintenance_stored(&mut self, ticket: u64, done: StoreDone, kernel: &mut Kernel) {
         self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
-    }
-
-    /// Reports a damaged record, so that it is fetched from another home.
-    pub(super) fn report_damage(&mut self, error: &StoreError, kernel: &mut Kernel) {
-        if let StoreError::Corrupt { record: Some(record), .. } = error {
-            cover!("keeper.damage_met");
-            let key = record.as_bytes().clone();
-            self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
-        }
     }
 }

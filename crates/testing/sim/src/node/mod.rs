@@ -1,56 +1,47 @@
-//! One simulated node. It has the same machines as `dynamo-node` and does the same things in the same order, but
-//! events drive it instead of tokio and threads.
+//! One simulated node. It runs the same protocol crates as `dynamo-node`, driven by events instead of threads.
 //!
-//! | module | what it does |
+//! | module | what it drives |
 //! | --- | --- |
-//! | `coordinator` | clients' requests |
-//! | `replica` | peers' requests |
-//! | `handoff` | hints |
+//! | `requests` | the request path and hinted handoff |
 //! | `membership` | gossip |
-//! | `maintenance`, `maintenance_store` | the ring and the comparisons |
+//! | `maintenance`, `maintenance_store` | ring changes, repair and the collection of tombstones |
 //! | `edits`, `administered` | the calls of administrators and of operators |
-//! | `store` | the store's threads |
+//! | `store` | the store, on a simulated disk |
 //! | `link` | the streams to peers |
-//! | `cluster` | what the node knows about its peers |
 
 mod administered;
-mod cluster;
-mod coordinator;
 mod edits;
-mod handoff;
 mod link;
 mod maintenance;
 mod maintenance_store;
 mod membership;
-mod replica;
+mod requests;
 mod store;
 
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_gossip::Gossip;
-use dynamo_maintenance::Superseded;
-use dynamo_ring::ring_config::Gone;
+use dynamo_maintenance::{
+    Started, Superseded,
+    driver::{Departure, Start},
+};
+use dynamo_request::{Class, PeerStatus, Standing, Waiter, buckets::BucketTable};
 use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
+pub use self::membership::stored_table;
 use self::{
-    cluster::Peer,
-    coordinator::{Latencies, Requests},
-    handoff::Handoff,
     link::Link,
-    maintenance::{MaintenanceTask, Start},
+    maintenance::MaintenanceTask,
+    requests::{Requests, SimHost},
     store::{Store, StoreNews},
-};
-pub use self::{
-    coordinator::{ReplyTo, Write},
-    membership::stored_table,
 };
 use crate::{
     chance::{Chance, For},
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
-    message::{Class, ClientRequest},
+    message::Place,
     world::{Event, Kernel, NodeEvent, Shape, View, id_of, say},
 };
 
@@ -66,27 +57,12 @@ const SYNC_US: (u64, u64) = (400, 2_500);
 /// What happens when an operation of the store has ended.
 #[derive(Debug, Clone)]
 pub enum Done {
-    /// A step of a request that this node coordinates.
-    Local { id: u64, step: Step, durable: bool, hint_for: Option<u8> },
-    /// A peer's request, with its stream.
-    Peer { stream: u16, generation: u32, id: u64, durable: bool, hint_for: Option<u8> },
-    /// A hint that the coordinator keeps.
-    KeptHint { home: u8 },
-    /// Nothing waits for it: a value of the node itself, or a read repair of its own copy.
+    /// The request path waits for it. `mints` names the write whose version the operation creates.
+    Request { waiter: Waiter<Place>, mints: Option<WriteId> },
+    /// Nothing waits for it.
     Nobody,
     /// Maintenance asked for it.
     Maintenance { ticket: u64 },
-    /// Handoff asked for it.
-    Handoff { target: u8, what: handoff::HandoffAsk },
-}
-
-/// The step of a request that the store works on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
-    /// Minting the version of this write.
-    Mint(WriteId),
-    Write,
-    Read,
 }
 
 /// The identity on a disk: the node, the incarnation, and the boot number.
@@ -95,7 +71,7 @@ pub struct Identity {
     /// The node to which the disk belongs.
     pub node: u8,
     pub incarnation: u64,
-    pub generation: u64,
+    pub boot: u64,
 }
 
 /// What a node has found out about its disk.
@@ -109,9 +85,9 @@ pub enum Outlived {
 
 impl Identity {
     /// Begins another incarnation, above all that are known.
-    pub fn begin_life(&mut self, now_ms: u64, after: (u64, u64)) {
+    pub fn begin_incarnation(&mut self, now_ms: u64, after: (u64, u64)) {
         self.incarnation = now_ms.max(self.incarnation.max(after.0) + 1);
-        self.generation = self.generation.max(after.1);
+        self.boot = self.boot.max(after.1);
     }
 }
 
@@ -138,19 +114,16 @@ pub struct Node {
     store: Store,
     contexts: ContextCodec,
     requests: Requests,
-    latencies: Latencies,
-    peers: Vec<Peer>,
+    peers: Vec<PeerStatus>,
     /// By peer and class.
     links: Vec<Link>,
     gossip: Gossip,
-    /// For each bucket, whether this node knows it.
-    buckets: Vec<bool>,
-    handoff: Handoff,
-    keeping: MaintenanceTask,
+    buckets: BucketTable,
+    maintenance: MaintenanceTask,
     /// The ring configuration that requests use.
     view: Rc<View>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
-    whole: Arc<Vec<bool>>,
+    complete: Arc<Vec<bool>>,
     /// This is the first start on a disk that was emptied.
     emptied: bool,
     looks: u32,
@@ -174,38 +147,38 @@ impl Node {
         let plan = &shape.plan;
         let stream = u64::from(me) << 16 | u64::from(life & 0xffff);
         let mut chance = Chance::new(plan.seed, For::Gossip, stream);
-        let stand_in = chance.next() | 1 << 63;
-        let (mut store, opened) = Store::open(disk, plan, me, stand_in, found, kernel)?;
+        let temporary_incarnation = chance.next() | 1 << 63;
+        let (mut store, opened) = Store::open(disk, plan, me, temporary_incarnation, found, kernel)?;
         let born = is_born(identity, &opened, &mut store, kernel);
-        let (peers, links) = (cluster::peers(me, &shape), link::links(&shape));
+        // A peer counts as down until its streams are open.
+        let status =
+            |node| PeerStatus { standing: if node == me { Standing::Up } else { Standing::Down }, latency_us: 0 };
+        let (peers, links) = ((0..shape.nodes()).map(status).collect(), link::links(&shape));
         let now = (kernel.clock_us(), chance.next());
-        let Identity { incarnation, generation, .. } = *identity;
-        let start = Start { incarnation, generation, stand_in, found: opened.commit, born, empty: opened.new };
-        let keeping = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
-        let (version, ring_config) = (keeping.maintenance.version(), keeping.maintenance.ring_config().clone());
-        let gone = Gone { id: id_of(me), incarnation: identity.incarnation };
-        let member = ring_config.ring().member(gone.id).is_some();
-        if ring_config.gone().contains(&gone) && !ring_config.leavers().contains(&gone.id) && !member {
+        let Identity { incarnation, boot, .. } = *identity;
+        let started =
+            Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
+        let start = Start { started, temporary_incarnation, born, empty: opened.new };
+        let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
+        let (version, ring_config) = (maintenance.machine.version(), maintenance.machine.ring_config().clone());
+        if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {
             return Err(NotStarted::Gone);
         }
         let view = kernel.view_of(version, &ring_config);
         let place = kernel.places[usize::from(me)];
         let (gossip, buckets) = membership::machine((me, place), identity, &shape, &store, &view);
-        let handoff = Handoff::new(&store, kernel.clock_us());
         let mut node = Self {
             me,
             life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
-            requests: Requests::default(),
-            latencies: Latencies::default(),
+            requests: Requests::new(plan.cluster.durability),
             store,
             peers,
             links,
             gossip,
             buckets,
-            handoff,
-            whole: Arc::new(keeping.maintenance.whole().to_vec()),
-            keeping,
+            complete: Arc::new(maintenance.machine.complete().to_vec()),
+            maintenance,
             view,
             emptied: opened.new && kernel.now > 0,
             looks: 0,
@@ -225,8 +198,9 @@ impl Node {
                 kernel.connect(self.me, peer, self.place_of(peer), class);
             }
         }
+        self.start_handoff(kernel);
         self.announce_serving(kernel);
-        self.look_at_line(kernel);
+        self.apply_verdict(kernel);
         let offset = self.chance.below(LOOK_US);
         kernel.node_after(offset, self.me, self.life, NodeEvent::Look);
         kernel.node_after(offset / 2, self.me, self.life, NodeEvent::MaintenanceTick);
@@ -247,14 +221,9 @@ impl Node {
             NodeEvent::Tick => self.tick(kernel),
             NodeEvent::MaintenanceTick => self.maintenance_time(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
-            NodeEvent::CoordinateHere { write, reply } => self.begin_write(*write, reply, kernel),
+            NodeEvent::Notice(notice) => self.on_notice(*notice, kernel),
             NodeEvent::Drained | NodeEvent::Outlived => {}
         }
-    }
-
-    /// Takes a client's request.
-    pub fn on_client(&mut self, request: ClientRequest, kernel: &mut Kernel) {
-        self.begin_request(request, kernel);
     }
 
     fn look(&mut self, kernel: &mut Kernel) {
@@ -281,6 +250,9 @@ impl Node {
     /// Asks the store. The answer comes a little later.
     fn read(&mut self, read: &Read, done: Done, kernel: &mut Kernel) {
         let result = Box::new(self.read_now(read));
+        if matches!((read, &*result), (Read::State { hints, .. }, Ok(Outcome::State(Some(_)))) if !hints.is_empty()) {
+            cover!("get.from_hints");
+        }
         let after = self.read_time();
         kernel.node_after(after, self.me, self.life, NodeEvent::Read { done, result });
     }
@@ -319,7 +291,7 @@ impl Node {
     fn take_store_news(&mut self, news: Vec<StoreNews>, kernel: &mut Kernel) {
         for one in news {
             match one {
-                StoreNews::Applied { id, write, applied } => self.minted(id, write, &applied, kernel),
+                StoreNews::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
                 StoreNews::Done { done, result } => self.done(done, result, kernel),
             }
         }
@@ -327,27 +299,9 @@ impl Node {
 
     fn done(&mut self, done: Done, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
         match done {
-            Done::Local { id, step: Step::Read, .. } => self.read_here(id, result, kernel),
-            Done::Local { id, durable, hint_for, .. } => {
-                if let Some(home) = hint_for {
-                    self.hint_stored(home, kernel);
-                }
-                self.stored_here(id, result.map(|_| durable), kernel);
-            }
-            Done::Peer { stream, generation, id, durable, hint_for } => {
-                if let Some(home) = hint_for {
-                    self.hint_stored(home, kernel);
-                }
-                if let Err(error) = &result {
-                    self.report_damage(error, kernel);
-                }
-                let reply = replica::reply(id, result, durable);
-                kernel.send_reply(stream, generation, reply, 0);
-            }
-            Done::KeptHint { home } => self.hint_kept(home, result.is_ok(), kernel),
+            Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
             Done::Nobody => {}
             Done::Maintenance { ticket } => self.maintenance_engine_done(ticket, result, kernel),
-            Done::Handoff { target, what } => self.handoff_engine_done(target, what, result, kernel),
         }
     }
 
@@ -369,7 +323,7 @@ impl Node {
 
     /// Set if the disk turned out to be old.
     pub fn outlived(&self) -> Option<Outlived> {
-        self.keeping.outlived
+        self.maintenance.outlived
     }
 
     /// What the high-water file would say if the node ended now.
@@ -385,11 +339,6 @@ impl Node {
         }
     }
 
-    /// The epoch of the ring that requests use.
-    fn epoch(&self) -> u64 {
-        self.view.epoch()
-    }
-
     fn id(&self) -> dynamo_ring::NodeId {
         id_of(self.me)
     }
@@ -397,12 +346,12 @@ impl Node {
 
 /// Whether an incarnation begins with this start. It does if the disk is empty, or lacks something that was durable.
 fn is_born(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: &mut Kernel) -> bool {
-    let first = identity.generation == 1;
+    let first = identity.boot == 1;
     let gone = opened.new && !first;
     if opened.lost_tail || gone {
-        identity.begin_life(kernel.wall_ms(identity.node), (0, 0));
+        identity.begin_incarnation(kernel.wall_ms(identity.node), (0, 0));
         store.loss_is_known();
-        cover!("life.after_loss");
+        cover!("incarnation.after_loss");
         say!(kernel, "node-{} begins life {} on what is left of its disk", identity.node, identity.incarnation);
     }
     first || opened.lost_tail || gone
@@ -419,7 +368,7 @@ impl Node {
     }
 
     pub fn hints_sent(&self) -> usize {
-        self.handoff.sent()
+        self.requests.hints_sent()
     }
 
     pub fn store_waits(&self) -> usize {
@@ -435,16 +384,16 @@ impl Node {
     /// node a partition, and the node has not learnt of that ring yet, it is complete there: the ring was made only
     /// because it is.
     pub fn whole_in(&self, newest: &View) -> Vec<bool> {
-        let whole = self.keeping.maintenance.whole_if_newest();
+        let complete = self.maintenance.machine.complete_if_newest();
         let given = |partition| newest.is_home(partition, self.me) && !self.view.is_home(partition, self.me);
         let given = |partition| newest.version > self.view.version && given(partition);
         let partitions = newest.ring().partitions().iter();
-        partitions.map(|partition| whole[usize::from(partition.0)] || given(partition)).collect()
+        partitions.map(|partition| complete[usize::from(partition.0)] || given(partition)).collect()
     }
 
     /// Whether the node believes that all these nodes are up, and takes writes itself.
     pub fn thinks_well_of(&self, nodes: &[u8]) -> bool {
-        nodes.iter().all(|node| self.peers[usize::from(*node)].standing == cluster::Standing::Up)
+        nodes.iter().all(|node| self.peers[usize::from(*node)].standing == Standing::Up)
     }
 
     /// The version of the ring configuration that the node uses.
@@ -454,34 +403,34 @@ impl Node {
 
     /// Whether the node is in quarantine: its disk may be older than what was collected since.
     pub fn in_doubt(&self) -> bool {
-        self.keeping.maintenance.in_doubt()
+        self.maintenance.machine.is_quarantined()
     }
 
     /// Whether the node has a vote on the ring.
     pub fn votes(&self) -> bool {
-        self.keeping.maintenance.votes()
+        self.maintenance.machine.votes()
     }
 
     /// What the node reports about the step under way.
     pub fn part_in_step(&self) -> Option<String> {
-        let report = self.keeping.maintenance.report();
+        let report = self.maintenance.machine.report();
         self.view.ring_config.change()?;
-        let progress = self.keeping.maintenance.progress(|id| format!("node-{}", crate::world::index_of(id)));
+        let progress = self.maintenance.machine.progress(|id| format!("node-{}", crate::world::index_of(id)));
         let blocked = progress.map(|progress| progress.blocked_by);
         let fills: Vec<_> = report
             .fills
             .iter()
-            .map(|fill| format!("{}: {} once, {} wholly", fill.partition, fill.caught_up.len(), fill.complete.len()))
+            .map(|fill| format!("{}: {} once, {} wholly", fill.partition, fill.caught_up.len(), fill.drained.len()))
             .collect();
         Some(format!(
             "node-{} (version {}, sealed {}, lets go {}, is filled with {fills:?}, blocked by {blocked:?} {})",
-            self.me, report.version, report.sealed, report.leftovers, report.blocked
+            self.me, report.version, report.sealed, report.surrendered, report.blocked
         ))
     }
 
     /// How many partitions the node has surrendered but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
-        (self.keeping.maintenance.leftovers(), self.keeping.maintenance.refilling())
+        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling())
     }
 
     pub fn buckets_digest(&self) -> u64 {

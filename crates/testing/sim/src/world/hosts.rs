@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use dynamo_request::{Class, Lost};
 use dynamo_storage::{HighWater, engine::Engine};
+use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use super::{
     World,
@@ -14,7 +16,7 @@ use crate::{
     coverage::cover,
     disk::{Image, SimDisk, new_disk},
     known_bad::KnownBad,
-    message::{Class, Lost, ReplicaReply, ReplicaRequest},
+    message::{PeerRequest, Place},
     node::{Identity, Node, NotStarted, Outlived, stored_table},
 };
 
@@ -124,7 +126,7 @@ impl World {
                 say!(self.kernel, "node-{node} refuses the disk of node-{}", identity.node);
                 return;
             }
-            Some(identity) => Identity { generation: identity.generation + 1, ..identity },
+            Some(identity) => Identity { boot: identity.boot + 1, ..identity },
             None => {
                 let mut incarnation = self.kernel.wall_ms(node);
                 if host.last_incarnation != 0 {
@@ -133,7 +135,7 @@ impl World {
                 if self.kernel.known_bad == Some(KnownBad::IdentityReused) && host.last_incarnation != 0 {
                     incarnation = host.last_incarnation;
                 }
-                Identity { node, incarnation, generation: 1 }
+                Identity { node, incarnation, boot: 1 }
             }
         };
         host.beside.identity = Some(identity);
@@ -142,7 +144,7 @@ impl World {
         self.kernel.lives[usize::from(node)] += 1;
         self.kernel.powers[usize::from(node)] = Power::On;
         self.kernel.changed();
-        say!(self.kernel, "node-{node} starts, incarnation {}, start {}", identity.incarnation, identity.generation);
+        say!(self.kernel, "node-{node} starts, incarnation {}, start {}", identity.incarnation, identity.boot);
         let disk = host.disk.clone();
         let started = Node::start(node, disk, &mut identity, found, &mut self.kernel);
         host.beside.identity = Some(identity);
@@ -204,8 +206,11 @@ impl World {
             let (client, ..) = self.kernel.network.ends(stream);
             if client == node {
                 self.kernel.network.close(stream);
-            } else if power == Power::Down && self.kernel.network.connected(client, node) {
-                self.kernel.break_stream(stream, Lost::Refused);
+            } else if power == Power::Down
+                && !self.kernel.network.stream(stream).ending
+                && self.kernel.network.connected(client, node)
+            {
+                self.kernel.break_stream(stream);
             }
         }
         self.kernel.watch_streams(|_, server| server == node, &mut self.chance);
@@ -225,7 +230,7 @@ impl World {
         for stream in self.streams_where(|_, server| server == node) {
             let (client, ..) = self.kernel.network.ends(stream);
             if self.kernel.network.connected(client, node) {
-                self.kernel.break_stream(stream, Lost::Refused);
+                self.kernel.break_stream(stream);
             }
         }
         self.start(node);
@@ -249,31 +254,34 @@ impl World {
         host.beside.high_water = Some(ended.close());
         host.disk.process_ends();
         say!(self.kernel, "node-{node} has stopped");
+        for stream in self.streams_where(|_, server| server == node) {
+            self.kernel.end_stream(stream);
+        }
         self.gone(node, Power::Down);
         if let Some(outlived) = outlived {
-            self.begin_life(node, outlived);
+            self.begin_incarnation(node, outlived);
             self.start(node);
         }
     }
 
     /// The node's disk is old, so another incarnation begins.
-    fn begin_life(&mut self, node: u8, outlived: Outlived) {
+    fn begin_incarnation(&mut self, node: u8, outlived: Outlived) {
         let now = self.kernel.wall_ms(node);
         let host = &mut self.hosts[usize::from(node)];
         let identity = host.beside.identity.as_mut().expect("it was started");
         match outlived {
             Outlived::Copy(superseded) => {
-                cover!("life.superseded");
+                cover!("incarnation.superseded");
                 say!(self.kernel, "node-{node}: {superseded}");
-                identity.begin_life(now, (superseded.newest_life, superseded.mark.generation));
+                identity.begin_incarnation(now, (superseded.newest_incarnation, superseded.mark.boot));
             }
             Outlived::Collected => {
-                cover!("doubt.emptied");
+                cover!("quarantine.emptied");
                 say!(
                     self.kernel,
                     "node-{node}: something was collected since this disk was written, and it is emptied"
                 );
-                identity.begin_life(now, (0, 0));
+                identity.begin_incarnation(now, (0, 0));
                 host.disk.wipe();
                 host.beside.high_water = None;
             }
@@ -307,11 +315,11 @@ impl World {
         }
     }
 
-    pub(super) fn stream_request(&mut self, stream: u16, generation: u32, request: Box<ReplicaRequest>) {
+    pub(super) fn stream_request(&mut self, stream: u16, generation: u32, request: Box<PeerRequest>) {
         let (client, server, _) = self.kernel.network.ends(stream);
         let cut = self.kernel.network.is_cut(client, server);
         let state = self.kernel.network.stream(stream);
-        if state.generation != generation || !state.open {
+        if state.generation != generation || !state.open || state.ending {
             return;
         }
         if cut || !state.waiting_there.is_empty() {
@@ -322,13 +330,14 @@ impl World {
         if self.kernel.lives[usize::from(server)] != server_life {
             // The host does not know the connection, and says so. A host that is off says nothing.
             if self.kernel.powers[usize::from(server)] != Power::Off {
-                self.kernel.break_stream(stream, Lost::Refused);
+                self.kernel.break_stream(stream);
             }
             return;
         }
         let again = |request| Event::StreamRequest { stream, generation, request };
         if let Some(((node, request), kernel)) = self.awake(server, again, request) {
-            node.serve(stream, generation, *request, kernel);
+            kernel.network.stream(stream).unanswered += 1;
+            node.serve(Place { stream, generation }, *request, kernel);
         }
     }
 
@@ -344,9 +353,19 @@ impl World {
             return state.waiting_back.push_back(reply);
         }
         let again = |reply| Event::StreamReply { stream, generation, reply };
-        if let Some(((node, reply), kernel)) = self.awake(client, again, reply) {
-            node.on_reply(server, class, *reply, kernel);
+        let Some(((node, reply), kernel)) = self.awake(client, again, reply) else { return };
+        let unanswered = &mut kernel.network.stream(stream).unanswered;
+        if !matches!(reply.reply, Some(Reply::End(_))) {
+            *unanswered -= 1;
+            return node.on_reply(server, class, *reply, kernel);
         }
+        // A real node sends the end only after it has answered everything. Otherwise the connection just closes.
+        let lost = if *unanswered == 0 { Lost::Ended } else { Lost::Broke };
+        if lost == Lost::Ended {
+            cover!("link.ended");
+        }
+        kernel.network.close(stream);
+        node.link_down(server, class, lost, kernel);
     }
 
     pub(super) fn stream_flush(&mut self, stream: u16, generation: u32) {

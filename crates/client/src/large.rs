@@ -1,0 +1,86 @@
+//! Sends a large request as a gRPC call of its own. It may be larger than the node accepts, and would then end a
+//! session that it shares with other requests.
+
+use dynamo_wire::v1::{kv_client::KvClient, session_request::Request, session_response::Response};
+use tokio::time::timeout_at;
+use tonic::Status;
+
+use crate::{
+    attempt::{Failed, Kind, Next, Patience},
+    channel::NodeChannel,
+    error::{Code, Error, cause_of, no_node},
+    one_connection::was_not_sent,
+};
+
+/// Larger requests are sent as calls of their own. A node can be configured for any message size from this one on. A
+/// larger message than it accepts ends the session, with all requests in it.
+pub(crate) const LARGE: usize = 64 << 10;
+/// The largest answer to a get that a node sends.
+const ANSWER_BYTES: usize = 256 << 20;
+/// No node can be configured to accept more than this: a value of 64 MiB, with key and context.
+const REQUEST_BYTES: usize = 80 << 20;
+
+/// Sends the request, and waits for the answer.
+pub(crate) async fn ask(
+    channel: &NodeChannel,
+    node: &str,
+    request: Request,
+    patience: Patience,
+) -> Result<Response, Failed> {
+    let (kind, bytes) = (Kind::of(&request), bytes_of(&request));
+    if bytes > REQUEST_BYTES {
+        return Err(Failed::refused(too_large(bytes, "no node takes more than 64 MiB")));
+    }
+    let client = KvClient::new(channel.clone())
+        .max_decoding_message_size(ANSWER_BYTES)
+        .max_encoding_message_size(REQUEST_BYTES + 1024);
+    match timeout_at(patience.to_answer, call(client, request)).await {
+        Ok(Ok(response)) => Ok(response),
+        Ok(Err(status)) => Err(failed(&status, node, kind, bytes)),
+        Err(_) => Err(Failed::silent(node, kind)),
+    }
+}
+
+/// The size of a request in bytes, at most.
+pub(crate) fn bytes_of(request: &Request) -> usize {
+    // For numbers, and for the tags and lengths of the fields.
+    64 + match request {
+        Request::Get(get) => get.bucket.len() + get.key.len(),
+        Request::Put(put) => put.bucket.len() + put.key.len() + put.value.len() + put.context.len(),
+        Request::Delete(delete) => delete.bucket.len() + delete.key.len() + delete.context.len(),
+    }
+}
+
+async fn call(mut client: KvClient<NodeChannel>, request: Request) -> Result<Response, Status> {
+    Ok(match request {
+        Request::Get(get) => Response::Get(client.get(get).await?.into_inner()),
+        Request::Put(put) => Response::Put(client.put(put).await?.into_inner()),
+        Request::Delete(delete) => Response::Delete(client.delete(delete).await?.into_inner()),
+    })
+}
+
+fn failed(status: &Status, node: &str, kind: Kind, bytes: usize) -> Failed {
+    if let Some(error) = Error::named_by(status, node) {
+        return Failed::refused(error);
+    }
+    if was_not_sent(status) {
+        return Failed::closed_before(node, &cause_of(status));
+    }
+    match status.code() {
+        // The status with which tonic reports that a message is larger than its receiver accepts.
+        tonic::Code::OutOfRange => {
+            let error = too_large(bytes, &format!("{node} refuses a request of this size: {}", status.message()));
+            Failed { error, next: Next::Nobody, avoid: false }
+        }
+        tonic::Code::Unimplemented => Failed::unsent(Error::new(Code::BadEndpoint, no_node(node))),
+        _ => Failed::lost(node, &cause_of(status), kind),
+    }
+}
+
+fn too_large(bytes: usize, why: &str) -> Error {
+    let message = format!(
+        "the request has {bytes} bytes ({why}): nothing was read or written; split the value, or store it elsewhere \
+         and keep a reference here"
+    );
+    Error::new(Code::InvalidArgument, message)
+}

@@ -1,0 +1,113 @@
+//! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
+
+use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
+use dynamo_wire::v1::{
+    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, session_response,
+};
+use tokio::sync::{mpsc, oneshot};
+use tonic::{Code, Status};
+
+/// Where an answer goes. The place for it is reserved beforehand, so that giving the answer never waits.
+pub enum ReplyTo {
+    /// To a unary call, which waits for it.
+    Call(oneshot::Sender<Answer>),
+    /// To a client's session.
+    Session(Place),
+    /// To the peer that forwarded the request.
+    Peer {
+        /// The peer's number for the request.
+        id: u64,
+        /// The reserved place in the stream's queue.
+        place: mpsc::OwnedPermit<ReplicaReply>,
+    },
+}
+
+/// The reserved place for an answer in a session's queue. If it is dropped without an answer, the client gets an error
+/// that says so. Otherwise the client would believe at the end of the session that the request was never begun.
+pub struct Place {
+    /// The client's number for the request.
+    id: u64,
+    /// Whether the request is a delete. Its answer has another type than that of a put.
+    delete: bool,
+    permit: Option<mpsc::OwnedPermit<SessionResponse>>,
+}
+
+impl Place {
+    /// The place for the answer to the client's request `id`.
+    pub fn new(id: u64, delete: bool, permit: mpsc::OwnedPermit<SessionResponse>) -> Self {
+        Self { id, delete, permit: Some(permit) }
+    }
+
+    fn fill(mut self, answer: Answer) {
+        self.send(answer);
+    }
+
+    fn send(&mut self, answer: Answer) {
+        if let Some(permit) = self.permit.take() {
+            permit.send(SessionResponse { id: self.id, response: Some(session_response(answer, self.delete)) });
+        }
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        if self.permit.is_some() {
+            self.send(Err(Refused::lost()));
+        }
+    }
+}
+
+impl ReplyTo {
+    /// Gives the answer. It is dropped if the caller has closed its connection.
+    pub fn give(self, answer: Answer) {
+        match self {
+            Self::Call(caller) => {
+                let _ = caller.send(answer);
+            }
+            Self::Session(place) => place.fill(answer),
+            Self::Peer { id, place } => {
+                place.send(forwarded_reply(id, answer));
+            }
+        }
+    }
+}
+
+fn session_response(answer: Answer, delete: bool) -> session_response::Response {
+    use session_response::Response;
+    match answer {
+        Ok(ClientResponse::Get(get)) => Response::Get(get),
+        Ok(ClientResponse::Written { context, .. }) if delete => Response::Delete(DeleteResponse { context }),
+        Ok(ClientResponse::Written { context, siblings }) => Response::Put(PutResponse { context, siblings }),
+        Err(refused) => Response::Failure(failure(refused)),
+    }
+}
+
+/// An error in the form for batches and sessions.
+pub fn failure(refused: Refused) -> Failure {
+    Failure { code: refused.code as i32, message: refused.message }
+}
+
+/// An error in the form for unary calls: a gRPC status, with the name of the code in the metadata.
+pub fn status(refused: Refused) -> Status {
+    let code = match refused.code {
+        ErrorCode::InvalidArgument | ErrorCode::BadContext => Code::InvalidArgument,
+        ErrorCode::UnknownBucket => Code::NotFound,
+        ErrorCode::NotEnoughReplicas | ErrorCode::NotReady => Code::Unavailable,
+        ErrorCode::DiskFull | ErrorCode::Overloaded => Code::ResourceExhausted,
+        ErrorCode::TooManySiblings | ErrorCode::OtherCluster => Code::FailedPrecondition,
+        ErrorCode::BucketConflict => Code::AlreadyExists,
+        ErrorCode::CoordinatorLost | ErrorCode::MayBeWritten => Code::Aborted,
+        ErrorCode::NotAllowed => Code::PermissionDenied,
+        ErrorCode::Internal | ErrorCode::Unspecified => Code::Internal,
+    };
+    named(code, refused)
+}
+
+/// The same with another gRPC status.
+pub fn named(code: Code, refused: Refused) -> Status {
+    let mut status = Status::new(code, refused.message);
+    if let Ok(name) = refused.code.as_str_name().parse() {
+        status.metadata_mut().insert(dynamo_wire::CODE_METADATA, name);
+    }
+    status
+}

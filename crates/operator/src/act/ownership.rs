@@ -1,0 +1,191 @@
+//! Undoes edits by others that could cost data. This needs no plan, because there is nothing to decide.
+//!
+//! It keeps the owners and labels of the cluster's objects right. It also makes sure that no StatefulSet tells its
+//! controller to delete disks, or to restart pods without the operator.
+
+use std::collections::BTreeMap;
+
+use dynamo_crd::{GROUP, ReclaimPolicy, names};
+use dynamo_operator_planner::PARKED;
+use k8s_openapi::{
+    api::{apps::v1::StatefulSet, core::v1::ConfigMap},
+    apimachinery::pkg::apis::meta::v1::OwnerReference,
+};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use super::{
+    Done, PATIENCE,
+    failure::{ActError, Dropped, Failure},
+    write::{Writer, Written, once},
+};
+use crate::render;
+
+const KIND: &str = "DynamoCluster";
+
+impl Writer<'_> {
+    /// Undoes what others have edited. Returns how many objects it wrote, and what could not be undone.
+    ///
+    /// # Errors
+    /// The API server was not reached.
+    pub async fn restore_ownership(&self) -> Result<Done, ActError> {
+        let (mut done, asked) = (Done::default(), &self.cluster.spec.maintenance);
+        if asked.pause || asked.plan_only {
+            return Ok(done);
+        }
+        let (sets, records) = (&self.seen.objects.sets, [&self.seen.objects.slot, &self.seen.objects.retired]);
+        for (name, set) in sets {
+            if let Some(patch) = self.mend_set(set) {
+                tracing::info!(
+                    target: "dynamo_operator::act::tend",
+                    set = name,
+                    "a StatefulSet was edited: the operator undoes the edit"
+                );
+                let before = done.not_mended.len();
+                self.note(&mut done, self.mend::<StatefulSet>("statefulsets", name, patch)).await?;
+                if done.not_mended.len() > before {
+                    done.off.insert(name.clone());
+                }
+            }
+        }
+        let founders = self.seen.objects.founders.as_ref().filter(|_| self.seen.observed.founders.is_some());
+        if let Some(founders) = founders {
+            self.note(&mut done, self.own_founders(founders)).await?;
+        }
+        for record in records.into_iter().flatten() {
+            self.note(&mut done, self.own_record(record)).await?;
+        }
+        self.note(&mut done, self.mend_budget()).await?;
+        Ok(done)
+    }
+
+    /// Records how a repair ended. If one is refused, the others still go on.
+    async fn note(
+        &self,
+        done: &mut Done,
+        mending: impl Future<Output = Result<usize, Failure>>,
+    ) -> Result<(), ActError> {
+        match once(PATIENCE, mending).await {
+            Ok(mended) => done.written += mended,
+            // The object has changed. The next look sees it as it is then.
+            Err(Failure::Dropped(dropped)) => {
+                tracing::debug!(target: "dynamo_operator::act::tend", %dropped, "an edit could not be undone");
+                done.written += 1;
+            }
+            Err(Failure::Error(error)) if matches!(error, ActError::Unreached { .. }) => return Err(error),
+            Err(Failure::Error(error)) => {
+                tracing::warn!(
+                    target: "dynamo_operator::act::tend",
+                    namespace = self.namespace(),
+                    cluster = self.cluster_name(),
+                    %error,
+                    "an edit could not be undone"
+                );
+                done.not_mended.push(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a repair, but only while the resource exists. The garbage collector would delete an object that is
+    /// given to a resource which is gone.
+    async fn mend<K: Written>(&self, resource: &'static str, name: &str, patch: Value) -> Result<usize, Failure> {
+        if !self.is_wanted().await? {
+            return Err(Dropped::Deleted.into());
+        }
+        self.merge::<K>(resource, name, patch).await.map(|()| 1)
+    }
+
+    /// Makes this resource the owner of a record that has no controller, such as one that an earlier resource of this
+    /// name left behind.
+    async fn own_record(&self, record: &ConfigMap) -> Result<usize, Failure> {
+        let controlled = record.owner_references().iter().any(|one| one.controller == Some(true));
+        if controlled || !contains(record.labels(), &names::labels(&self.cluster_name())) {
+            return Ok(0);
+        }
+        let others = record.owner_references().iter().cloned();
+        let owners: Vec<OwnerReference> = others.chain([render::owner(self.cluster)]).collect();
+        let patch = json!({"metadata": {"resourceVersion": record.resource_version(), "ownerReferences": owners}});
+        self.mend::<ConfigMap>("configmaps", &record.name_any(), patch).await
+    }
+
+    fn mend_set(&self, set: &StatefulSet) -> Option<Value> {
+        let spec = set.spec.as_ref()?;
+        let zone = &self.seen.observed.sets.get(&set.name_any())?.zone;
+        let (mut metadata, mut changes) = (serde_json::Map::new(), serde_json::Map::new());
+        let labels = names::zone_labels(&self.cluster_name(), zone);
+        if !contains(set.labels(), &labels) {
+            metadata.insert("labels".to_owned(), json!(labels));
+        }
+        let owner = render::owner(self.cluster);
+        if !set.owner_references().iter().any(|one| one.uid == owner.uid && one.controller == Some(true)) {
+            let others = set.owner_references().iter().filter(|one| one.uid != owner.uid).cloned();
+            let owners: Vec<OwnerReference> = others.chain([owner.clone()]).collect();
+            metadata.insert("ownerReferences".to_owned(), json!(owners));
+        }
+        let retention = spec.persistent_volume_claim_retention_policy.as_ref();
+        let retains = |policy: Option<&String>| policy.is_none_or(|policy| policy == "Retain");
+        let when = |deleted: bool| {
+            retention
+                .and_then(|policy| if deleted { policy.when_deleted.as_ref() } else { policy.when_scaled.as_ref() })
+        };
+        if !retains(when(true)) || !retains(when(false)) {
+            let retain = json!({"whenDeleted": "Retain", "whenScaled": "Retain"});
+            changes.insert("persistentVolumeClaimRetentionPolicy".to_owned(), retain);
+        }
+        let strategy = spec.update_strategy.as_ref().and_then(|strategy| strategy.type_.as_deref());
+        if strategy != Some("RollingUpdate") {
+            let parked = json!({"type": "RollingUpdate", "rollingUpdate": {"partition": PARKED}});
+            changes.insert("updateStrategy".to_owned(), parked);
+        }
+        if metadata.is_empty() && changes.is_empty() {
+            return None;
+        }
+        metadata.insert("resourceVersion".to_owned(), json!(set.resource_version()));
+        Some(json!({"metadata": metadata, "spec": changes}))
+    }
+
+    /// Lets the founders' record go with the resource exactly if the volumes do, because a cluster that uses the
+    /// volumes again needs it.
+    async fn own_founders(&self, founders: &ConfigMap) -> Result<usize, Failure> {
+        let delete = self.cluster.spec.storage.reclaim.on_delete == ReclaimPolicy::Delete;
+        let wanted = delete.then(|| render::owner(self.cluster));
+        let mine = |owner: &&OwnerReference| owner.kind == KIND && owner.api_version.starts_with(GROUP);
+        let (had, others): (Vec<_>, Vec<_>) = founders.owner_references().iter().partition(mine);
+        let is_right = match &wanted {
+            Some(wanted) => matches!(had.as_slice(), [one] if one.uid == wanted.uid),
+            None => had.is_empty(),
+        };
+        if is_right {
+            return Ok(0);
+        }
+        let owners: Vec<OwnerReference> = others.into_iter().cloned().chain(wanted).collect();
+        let patch = json!({"metadata": {"resourceVersion": founders.resource_version(), "ownerReferences": owners}});
+        self.mend::<ConfigMap>("configmaps", &founders.name_any(), patch).await
+    }
+
+    /// Corrects the disruption budget, except for its number, which the planner sets.
+    async fn mend_budget(&self) -> Result<usize, Failure> {
+        let (Some(live), Some(allowed)) = (&self.seen.objects.budget, self.seen.observed.budget) else { return Ok(0) };
+        let rendered = render::budget(&self.basis(), allowed);
+        let owned = rendered
+            .owner_references()
+            .iter()
+            .all(|owner| live.owner_references().iter().any(|one| one.uid == owner.uid));
+        if live.spec == rendered.spec && contains(live.labels(), rendered.labels()) && owned {
+            return Ok(0);
+        }
+        if !crate::observe::belongs(&**live, self.cluster) {
+            let name = live.name_any();
+            return Err(ActError::NotOurs { kind: "PodDisruptionBudget", name }.into());
+        }
+        if !self.is_wanted().await? {
+            return Err(Dropped::Deleted.into());
+        }
+        self.set_budget(allowed).await.map(|()| 1)
+    }
+}
+
+fn contains(live: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>) -> bool {
+    wanted.iter().all(|(key, value)| live.get(key) == Some(value))
+}

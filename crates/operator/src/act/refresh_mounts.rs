@@ -1,0 +1,93 @@
+//! Lets pods see new certificates at once.
+//!
+//! The kubelet updates a mounted ConfigMap or Secret after a minute or two, or as soon as somebody writes to the pod.
+//! A rotation waits for such updates three times. So the operator writes an annotation to the pods that are behind.
+
+use dynamo_operator_planner::{NodeView, PodId, certificates::Authorities};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::{
+    PATIENCE,
+    failure::{ActError, Failure},
+    write::{Writer, once},
+};
+
+/// The pod's annotation for this. It has the version of the trust bundle for which the operator last wrote to the
+/// pod.
+pub const ANNOTATION_TRUST: &str = "dynamo-k8s.io/trust";
+
+impl Writer<'_> {
+    /// Writes to the pods whose nodes have not loaded the present certificates, and returns to how many. Each pod is
+    /// written to once for each version of the bundle, even if its kubelet is down.
+    ///
+    /// # Errors
+    /// The API server refused a write.
+    pub async fn refresh_mounts(&self, behind: &[PodId]) -> Result<usize, ActError> {
+        let Some(version) = self.seen.authority.trust_version() else { return Ok(0) };
+        if self.cluster.spec.maintenance.plan_only {
+            return Ok(0);
+        }
+        let mut written = 0;
+        for pod in behind {
+            let Some(live) = self.seen.objects.pods.get(pod) else { continue };
+            if live.annotations().get(ANNOTATION_TRUST).map(String::as_str) == Some(version) {
+                continue;
+            }
+            // The uid is a precondition: a new pod of this name has started with the present certificates.
+            let patch = json!({"metadata": {"uid": live.uid(), "annotations": {ANNOTATION_TRUST: version}}});
+            match once(PATIENCE, self.merge::<Pod>("pods", &pod.to_string(), patch)).await {
+                Ok(()) => written += 1,
+                Err(Failure::Dropped(dropped)) => {
+                    tracing::debug!(
+                        target: "dynamo_operator::act::hasten",
+                        %pod,
+                        %dropped,
+                        "the pod's mounts were not refreshed"
+                    )
+                }
+                Err(Failure::Error(error)) => return Err(error),
+            }
+        }
+        Ok(written)
+    }
+
+    /// The pods whose nodes have not loaded the present certificates. If no node answers, these are all ready pods,
+    /// because none of the nodes may trust the operator's own certificate.
+    pub fn behind(&self) -> Vec<PodId> {
+        let observed = &self.seen.observed;
+        let Some(authorities) = &observed.authorities else { return Vec::new() };
+        let Some(ring) = &observed.ring else {
+            return observed.pods.iter().filter(|(_, view)| view.ready).map(|(pod, _)| pod.clone()).collect();
+        };
+        let nodes = ring.nodes.iter().filter(|(_, node)| node.up && is_behind(node, authorities));
+        nodes.map(|(pod, _)| pod.clone()).collect()
+    }
+}
+
+fn is_behind(node: &NodeView, authorities: &Authorities) -> bool {
+    node.trusts != authorities.trusted || node.signed_by != authorities.signing
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_behind_that_trusts_or_shows_another() {
+        let set = |names: &[&str]| names.iter().map(|&name| name.to_owned()).collect();
+        let authorities =
+            Authorities { trusted: set(&["a", "b"]), signing: Some("b".to_owned()), ..Authorities::default() };
+        let node = |trusts: &[&str], shows: &str| NodeView {
+            trusts: set(trusts),
+            signed_by: Some(shows.to_owned()),
+            ..NodeView::default()
+        };
+        assert!(!is_behind(&node(&["a", "b"], "b"), &authorities));
+        assert!(is_behind(&node(&["a"], "a"), &authorities), "it does not trust the new one");
+        assert!(is_behind(&node(&["a", "b"], "a"), &authorities), "it has not asked the new one");
+        let alone = Authorities { trusted: set(&["b"]), ..authorities };
+        assert!(is_behind(&node(&["a", "b"], "b"), &alone), "it still trusts the former one");
+    }
+}

@@ -1,0 +1,191 @@
+//! Reports on a cluster after each look: in its status, in events and in metrics.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_crd::{DynamoCluster, DynamoClusterStatus, quantity, status::DiskState};
+use dynamo_operator_planner::{Plan, PodId};
+use dynamo_wire::v1::{ViewChange, ViewNode};
+
+use crate::{
+    act::{ActError, Done},
+    buckets,
+    context::Context,
+    events, metrics,
+    observe::Seen,
+    status::{self, ChangeFacts, NodeFacts, Told, Trouble},
+};
+
+const ANOTHER_OPERATOR: &str = "AnotherOperator";
+
+/// Reports on a cluster that was observed, and on what was done.
+///
+/// # Errors
+/// The status could not be written.
+pub async fn looked(
+    context: &Context,
+    cluster: &DynamoCluster,
+    (seen, plan): (&Seen, &Plan),
+    done: &Done,
+    troubles: &[Trouble],
+) -> Result<(), kube::Error> {
+    metrics::seen(cluster, &seen.observed, plan);
+    let mut troubles = troubles.to_vec();
+    troubles.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
+    let mut told: Vec<events::Told> = done.actions.iter().filter_map(events::of_action).collect();
+    let mut there: Option<BTreeSet<String>> = None;
+    if seen.observed.ring.is_some() && !buckets::is_settled(cluster) {
+        let nodes = context.rings.nodes(crate::context::id_of(cluster), seen.targets.clone(), seen.security.clone());
+        if let Some(kept) = buckets::keep(cluster, &nodes.lines()).await {
+            told.extend(kept.created.iter().map(|name| events::of_bucket(name)));
+            troubles.extend(kept.troubles);
+            there = Some(kept.there);
+        }
+    }
+    let nodes = nodes(seen);
+    let change = seen.ring.as_ref().and_then(|heard| heard.view.change.as_ref()).map(change);
+    let wall_s = context.clock.now_s();
+    let classes = context.caches.classes.all();
+    let mut pod_problems = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
+    let (pods, claims) = (&seen.objects.pods, &seen.objects.claims);
+    pod_problems.extend(status::pod_problems::pod_problems(pods, claims, classes.as_ref(), wall_s));
+    let status = status::status(&Told {
+        cluster,
+        operator: &context.settings.installation(),
+        cluster_name: Some(&seen.name),
+        wanted: &seen.wanted,
+        observed: &seen.observed,
+        plan,
+        zones: &seen.zones,
+        nodes: &nodes,
+        change: change.as_ref(),
+        troubles: &troubles,
+        pod_problems: &pod_problems,
+        buckets: there.as_ref(),
+        volume_bytes: volume_bytes(seen),
+        wall_s,
+    });
+    finish(context, cluster, &status, told).await
+}
+
+/// The problem if pods could not be written to. It only delays new certificates, by a minute or two.
+fn mounts_not_refreshed(error: &ActError) -> Trouble {
+    let message = format!("{error}; nodes load new certificates when their kubelets next look");
+    Trouble { reason: error.reason().to_owned(), message }
+}
+
+/// Replaces another operator's signature in the status by this operator's own, and changes nothing else.
+///
+/// # Errors
+/// The status could not be written.
+pub async fn claims(context: &Context, cluster: &DynamoCluster) -> Result<(), kube::Error> {
+    let operator = Some(context.settings.installation());
+    let status = DynamoClusterStatus { operator, ..cluster.status.clone().unwrap_or_default() };
+    status::patch(&context.client, cluster, &status).await.map(drop)
+}
+
+/// Reports that this operator leaves a cluster to another one. The status belongs to the other one by then, so this
+/// is an event.
+pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: Option<&str>) {
+    metrics::failed(ANOTHER_OPERATOR);
+    let me = context.settings.installation();
+    let other = other.unwrap_or("another operator, of a release that does not sign its clusters,");
+    let note = format!(
+        "{other} tends this cluster, and {me} steps back from it: let one of the two watch other namespaces, or \
+         uninstall it"
+    );
+    context.recorder.send(cluster, [events::Told { warning: true, reason: ANOTHER_OPERATOR.to_owned(), note }]).await;
+}
+
+/// The problem if another operator also wants to tend this cluster.
+pub fn another_operator(other: &str) -> Trouble {
+    let message = format!(
+        "operator {other} watches this namespace as well and has stepped back: let one of the two watch other \
+         namespaces, or \
+         uninstall it"
+    );
+    Trouble { reason: ANOTHER_OPERATOR.to_owned(), message }
+}
+
+/// Reports on a cluster that could not be observed.
+///
+/// # Errors
+/// The status could not be written.
+pub async fn failed(context: &Context, cluster: &DynamoCluster, trouble: &Trouble) -> Result<(), kube::Error> {
+    let status = status::failed(cluster, &context.settings.installation(), trouble, context.clock.now_s());
+    finish(context, cluster, &status, vec![]).await
+}
+
+/// Writes the status, then sends the events. Changes of the status become events only if it was written. Otherwise
+/// each attempt would repeat them.
+async fn finish(
+    context: &Context,
+    cluster: &DynamoCluster,
+    status: &dynamo_crd::DynamoClusterStatus,
+    mut told: Vec<events::Told>,
+) -> Result<(), kube::Error> {
+    let written = status::patch(&context.client, cluster, status).await;
+    if let Some(before) = cluster.status.as_ref().filter(|_| written.is_ok()) {
+        told.extend(events::of_status(before, status));
+    }
+    context.recorder.send(cluster, told).await;
+    written.map(drop)
+}
+
+/// The smallest size among the volumes in use. A volume may not have grown to what its claim asks for yet.
+fn volume_bytes(seen: &Seen) -> Option<u64> {
+    let in_use = seen.observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
+    let has = |pod: &PodId| {
+        let capacity = seen.objects.claims.get(pod)?.status.as_ref()?.capacity.as_ref()?.get("storage")?;
+        quantity::bytes(&capacity.0).ok()
+    };
+    in_use.map(|(pod, claim)| has(pod).map_or(claim.size_bytes, |has| has.min(claim.size_bytes))).min()
+}
+
+fn nodes(seen: &Seen) -> BTreeMap<PodId, NodeFacts> {
+    let mut facts: BTreeMap<PodId, NodeFacts> = BTreeMap::new();
+    for node in seen.ring.iter().flat_map(|heard| &heard.view.nodes) {
+        if let Ok(pod) = node.name.parse() {
+            facts.insert(pod, of_node(node));
+        }
+    }
+    for (pod, object) in &seen.objects.pods {
+        let containers = object.spec.iter().flat_map(|spec| &spec.containers);
+        let image = containers.filter_map(|container| container.image.clone()).next();
+        facts.entry(pod.clone()).or_default().image = image;
+    }
+    facts
+}
+
+fn of_node(node: &ViewNode) -> NodeFacts {
+    let size = node.disk_bytes + node.disk_free_bytes;
+    let used = (size > 0).then(|| u32::try_from(node.disk_bytes * 100 / size).unwrap_or(100));
+    NodeFacts {
+        id: Some(node.id.clone()),
+        tokens: node.tokens,
+        certificate_until_s: Some(node.certificate_until_s).filter(|end| *end > 0),
+        suspect: node.state == "suspect",
+        disk: match node.disk.as_str() {
+            "full" => DiskState::Full,
+            "failing" => DiskState::Failing,
+            _ => DiskState::Ok,
+        },
+        disk_used_percent: used,
+        ..NodeFacts::default()
+    }
+}
+
+fn change(change: &ViewChange) -> ChangeFacts {
+    let told = change.change.clone().unwrap_or_default();
+    ChangeFacts { steps: told.steps, steps_done: told.steps_done }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_some_do_not_reach_is_a_suspect() {
+        let of = |state: &str| of_node(&ViewNode { state: state.to_owned(), ..ViewNode::default() }).suspect;
+        assert_eq!(["up", "suspect", "down"].map(of), [false, true, false]);
+    }
+}

@@ -1,0 +1,71 @@
+//! What a node that is to be removed still has, and so whether anything would be lost with it (§4.9).
+
+use dynamo_gossip::PeerState;
+use dynamo_ring::ring_config::{Gone, RingConfig};
+
+use super::edits::Known;
+
+/// What a node still has.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Receipt {
+    /// Partitions of which it is the first home.
+    pub tokens: usize,
+    /// Partitions of which it is a home.
+    pub homes: usize,
+    /// Surrendered partitions: it has records of them and hands them over.
+    pub surrendered: u32,
+    /// Hints that it holds for others.
+    pub hints: u64,
+    /// The incarnation of its disk.
+    pub incarnation: u64,
+    /// Whether that incarnation has left the ring.
+    pub left: bool,
+    /// Why the node may not be removed, in sentences. Empty if it may.
+    pub missing: Vec<String>,
+}
+
+impl Receipt {
+    /// The receipt of a node, from what the register (at this version) and gossip know.
+    pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> Receipt {
+        let (ring, id) = (ring_config.ring(), known.info.id);
+        let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
+        let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, id)).count();
+        let (surrendered, hints) = (known.info.surrendered, known.info.load.hints_held);
+        let incarnation = known.info.incarnation;
+        let left = ring_config.gone().contains(&Gone { id, incarnation });
+        let mut receipt = Receipt { tokens, homes, surrendered, hints, incarnation, left, missing: Vec::new() };
+        receipt.missing = receipt.missing(ring_config, version, known);
+        receipt
+    }
+
+    /// Whether nothing would be lost with the node.
+    pub fn is_complete(&self) -> bool {
+        self.missing.is_empty()
+    }
+
+    fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known) -> Vec<String> {
+        let Receipt { tokens, homes, surrendered, hints, incarnation, left, .. } = *self;
+        let id = known.info.id;
+        let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
+        let gone = ring_config.gone().iter().filter(|gone| gone.id == id);
+        let last_gone = gone.map(|gone| gone.incarnation).max().unwrap_or(0);
+        let mut missing = Vec::new();
+        let mut lacks = |lacks: bool, what: String| missing.extend(lacks.then_some(what));
+        lacks(tokens + homes > 0, format!("it is home of {homes} partitions: let it leave first"));
+        lacks(joining, "the change under way gives it partitions".to_owned());
+        lacks(known.info.ring_version < version, "it has not said yet that it knows the present ring".to_owned());
+        lacks(surrendered > 0, format!("it still has records of {surrendered} partitions that it hands over"));
+        lacks(hints > 0, format!("it still holds {hints} hints for others"));
+        let waited_for = ring_config.leavers().contains(&id);
+        lacks(waited_for, "it has not yet told the register that it holds nothing for others".to_owned());
+        lacks(incarnation == 0, "it has not said yet who it is".to_owned());
+        // A disk whose incarnation began after the last one that left never was a member's. Of an older disk no node
+        // knows what it has.
+        lacks(
+            !left && incarnation < last_gone,
+            format!("it runs on an older disk (life {incarnation}) than the one that left (life {last_gone})"),
+        );
+        lacks(known.state == PeerState::Down, "it does not answer: what it last said may be old".to_owned());
+        missing
+    }
+}

@@ -1,0 +1,131 @@
+//! Quorum reads of the register: they tell a caller whether this node knows the newest value. Each read asks the
+//! voters. It writes nothing unless it finds a change that no node finishes.
+
+use dynamo_ring::{
+    NodeId,
+    register::{Ballot, ReadOutcome, Reading, Reply, Request, Value, Voter},
+};
+
+/// How long a quorum read may take, in microseconds.
+const PATIENCE_US: u64 = 2_000_000;
+/// How often silent voters are asked again, in microseconds. Voters that saw a half-made change are asked again as
+/// often.
+const AGAIN_US: u64 = 200_000;
+/// After this time a reader finishes a half-made change, in microseconds. Its proposer has died, in all likelihood.
+const HALF_DONE_US: u64 = 800_000;
+/// The most reads at once. Further callers are told that the answer is not known.
+const READS_MAX: usize = 64;
+
+/// What the reads want to be done.
+#[derive(Debug, Default)]
+pub struct Wants {
+    /// Questions to send.
+    pub ask: Vec<Request>,
+    /// A newer value to learn.
+    pub learn: Option<Value>,
+    /// Whether a half-made change has to be finished.
+    pub finish: bool,
+    /// Reads that have ended: the version that was confirmed, or why none was.
+    pub ended: Vec<(u64, Result<u64, String>)>,
+}
+
+struct QuorumRead {
+    request: u64,
+    reading: Reading,
+    until: u64,
+    again_at: u64,
+    half_done_since: Option<u64>,
+}
+
+/// The quorum reads of a node.
+pub struct QuorumReads {
+    me: NodeId,
+    all: Vec<QuorumRead>,
+    next: u64,
+}
+
+impl QuorumReads {
+    /// No reads yet, for this node.
+    pub fn new(me: NodeId) -> QuorumReads {
+        QuorumReads { me, all: Vec::new(), next: 0 }
+    }
+
+    /// Whether there is no read.
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Begins a read.
+    pub fn begin(&mut self, request: u64, now: u64, wants: &mut Wants) {
+        if self.all.len() >= READS_MAX {
+            let why = "too many ask at once whether this node knows the newest ring: ask again in a moment";
+            return wants.ended.push((request, Err(why.to_owned())));
+        }
+        self.next += 1;
+        // The counter tells this read from others. It is never used as an attempt's ballot.
+        let name = Ballot { counter: self.next, proposer: Voter { id: self.me, incarnation: 0 } };
+        self.all.push(QuorumRead {
+            request,
+            reading: Reading::new(name),
+            until: now.saturating_add(PATIENCE_US),
+            again_at: now.saturating_add(AGAIN_US),
+            half_done_since: None,
+        });
+    }
+
+    /// A voter's answer.
+    pub fn on_reply(&mut self, reply: &Reply) {
+        // A reply belongs to one read only, because each read has its own name.
+        let _ = self.all.iter_mut().any(|read| read.reading.on_reply(reply.clone()));
+    }
+
+    /// Continues all reads.
+    pub fn advance(&mut self, known: &Value, now: u64, wants: &mut Wants) {
+        self.all.retain_mut(|read| !read.advance(known, now, wants));
+    }
+}
+
+impl QuorumRead {
+    /// Continues the read. Returns whether it has ended.
+    fn advance(&mut self, known: &Value, now: u64, wants: &mut Wants) -> bool {
+        let again = now >= self.again_at;
+        if again {
+            self.again_at = now.saturating_add(AGAIN_US);
+            wants.ask.extend(self.reading.ask_again(known));
+        }
+        wants.ask.extend(self.reading.ask(known));
+        let outcome = self.reading.outcome(known);
+        if outcome != ReadOutcome::HalfDone {
+            self.half_done_since = None;
+        }
+        let why = match outcome {
+            ReadOutcome::Newest => {
+                wants.ended.push((self.request, Ok(known.version())));
+                return true;
+            }
+            ReadOutcome::Chosen(value) => {
+                let version = value.version();
+                wants.learn = Some(value);
+                format!("this node has not taken over version {version} of the register yet")
+            }
+            ReadOutcome::HalfDone => {
+                let since = *self.half_done_since.get_or_insert(now);
+                wants.finish |= now >= since.saturating_add(HALF_DONE_US);
+                if again {
+                    self.reading.begin_again();
+                    wants.ask.extend(self.reading.ask(known));
+                }
+                "a change of the ring is being made, and may or may not have been".to_owned()
+            }
+            ReadOutcome::Waiting { answered, needed, of } => {
+                format!(
+                    "{answered} of {of} members answered, and {needed} are needed: what this node knows of the ring \
+                     may be old"
+                )
+            }
+        };
+        let over = now >= self.until;
+        wants.ended.extend(over.then_some((self.request, Err(why))));
+        over
+    }
+}

@@ -1,0 +1,436 @@
+//! Keeps track of comparisons, both those that this node began and those that peers began with it. It knows which
+//! question, answer and disk operation belongs to which comparison.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use dynamo_merkle::LeafRead;
+use dynamo_ring::{NodeId, Partition};
+use dynamo_transfer::{
+    Answering, AnsweringEffect, AnsweringEffects, Ask, Class, Comparison, ComparisonEffect, ComparisonEffects,
+    ComparisonSettings, Ended, MergeRefusal, Outcome, PartitionView, Purpose, Question, StoreFailed,
+};
+
+use crate::{
+    cluster::NodeView,
+    effect::{StoreAsk, StoreDone},
+    input::{Trees, with_tree},
+    repair::throttle::Incoming,
+    settings::Settings,
+};
+
+/// The most comparisons at once with sources that are sealed.
+const JOBS_SEALED_MAX: usize = 256;
+
+/// The same with one source. A source answers as many questions of one peer.
+const JOBS_SEALED_PER_PEER_MAX: usize = 64;
+
+/// Why this node compares a partition with a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Why {
+    /// A step of a ring change gives the partition to this node.
+    Fill,
+    /// This node's disk was emptied.
+    Refill,
+    /// The partition is surrendered: this node is no home of it any more.
+    Surrendered,
+    /// Homes compare all the time.
+    AntiEntropy,
+}
+
+impl Why {
+    /// The class of background work whose share the comparison uses.
+    pub fn class(self) -> Class {
+        if self == Why::AntiEntropy { Class::AntiEntropy } else { Class::Transfers }
+    }
+}
+
+/// A comparison that this node began with another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Job {
+    /// The partition.
+    pub partition: u16,
+    /// The peer.
+    pub peer: NodeId,
+    /// Which way data moves.
+    pub purpose: Purpose,
+    /// The reason for it.
+    pub why: Why,
+}
+
+/// The kind of a disk operation. Each kind has its own tickets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A leaf's keys.
+    Leaf,
+    /// States.
+    Records,
+    /// A page.
+    Page,
+    /// A merge.
+    Merge,
+}
+
+/// The comparison to which a disk operation belongs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Owner {
+    /// A comparison that this node began, with that comparison's own ticket.
+    Asking(u32, Kind, u32),
+    /// A comparison that a peer began.
+    Answering(Kind, u32),
+}
+
+/// What maintenance has to do for the comparisons.
+#[derive(Debug, Clone, PartialEq)]
+pub enum JobEffect {
+    /// Ask the peer. The answer belongs to comparison `job`.
+    Ask {
+        /// The peer.
+        to: NodeId,
+        /// The comparison.
+        job: u32,
+        /// The question.
+        question: Question,
+    },
+    /// Answer a peer.
+    Answer {
+        /// The driver's number of the question.
+        call: u64,
+        /// The answer.
+        answer: dynamo_transfer::Answer,
+    },
+    /// Do this with the store.
+    Store {
+        /// The comparison to which the operation belongs.
+        owner: Owner,
+        /// The operation.
+        what: StoreAsk,
+    },
+    /// A comparison has ended.
+    Ended {
+        /// The comparison.
+        job: Job,
+        /// How it ended.
+        outcome: Outcome,
+        /// Bytes that it was granted and did not move.
+        left: u64,
+    },
+}
+
+struct Running {
+    job: Job,
+    epoch: u64,
+    comparison: Comparison,
+    hungry: bool,
+}
+
+/// All comparisons of a node.
+pub struct Jobs {
+    settings: ComparisonSettings,
+    running: BTreeMap<u32, Running>,
+    next: u32,
+    most: usize,
+    most_per_peer: usize,
+    answering: Answering,
+}
+
+impl Jobs {
+    /// No comparisons yet. `first` makes the names of this run's comparisons differ from those before a restart.
+    pub fn new(settings: &Settings, first: u32) -> Jobs {
+        Jobs {
+            settings: settings.comparison,
+            running: BTreeMap::new(),
+            next: first,
+            most: settings.jobs_max,
+            most_per_peer: settings.jobs_per_peer_max,
+            answering: Answering::new(settings.answering),
+        }
+    }
+
+    /// Whether as many comparisons run as may while nothing is sealed.
+    pub fn is_full(&self) -> bool {
+        self.len() >= self.most
+    }
+
+    /// Whether a comparison may begin now. `sealing` says that the sources of the present step are sealed.
+    pub fn has_room(&self, job: Job, sealing: bool) -> bool {
+        // Clients wait while the sources are sealed, so all these comparisons run at once. There is next to nothing
+        // left to move.
+        let (most, most_per_peer) = match sealing && job.why == Why::Fill {
+            true => (JOBS_SEALED_MAX, JOBS_SEALED_PER_PEER_MAX),
+            false => (self.most, self.most_per_peer),
+        };
+        self.len() < most && self.with_peer(job.peer) < most_per_peer && !self.has(job.partition, job.peer)
+    }
+
+    /// How many comparisons are under way.
+    pub fn len(&self) -> usize {
+        self.running.len()
+    }
+
+    /// Whether no comparison is under way.
+    pub fn is_empty(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    /// How many comparisons are under way with a peer.
+    pub fn with_peer(&self, peer: NodeId) -> usize {
+        self.running.values().filter(|running| running.job.peer == peer).count()
+    }
+
+    /// Whether this partition is being compared with this peer.
+    pub fn has(&self, partition: u16, peer: NodeId) -> bool {
+        self.running.values().any(|running| (running.job.partition, running.job.peer) == (partition, peer))
+    }
+
+    /// Bytes that the present comparisons have received.
+    pub fn fetched_bytes(&self) -> u64 {
+        self.running.values().map(|running| running.comparison.moved().fetched_bytes).sum()
+    }
+
+    /// Begins a comparison.
+    pub fn begin(&mut self, job: Job, epoch: u64, trees: &dyn Trees, now: u64, effects: &mut Vec<JobEffect>) {
+        let id = self.next;
+        self.next = self.next.wrapping_add(1);
+        let mut comparison = Comparison::new(id, job.partition, epoch, job.purpose, self.settings);
+        let mut out = ComparisonEffects::new();
+        with_tree(trees, job.partition, |tree| comparison.start(tree, now, &mut out));
+        self.running.insert(id, Running { job, epoch, comparison, hungry: false });
+        self.carry_out(id, out, effects);
+    }
+
+    /// Comparisons that have something to move and no budget left, the most urgent first. Give each some with
+    /// [`Jobs::grant`].
+    pub fn hungry(&self) -> Vec<(u32, Why)> {
+        let mut hungry: Vec<(u32, Why)> = self
+            .running
+            .iter()
+            .filter(|(_, running)| running.hungry)
+            .map(|(id, running)| (*id, running.job.why))
+            .collect();
+        hungry.sort_by_key(|(id, why)| (*why, *id));
+        hungry
+    }
+
+    /// A comparison may move this many more bytes.
+    pub fn grant(&mut self, id: u32, bytes: u64, now: u64, effects: &mut Vec<JobEffect>) {
+        self.step(id, effects, |running, out| {
+            running.hungry = false;
+            running.comparison.grant(bytes, now, out);
+        });
+    }
+
+    /// A peer's answer to a comparison's question. None means that there will be none.
+    pub fn on_answer(
+        &mut self,
+        id: u32,
+        answer: Option<dynamo_transfer::Answer>,
+        trees: &dyn Trees,
+        now: u64,
+        effects: &mut Vec<JobEffect>,
+    ) {
+        self.step(id, effects, |running, out| match answer {
+            Some(answer) => {
+                with_tree(trees, running.job.partition, |tree| {
+                    running.comparison.on_reply(answer.clone(), tree, now, out)
+                });
+            }
+            None => running.comparison.on_lost(out),
+        });
+    }
+
+    /// Answers a peer, from the partition's tree if this node serves the partition to that peer.
+    pub(crate) fn serve(
+        &mut self,
+        node: &NodeView,
+        incoming: Incoming,
+        sealed: bool,
+        complete: bool,
+        trees: &dyn Trees,
+    ) -> Vec<JobEffect> {
+        let Incoming { from, call, question } = incoming;
+        let ring = node.ring_config.ring();
+        let partition = question.call.partition;
+        let known = u32::from(partition) < ring.partitions().get();
+        // A node outside of the ring may push records that are older than what was collected since it left.
+        let brings = matches!(question.ask, Ask::Push(_));
+        let taken = !brings || node.ring_config.takes_from(from);
+        let home = known && taken && ring.is_home(Partition(partition), node.me);
+        let view = PartitionView { epoch: ring.epoch(), sealed, whole: complete, tree: None };
+        let mut out = Vec::new();
+        if home {
+            with_tree(trees, partition, |tree| {
+                self.on_question(from, call, question, PartitionView { tree: Some(tree), ..view }, &mut out);
+            });
+        } else {
+            self.on_question(from, call, question, view, &mut out);
+        }
+        out
+    }
+
+    /// A peer's question. `view` is the partition as it is at this node.
+    pub fn on_question(
+        &mut self,
+        from: NodeId,
+        call: u64,
+        question: Question,
+        view: PartitionView<'_>,
+        effects: &mut Vec<JobEffect>,
+    ) {
+        let mut out = AnsweringEffects::new();
+        let (epoch, sealed, complete, asked) = (view.epoch, view.sealed, view.whole, question.call);
+        if self.answering.on_question(from, call, question, view, &mut out).is_err() {
+            // The question makes no sense, so nothing is done. The asking side gives up the comparison.
+            let reply = dynamo_transfer::Reply::Refused(dynamo_transfer::Refused::Failed);
+            let answer = dynamo_transfer::Answer { call: asked, epoch, sealed, whole: complete, reply };
+            effects.push(JobEffect::Answer { call, answer });
+        }
+        answered(out, effects);
+    }
+
+    /// The store has done what was asked for `owner`.
+    pub fn on_stored(
+        &mut self,
+        owner: Owner,
+        done: StoreDone,
+        trees: &dyn Trees,
+        now: u64,
+        effects: &mut Vec<JobEffect>,
+    ) {
+        match owner {
+            Owner::Asking(id, kind, ticket) => self.step(id, effects, |running, out| {
+                let comparison = &mut running.comparison;
+                with_tree(trees, running.job.partition, |tree| match (kind, done.clone()) {
+                    (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
+                        comparison.on_leaf(ticket, Ok((entries, end)), now, out);
+                    }
+                    (Kind::Leaf, _) => comparison.on_leaf(ticket, Err(StoreFailed), now, out),
+                    (Kind::Records, StoreDone::Records(states)) => {
+                        comparison.on_records(ticket, Ok(states), tree, now, out);
+                    }
+                    (Kind::Records | Kind::Page, _) => comparison.on_records(ticket, Err(StoreFailed), tree, now, out),
+                    (Kind::Merge, StoreDone::Merged(merged)) => comparison.on_merged(ticket, merged, tree, now, out),
+                    (Kind::Merge, _) => comparison.on_merged(ticket, Err(MergeRefusal::Failed), tree, now, out),
+                });
+            }),
+            Owner::Answering(kind, ticket) => {
+                let mut out = AnsweringEffects::new();
+                let answering = &mut self.answering;
+                match (kind, done) {
+                    (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
+                        answering.on_leaf(ticket, Ok((entries, end)), &mut out);
+                    }
+                    (Kind::Leaf, _) => answering.on_leaf(ticket, Err(StoreFailed), &mut out),
+                    (Kind::Records, StoreDone::Records(states)) => answering.on_records(ticket, Ok(states), &mut out),
+                    (Kind::Records, _) => answering.on_records(ticket, Err(StoreFailed), &mut out),
+                    (Kind::Page, StoreDone::Page(page)) => answering.on_page(ticket, Ok(page), &mut out),
+                    (Kind::Page, _) => answering.on_page(ticket, Err(StoreFailed), &mut out),
+                    (Kind::Merge, StoreDone::Merged(merged)) => answering.on_merged(ticket, merged, &mut out),
+                    (Kind::Merge, _) => answering.on_merged(ticket, Err(MergeRefusal::Failed), &mut out),
+                }
+                answered(out, effects);
+            }
+        }
+    }
+
+    /// The epoch switched. Comparisons of an older epoch end.
+    pub fn on_epoch(&mut self, epoch: u64, effects: &mut Vec<JobEffect>) {
+        for id in self.ids() {
+            self.step(id, effects, |running, out| running.comparison.on_epoch(epoch, out));
+        }
+    }
+
+    /// Some nodes can't be reached any more. Comparisons with them end.
+    pub fn on_reachable(&mut self, reachable: &BTreeSet<NodeId>, effects: &mut Vec<JobEffect>) {
+        for id in self.ids() {
+            self.step(id, effects, |running, out| {
+                if !reachable.contains(&running.job.peer) {
+                    running.comparison.on_lost(out);
+                }
+            });
+        }
+    }
+
+    /// Time has passed.
+    pub fn on_time(&mut self, now: u64, effects: &mut Vec<JobEffect>) {
+        for id in self.ids() {
+            self.step(id, effects, |running, out| running.comparison.on_time(now, out));
+        }
+    }
+
+    fn ids(&self) -> Vec<u32> {
+        self.running.keys().copied().collect()
+    }
+
+    fn step(&mut self, id: u32, effects: &mut Vec<JobEffect>, step: impl FnOnce(&mut Running, &mut ComparisonEffects)) {
+        let Some(running) = self.running.get_mut(&id) else { return };
+        let mut out = ComparisonEffects::new();
+        step(running, &mut out);
+        self.carry_out(id, out, effects);
+    }
+
+    fn carry_out(&mut self, id: u32, out: ComparisonEffects, effects: &mut Vec<JobEffect>) {
+        for effect in out {
+            let Some(running) = self.running.get_mut(&id) else { return };
+            let Job { partition, peer, .. } = running.job;
+            match effect {
+                ComparisonEffect::Ask(question) => effects.push(JobEffect::Ask { to: peer, job: id, question }),
+                ComparisonEffect::ReadLeaf(read) => {
+                    let owner = Owner::Asking(id, Kind::Leaf, read.ticket);
+                    effects.push(JobEffect::Store { owner, what: leaf(partition, read) });
+                }
+                ComparisonEffect::ReadRecords { ticket, keys, bytes_max } => {
+                    let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
+                    let what = StoreAsk::Records { partition, keys, bytes_max: bytes_max as usize };
+                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Records, ticket), what });
+                }
+                ComparisonEffect::Merge { ticket, records } => {
+                    let epoch = running.epoch;
+                    let what = StoreAsk::Merge { partition, epoch, records };
+                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Merge, ticket), what });
+                }
+                ComparisonEffect::Hungry => running.hungry = true,
+                ComparisonEffect::Finished(outcome) => {
+                    let (job, left) = (running.job, running.comparison.budget_left());
+                    self.running.remove(&id);
+                    effects.push(JobEffect::Ended { job, outcome, left });
+                }
+            }
+        }
+    }
+}
+
+/// Whether the way in which a comparison ended means trouble. If not, it may begin again at once.
+pub fn is_trouble(ended: Ended) -> bool {
+    !matches!(ended, Ended::Complete { .. } | Ended::Outdated | Ended::Refused { .. })
+}
+
+fn answered(out: AnsweringEffects, effects: &mut Vec<JobEffect>) {
+    for effect in out {
+        effects.push(match effect {
+            AnsweringEffect::Reply { call_id, answer, .. } => JobEffect::Answer { call: call_id, answer },
+            AnsweringEffect::ReadLeaf { partition, read } => {
+                JobEffect::Store { owner: Owner::Answering(Kind::Leaf, read.ticket), what: leaf(partition, read) }
+            }
+            AnsweringEffect::ReadRecords { ticket, partition, keys, bytes_max } => {
+                let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
+                let what = StoreAsk::Records { partition, keys, bytes_max: bytes_max as usize };
+                JobEffect::Store { owner: Owner::Answering(Kind::Records, ticket), what }
+            }
+            AnsweringEffect::ReadPage { ticket, partition, after, bytes_max } => {
+                let after = after.map(|key| Bytes::from(key.into_vec()));
+                let what = StoreAsk::Page { partition, after, bytes_max: bytes_max as usize };
+                JobEffect::Store { owner: Owner::Answering(Kind::Page, ticket), what }
+            }
+            AnsweringEffect::Merge { ticket, partition, epoch, records } => {
+                let what = StoreAsk::Merge { partition, epoch, records };
+                JobEffect::Store { owner: Owner::Answering(Kind::Merge, ticket), what }
+            }
+        });
+    }
+}
+
+fn leaf(partition: u16, read: LeafRead) -> StoreAsk {
+    let LeafRead { leaf, after, entries_max, bytes_max, .. } = read;
+    StoreAsk::Leaf { partition, leaf, after: after.map(|key| Bytes::from(key.into_vec())), entries_max, bytes_max }
+}

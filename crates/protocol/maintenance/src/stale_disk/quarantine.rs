@@ -1,0 +1,190 @@
+//! Stale-disk quarantine: limits a node whose records may be older than what was collected since
+//! (docs/internals/PROTOCOL.md). An older state of a key that was deleted and collected would bring the key back. A
+//! disk is *quarantined* if a new incarnation began on it while it had records of an earlier one.
+//!
+//! Such a disk is harmless as long as no *barrier* was passed since it was written, because everything that was
+//! collected before was collected at this disk as well. So the node adopts no ring configuration whose last barrier
+//! differs from the one that the disk knows.
+//! - If there is such a configuration, the disk has to be emptied first ([`crate::driver::Verdict::Outlived`]).
+//! - If there is none, the disk is cleared from then on, and the node stores that. The proof is that a majority of
+//!   the register, or every other member, knows no newer configuration. No round of collection can pass meanwhile,
+//!   because this node makes no promise.
+//!
+//! A disk is never emptied because of the quarantine alone. If a whole cluster is restored from copies, no copy knows a
+//! barrier that the others do not, and all data is kept.
+//!
+//! A node is also *quarantined* after a start until it knows whether its disk is an old copy. Until then it adopts no
+//! unknown barrier either. Otherwise, if the disk turned out to be an old copy, the node could not tell any more what
+//! that disk knew.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
+
+use crate::{
+    cluster::{NodeView, Peers},
+    effect::StoreAsk,
+    input::Situation,
+    message::Question,
+    outbox::{Asked, Outbox, Ticket},
+};
+
+/// The key under which the store keeps which incarnation of the disk is cleared.
+pub const CLEAR_KEY: &str = "clear";
+
+/// How often members are asked which version they go by, in microseconds.
+const ASK_US: u64 = 200_000;
+/// How long the node relies on the members' answers before it asks the register, and how often it asks then, in
+/// microseconds.
+const REGISTER_US: u64 = 2_000_000;
+
+/// What is known about the age of the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Quarantine {
+    /// The incarnation began on a disk with records, and it is not yet known that no barrier was passed since these
+    /// were written.
+    suspect: bool,
+    /// Whether it still has to be stored that the disk is cleared.
+    unwritten: bool,
+    /// A ring configuration beyond another barrier. It waits until it is known whether this disk is an old copy.
+    withheld: Option<Value>,
+    /// The versions by which the other members go, as they said since this start.
+    heard: BTreeMap<NodeId, u64>,
+    /// The newest version, as a majority of the register said since this start.
+    newest: Option<u64>,
+    next_ask: u64,
+    next_register: u64,
+    to_be_emptied: bool,
+}
+
+impl Quarantine {
+    /// The state after a start under `incarnation`. `empty` says that the disk had nothing. `kept` is the stored
+    /// incarnation that was cleared.
+    pub(crate) fn of(incarnation: u64, empty: bool, kept: Option<&Bytes>, now: u64) -> Quarantine {
+        let clear = kept.is_some_and(|kept| kept[..] == incarnation.to_be_bytes());
+        Quarantine {
+            suspect: !empty && !clear,
+            unwritten: empty && !clear,
+            next_register: now.saturating_add(REGISTER_US),
+            ..Quarantine::default()
+        }
+    }
+
+    /// The ring configuration that waits to be adopted.
+    pub(crate) fn withheld(&self) -> Option<RingConfig> {
+        self.withheld.as_ref().and_then(|value| RingConfig::decode(value.payload()).ok())
+    }
+
+    /// A member has said by which version of the register it goes.
+    pub(crate) fn heard(&mut self, from: NodeId, version: u64) {
+        self.heard.insert(from, version);
+    }
+
+    /// The register has said that this version is the newest.
+    pub(crate) fn is_newest(&mut self, version: u64) {
+        self.newest = Some(version);
+    }
+
+    /// Whether the incarnation began on old records that are not cleared yet.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.suspect
+    }
+
+    /// Gives up the withheld value. Call this once the disk is verified.
+    pub(crate) fn take_withheld(&mut self) -> Option<Value> {
+        self.withheld.take()
+    }
+
+    /// The other members of the newest ring of which this node has heard, whether it has adopted that ring or not.
+    pub(crate) fn other_members(&self, node: &NodeView) -> Vec<NodeId> {
+        let withheld = self.withheld();
+        let ring_config = withheld.as_ref().unwrap_or(&node.ring_config);
+        ring_config.ring().members().iter().map(|member| member.id).filter(|id| *id != node.me).collect()
+    }
+
+    /// Whether something was collected since this disk was written. Then it has to be emptied, and to begin a new
+    /// incarnation.
+    pub(crate) fn is_to_be_emptied(&self) -> bool {
+        self.to_be_emptied
+    }
+
+    /// Whether this node may adopt a ring configuration with what is on its disk. If not, the configuration is kept for
+    /// later, or the disk has to be emptied.
+    pub(crate) fn may_adopt(&mut self, node: &NodeView, value: &Value, ring_config: &RingConfig) -> bool {
+        if ring_config.last_barrier() == node.ring_config.last_barrier() || !node.quarantined {
+            return !self.to_be_emptied;
+        }
+        if !node.verified {
+            if self.withheld.as_ref().is_none_or(|withheld| value.is_newer(withheld)) {
+                self.withheld = Some(value.clone());
+            }
+            return false;
+        }
+        self.to_be_emptied = true;
+
+        false
+    }
+
+    /// Tries to end the quarantine of a verified disk. Returns a ring configuration to propose for that.
+    pub(crate) fn review(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        if self.suspect && !self.to_be_emptied {
+            self.clear_if_current(node);
+        }
+        if std::mem::take(&mut self.unwritten) {
+            let value = Bytes::copy_from_slice(&node.incarnation.to_be_bytes());
+            out.store(Ticket::Clear, StoreAsk::Put { key: CLEAR_KEY, value });
+        }
+        if self.suspect && !self.to_be_emptied {
+            return self.ask_what_is_newest(node, peers, at, out);
+        }
+        None
+    }
+
+    /// It could not be stored that this incarnation is cleared.
+    pub(crate) fn clear_kept(&mut self, kept: bool) {
+        self.unwritten |= !kept;
+    }
+
+    fn clear_if_current(&mut self, node: &NodeView) {
+        let version = node.version;
+        let said = |id: &NodeId| self.heard.get(id).is_some_and(|said| *said <= version);
+        let all = self.other_members(node).iter().all(said);
+        if all || self.newest.is_some_and(|newest| newest <= version) {
+            (self.suspect, self.unwritten) = (false, true);
+        }
+    }
+
+    /// Asks the members, and after a while the register. The latter is done by a change that writes the same
+    /// configuration again.
+    fn ask_what_is_newest(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        let version = node.version;
+        if at.now >= self.next_ask {
+            self.next_ask = at.now.saturating_add(ASK_US);
+            for id in self.other_members(node) {
+                if peers.reachable().contains(&id) && !out.is_asked(id, Asked::Report) {
+                    out.ask(id, Asked::Report, Question::Report { version });
+                }
+            }
+        }
+        let member = node.ring_config.ring().member(node.me).is_some();
+        let free = !node.adopting && !node.proposing;
+        if member && free && at.now >= self.next_register {
+            self.next_register = at.now.saturating_add(REGISTER_US + at.random % REGISTER_US);
+            return Some(node.ring_config.as_ref().clone());
+        }
+        None
+    }
+}

@@ -1,0 +1,379 @@
+//! Rollback detection: finds disks that are old copies of themselves, because they were rolled back to a snapshot, or
+//! were copied and started beside the original.
+//!
+//! Such a disk cannot tell by itself, but its peers can. Each start of an incarnation has a boot number,
+//! which is raised durably before anything else, and a random start nonce. The node also counts what is durable
+//! on its disk. Every member durably remembers the newest start of each incarnation that it heard of, and the highest
+//! count.
+//!
+//! A node asks the members at its start, and repeats both numbers while it runs. Its disk is an old copy
+//! ([`Superseded`]) if a member remembers a later incarnation, another start that is not older than this one, or a
+//! higher count than this start found on the disk. Then the node has to begin a new incarnation.
+//!
+//! *Until a node knows that its disk is no old copy*, it does nothing that an old copy must not do. It gives no vote,
+//! mints no versions under its incarnation, answers no strict reads, and does not count as sealed. It knows when a
+//! majority of the other members have noted its start. After a while all members that answer are enough, if there is at
+//! least one.
+//!
+//! So no node waits for ever. If no member answers, there is no majority to vote with, and no quorum to read with but
+//! the node itself. Writes go on under a name that belongs to this start alone. If all nodes start at once, each
+//! answers the others before it knows anything about itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use dynamo_ring::NodeId;
+
+use crate::{
+    effect::{Effect, StoreAsk},
+    input::Situation,
+    message::{Answer, Question},
+    outbox::{Asked, Outbox, Ticket},
+    stale_disk::nonces::{NONCES_KEY, Nonces},
+};
+
+/// The key under which the store keeps what this node remembers of others' starts.
+pub const STARTS_KEY: &str = "starts";
+
+/// How often the node asks members that have not answered, and tells members how much is durable here, in microseconds.
+const ASK_US: u64 = 500_000;
+/// After this time the members that answer are enough, in microseconds.
+const PATIENCE_US: u64 = 5_000_000;
+/// How often risen counts are written, in microseconds. If a crash of this node loses some, the other nodes still
+/// remember them.
+const FLUSH_US: u64 = 2_000_000;
+/// How many incarnations of one node are remembered: the latest ones. If a node has had more, other nodes' notes still
+/// tell it from its copies.
+const INCARNATIONS_MAX: usize = 8;
+/// How many incarnations are remembered in all. There are fewer nodes than this.
+const ALL_MAX: usize = 16_384;
+
+/// A start, as the node itself reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Started {
+    /// The incarnation of its disk.
+    pub incarnation: u64,
+    /// The boot number: the number of this start within the incarnation, counted durably.
+    pub boot: u64,
+    /// The start nonce, a random number drawn at the start.
+    pub nonce: u64,
+    /// How much was durable when the node started. `u64::MAX` if the node keeps nothing.
+    pub found: u64,
+    /// How much is durable now.
+    pub durable: u64,
+}
+
+/// What a start finds on its disk.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Found<'a> {
+    /// Whether the incarnation begins with this start. Then there can be no other copy of it.
+    pub born: bool,
+    /// Whether the disk was empty.
+    pub empty: bool,
+    /// The value under [`STARTS_KEY`].
+    pub starts: Option<&'a Bytes>,
+    /// The value under [`CLEAR_KEY`](crate::CLEAR_KEY).
+    pub clear: Option<&'a Bytes>,
+    /// The value under [`NONCES_KEY`].
+    pub nonces: Option<&'a Bytes>,
+}
+
+/// What a node remembers of another node's incarnation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Mark {
+    /// The boot number of its newest start.
+    pub boot: u64,
+    /// The nonce of that start.
+    pub nonce: u64,
+    /// The most that was ever durable.
+    pub durable: u64,
+}
+
+impl Mark {
+    /// Whether the node that reports `started` is neither what this remembers, nor what followed from it.
+    fn supersedes(&self, started: &Started) -> bool {
+        let another = self.nonce != started.nonce || self.boot != started.boot;
+        another && (self.boot >= started.boot || self.durable > started.found)
+    }
+}
+
+/// This node's disk is an old copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Superseded {
+    /// The member that remembers more.
+    pub by: NodeId,
+    /// The present start.
+    pub started: Started,
+    /// What that member remembers of the same incarnation. Empty if it remembers only a later one.
+    pub mark: Mark,
+    /// The highest incarnation of this node that any member remembers.
+    pub newest_incarnation: u64,
+}
+
+impl std::fmt::Display for Superseded {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { started, mark, newest_incarnation, .. } = self;
+        if *newest_incarnation > started.incarnation {
+            write!(
+                f,
+                "this disk is an old copy: it is in its life {}, and life {newest_incarnation} has been seen",
+                started.incarnation
+            )
+        } else if mark.boot >= started.boot {
+            let (theirs, ours) = (mark.boot, started.boot);
+            write!(f, "this disk is an old copy: it was started {theirs} times already, and here it is start {ours}")
+        } else {
+            let (theirs, ours) = (mark.durable, started.found);
+            write!(f, "this disk is an old copy: it had {theirs} durable commits once, and has {ours} here")
+        }
+    }
+}
+
+/// This node's own start, and what it remembers of other nodes' starts.
+#[derive(Debug, Default)]
+pub(crate) struct RollbackDetector {
+    own: Option<Started>,
+    /// Whether this node may do what an old copy must not do.
+    verified: bool,
+    /// Whether a majority has confirmed that, or no confirmation is needed.
+    sure: bool,
+    since: u64,
+    nonces: Nonces,
+    /// Whether the own nonce is durable. Other nodes hear of it only then. None means that it is not being written.
+    nonce_kept: Option<bool>,
+    noted_by: BTreeSet<NodeId>,
+    superseded: Option<Superseded>,
+    newest_incarnation: u64,
+    next_ask: u64,
+    /// The durable amount that was last reported.
+    told: u64,
+    marks: BTreeMap<(NodeId, u64), Mark>,
+    /// Answers that wait until the marks are durable.
+    waiting: Vec<(u64, Answer)>,
+    unwritten: bool,
+    next_flush: u64,
+}
+
+impl RollbackDetector {
+    /// Whether this node may do what only the newest copy of its disk may do. A driver that reports no start has no
+    /// disk that could be copied.
+    pub fn is_verified(&self) -> bool {
+        self.own.is_none() || self.verified
+    }
+
+    /// The newest incarnation of a node that is remembered. 0 means none.
+    pub(crate) fn newest_incarnation(&self, node: NodeId) -> u64 {
+        self.marks.range((node, 0)..=(node, u64::MAX)).next_back().map_or(0, |((_, incarnation), _)| *incarnation)
+    }
+
+    /// What is remembered of this incarnation, and the newest incarnation of the node.
+    fn of(&self, node: NodeId, incarnation: u64) -> (Option<Mark>, u64) {
+        (self.marks.get(&(node, incarnation)).copied(), self.newest_incarnation(node))
+    }
+
+    /// Notes a start that a node reports. Returns whether this is news that has to be durable before the node gets its
+    /// answer. None if too much is remembered already.
+    fn note(&mut self, node: NodeId, started: &Started) -> Option<bool> {
+        let durable = if started.found == u64::MAX { 0 } else { started.durable };
+        let mark = Mark { boot: started.boot, nonce: started.nonce, durable };
+        let full = self.marks.len() >= ALL_MAX;
+        match self.marks.get_mut(&(node, started.incarnation)) {
+            Some(known) if known.supersedes(started) => return Some(false),
+            Some(known) if known.nonce == mark.nonce && known.boot == mark.boot => {
+                self.unwritten |= mark.durable > known.durable;
+                known.durable = known.durable.max(mark.durable);
+                return Some(false);
+            }
+            Some(known) => *known = Mark { durable: known.durable.max(mark.durable), ..mark },
+            None if full => return None,
+            None => {
+                self.marks.insert((node, started.incarnation), mark);
+                let incarnations = self.marks.range((node, 0)..=(node, u64::MAX));
+                let oldest = *incarnations.clone().next().expect("one was added").0;
+                if incarnations.count() > INCARNATIONS_MAX {
+                    self.marks.remove(&oldest);
+                }
+            }
+        }
+        Some(true)
+    }
+
+    /// The state at a start, from what the disk holds.
+    ///
+    /// # Errors
+    /// What the disk holds is damaged. The text says so.
+    pub(crate) fn new(started: Started, found: Found<'_>, now: u64) -> Result<Self, String> {
+        let Found { born, starts, nonces, .. } = found;
+        let marks = match starts {
+            Some(bytes) => decode_marks(bytes).ok_or(
+                "what this disk remembers of other nodes can't be read: nothing was changed; move the data directory \
+                 away and let the node be rebuilt from its replicas",
+            )?,
+            None => BTreeMap::new(),
+        };
+        let told = started.durable;
+        Ok(RollbackDetector {
+            own: Some(started),
+            verified: born,
+            sure: born,
+            since: now,
+            nonces: Nonces::of(&started, nonces),
+            told,
+            marks,
+            next_ask: now,
+            ..RollbackDetector::default()
+        })
+    }
+
+    /// This much is durable on this node's disk by now.
+    pub(crate) fn on_durable(&mut self, durable: u64) {
+        if let Some(own) = &mut self.own {
+            own.durable = own.durable.max(durable);
+        }
+    }
+
+    /// Whether versions may be named after this node's incarnation. That needs a majority of the other members that
+    /// remember nothing to the contrary. If a name were given twice, a write would be lost. A node that reaches only a
+    /// few members does not need the incarnation's name: each start has a name of its own.
+    pub(crate) fn mints(&self) -> bool {
+        self.own.is_none() || self.sure
+    }
+
+    /// Set if this node's disk is an old copy. Then it has to begin a new incarnation.
+    pub(crate) fn superseded(&self) -> Option<&Superseded> {
+        self.superseded.as_ref()
+    }
+
+    /// A node reports its start, and asks what this one remembers.
+    pub(crate) fn on_peer_boot(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
+        let (mark, newest_incarnation) = self.of(from, started.incarnation);
+        let answer = Answer::BootNoted { mark, newest_incarnation };
+        match self.note(from, &started) {
+            None => out.push(Effect::Answer { call, answer: Answer::Unable }),
+            Some(false) if self.waiting.is_empty() => out.push(Effect::Answer { call, answer }),
+            Some(news) => {
+                self.waiting.push((call, answer));
+                if news {
+                    self.store_marks(out);
+                }
+            }
+        }
+    }
+
+    /// The marks are durable, or could not be written.
+    pub(crate) fn marks_kept(&mut self, kept: bool, out: &mut Outbox) {
+        for (call, answer) in std::mem::take(&mut self.waiting) {
+            let answer = if kept { answer } else { Answer::Unable };
+            out.push(Effect::Answer { call, answer });
+        }
+        self.unwritten |= !kept;
+    }
+
+    /// The own nonce is durable, or could not be written.
+    pub(crate) fn nonces_kept(&mut self, kept: bool) {
+        self.nonce_kept = kept.then_some(true);
+    }
+
+    /// A member's answer: what it remembers. Returns whether the verdict on the disk has changed.
+    pub(crate) fn on_boot_noted(
+        &mut self,
+        from: NodeId,
+        mark: Option<Mark>,
+        newest_incarnation: u64,
+        now: u64,
+        others: &[NodeId],
+    ) -> bool {
+        let Some(started) = self.own else { return false };
+        self.newest_incarnation = self.newest_incarnation.max(newest_incarnation);
+        // An incarnation is over once another one followed it, however much of it there is.
+        let over = (newest_incarnation > started.incarnation).then(|| mark.unwrap_or_default());
+        let another = |mark: &Mark| mark.supersedes(&started) || self.nonces.lack(mark);
+        if let Some(mark) = mark.filter(another).or(over) {
+            let newest_incarnation = self.newest_incarnation;
+            self.superseded = Some(Superseded { by: from, started, mark, newest_incarnation });
+            // The node does nothing more under this incarnation, whatever was known before.
+            (self.verified, self.sure) = (false, false);
+            return true;
+        }
+        self.noted_by.insert(from);
+        self.verify(others, now)
+    }
+
+    /// Writes the counts that have risen, if it is time.
+    pub(crate) fn flush_marks(&mut self, at: &Situation<'_>, out: &mut Outbox) {
+        if self.unwritten && at.now >= self.next_flush {
+            self.next_flush = at.now.saturating_add(FLUSH_US);
+            self.store_marks(out);
+        }
+    }
+
+    /// Stores the start nonce, then reports this start to the other members.
+    pub(crate) fn announce(&mut self, others: &[NodeId], at: &Situation<'_>, out: &mut Outbox) {
+        let Some(own) = self.own.filter(|_| self.superseded.is_none()) else { return };
+
+        if self.nonce_kept.is_none() {
+            self.nonce_kept = Some(false);
+            let value = self.nonces.encode();
+            out.store(Ticket::Nonces, StoreAsk::Put { key: NONCES_KEY, value });
+        }
+        if at.now < self.next_ask || self.nonce_kept != Some(true) {
+            return;
+        }
+        self.next_ask = at.now.saturating_add(ASK_US);
+        let grown = own.durable > self.told;
+        self.told = own.durable;
+        for &id in others {
+            let ask = grown || !self.noted_by.contains(&id);
+            if ask && !out.is_asked(id, Asked::Boot) {
+                out.ask(id, Asked::Boot, Question::Boot(own));
+            }
+        }
+    }
+
+    /// Counts the members that have noted this start. Returns whether that has just verified the disk.
+    pub(crate) fn verify(&mut self, others: &[NodeId], now: u64) -> bool {
+        if self.own.is_none() || self.sure || self.superseded.is_some() {
+            return false;
+        }
+
+        let noted = others.iter().filter(|id| self.noted_by.contains(id)).count();
+        let late = now >= self.since.saturating_add(PATIENCE_US);
+        self.sure = others.is_empty() || noted > others.len() / 2;
+        if !self.verified && (self.sure || (late && noted > 0)) {
+            self.verified = true;
+            return true;
+        }
+        false
+    }
+
+    fn store_marks(&mut self, out: &mut Outbox) {
+        self.unwritten = false;
+        let value = encode_marks(&self.marks);
+        out.store(Ticket::Marks, StoreAsk::Put { key: STARTS_KEY, value });
+    }
+}
+
+/// `(id 16 | incarnation u64 | boot u64 | nonce u64 | durable u64)*`, big-endian.
+fn encode_marks(marks: &BTreeMap<(NodeId, u64), Mark>) -> Bytes {
+    let mut out = Vec::with_capacity(marks.len() * 48);
+    for ((id, incarnation), mark) in marks {
+        out.extend_from_slice(&id.0.to_be_bytes());
+        for number in [*incarnation, mark.boot, mark.nonce, mark.durable] {
+            out.extend_from_slice(&number.to_be_bytes());
+        }
+    }
+    out.into()
+}
+
+fn decode_marks(bytes: &[u8]) -> Option<BTreeMap<(NodeId, u64), Mark>> {
+    let (marks, []) = bytes.as_chunks::<48>() else { return None };
+    let mark = |bytes: &[u8; 48]| {
+        let (id, numbers) = bytes.split_first_chunk::<16>().expect("48 bytes");
+        let mut numbers = numbers.as_chunks::<8>().0.iter().map(|number| u64::from_be_bytes(*number));
+        let mut next = || numbers.next().expect("four numbers");
+        let id = NodeId(u128::from_be_bytes(*id));
+        let (incarnation, boot, nonce, durable) = (next(), next(), next(), next());
+        ((id, incarnation), Mark { boot, nonce, durable })
+    };
+    Some(marks.iter().map(mark).collect())
+}

@@ -1,0 +1,333 @@
+//! The caller of a round: it asks all members, stage by stage, and switches the epoch in between.
+//!
+//! Nothing here is stored. If the caller fails, its round has done nothing, or has switched the epoch in vain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_ring::{NodeId, ring_config::RingConfig};
+
+use crate::{
+    cluster::{NodeView, Peers},
+    input::Situation,
+    message::Question,
+    outbox::{Asked, Outbox},
+    settings::Settings,
+    tombstones::{CollectStatus, Figures, RoundAsk, RoundReply, Stage, participant::Participant, removal::Removal},
+};
+
+/// How long a member may be silent, or the register undecided, before a round is given up, in microseconds.
+const PATIENCE_US: u64 = 15_000_000;
+/// How often the node looks again whether all members are there, in microseconds.
+const CHECK_US: u64 = 5_000_000;
+/// How soon the next round may follow one that had no room for everything, in microseconds.
+const MORE_US: u64 = 60_000_000;
+
+/// A round under way.
+#[derive(Debug)]
+struct Caller {
+    round: u64,
+    version: u64,
+    stage: Stage,
+    /// Whether the register has been asked to switch the epoch.
+    switching: bool,
+    replies: BTreeMap<NodeId, RoundReply>,
+    boots: BTreeMap<NodeId, u64>,
+    next_ask: u64,
+    /// When each member was last heard.
+    heard: BTreeMap<NodeId, u64>,
+    since: u64,
+    /// First the partitions in which something was found, then those of them that are free of hints, then those that
+    /// stayed so.
+    partitions: BTreeSet<u16>,
+    more: bool,
+}
+
+/// What the caller does next.
+enum Next {
+    Ask,
+    Stage(Stage),
+    SwitchEpoch,
+    /// The round ends: nothing was found, or everything is done.
+    End,
+    /// The round is given up because of these nodes.
+    GiveUp(BTreeSet<NodeId>),
+}
+
+impl Caller {
+    fn new(round: u64, version: u64, now: u64) -> Caller {
+        Caller {
+            round,
+            version,
+            stage: Stage::Open,
+            switching: false,
+            replies: BTreeMap::new(),
+            boots: BTreeMap::new(),
+            next_ask: 0,
+            heard: BTreeMap::new(),
+            since: now,
+            partitions: BTreeSet::new(),
+            more: false,
+        }
+    }
+
+    fn stage(&self) -> &'static str {
+        match self.stage {
+            Stage::Open => "asking who is there",
+            Stage::List => "finding what all homes have alike",
+            Stage::Promise if self.switching => "turning the epoch",
+            Stage::Promise => "asking for hints",
+            Stage::Passed => "asking for hints again",
+            Stage::Collect => "removing",
+        }
+    }
+
+    /// Takes a reply, if it belongs to this stage. Returns false if the member's process was restarted: everything that
+    /// it said is void.
+    fn on_reply(&mut self, from: NodeId, reply: RoundReply, now: u64) -> bool {
+        self.heard.insert(from, now);
+        if reply.round != self.round || reply.stage != self.stage {
+            return true;
+        }
+        if *self.boots.entry(from).or_insert(reply.boot) != reply.boot {
+            return false;
+        }
+        if reply.done && (reply.version == self.version || self.stage == Stage::Collect) {
+            self.replies.insert(from, reply);
+        }
+        true
+    }
+
+    fn begin(&mut self, stage: Stage, now: u64) {
+        (self.stage, self.next_ask, self.since) = (stage, 0, now);
+        self.replies.clear();
+    }
+
+    /// The partitions that all members have named.
+    fn common(&self) -> BTreeSet<u16> {
+        let mut common = self.partitions.clone();
+        self.replies.values().for_each(|reply| common.retain(|partition| reply.partitions.contains(partition)));
+        common
+    }
+
+    fn next(&mut self, members: &[NodeId], now: u64) -> Next {
+        let missing = |id: &&NodeId| !self.replies.contains_key(*id);
+        if let Some(silent) = members.iter().filter(missing).find(|id| {
+            let heard = self.heard.get(*id).copied().unwrap_or(0).max(self.since);
+            now.saturating_sub(heard) > PATIENCE_US
+        }) {
+            return Next::GiveUp([*silent].into());
+        }
+        if members.iter().any(|id| missing(&id)) {
+            return Next::Ask;
+        }
+        match self.stage {
+            Stage::Open => Next::Stage(Stage::List),
+            Stage::List => {
+                self.partitions = self.replies.values().flat_map(|reply| reply.partitions.iter().copied()).collect();
+                self.more = self.replies.values().any(|reply| reply.more);
+                if self.partitions.is_empty() { Next::End } else { Next::Stage(Stage::Promise) }
+            }
+            Stage::Promise | Stage::Passed => {
+                let common = self.common();
+                if common.is_empty() {
+                    let lacks = |reply: &RoundReply| !self.partitions.is_subset(&reply.partitions);
+                    let holders = self.replies.iter().filter(|(_, reply)| lacks(reply)).map(|(id, _)| *id);
+                    return Next::GiveUp(holders.collect());
+                }
+                self.partitions = common;
+                if self.stage == Stage::Promise { Next::SwitchEpoch } else { Next::Stage(Stage::Collect) }
+            }
+            Stage::Collect => Next::End,
+        }
+    }
+
+    fn ask(&self) -> RoundAsk {
+        let partitions = if self.stage == Stage::Collect { self.partitions.clone() } else { BTreeSet::new() };
+        RoundAsk { round: self.round, version: self.version, stage: self.stage, partitions }
+    }
+}
+
+/// Calls rounds of collection, if this node leads.
+#[derive(Default)]
+pub(crate) struct Rounds {
+    collect_every_us: u64,
+    ask_us: u64,
+    caller: Option<Caller>,
+    not_before: u64,
+    rounds: u64,
+    given_up: u64,
+    given_up_at: &'static str,
+    waiting_for: BTreeSet<NodeId>,
+}
+
+impl Rounds {
+    pub(crate) fn new(settings: &Settings, now: u64) -> Self {
+        let Settings { collect_every_us, ask_us, .. } = *settings;
+        Self { collect_every_us, ask_us, not_before: now.saturating_add(collect_every_us), ..Self::default() }
+    }
+
+    pub(crate) fn is_calling(&self) -> bool {
+        self.caller.is_some()
+    }
+
+    /// The state of tombstone collection.
+    pub(crate) fn status(&self, removal: &Removal) -> CollectStatus {
+        CollectStatus {
+            figures: Figures { rounds: self.rounds, given_up: self.given_up, ..removal.figures() },
+            stage: self.caller.as_ref().map_or("", Caller::stage),
+            given_up_at: self.given_up_at,
+            waiting_for: self.waiting_for.clone(),
+        }
+    }
+
+    /// Has this node take part in a stage. A new round postpones this node's next call, whichever node called it.
+    pub(crate) fn take_part(
+        &mut self,
+        node: &NodeView,
+        participant: &mut Participant,
+        removal: &mut Removal,
+        ask: RoundAsk,
+        now: u64,
+        out: &mut Outbox,
+    ) -> RoundReply {
+        let before = participant.round();
+        let reply = participant.round_part(node, removal, ask, out);
+        if participant.round() != before {
+            self.not_before = now.saturating_add(self.collect_every_us);
+        }
+        reply
+    }
+
+    /// Begins a round when it is time, and continues the one that is under way. Returns the barrier to propose.
+    pub(crate) fn call_round(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        participant: &mut Participant,
+        removal: &mut Removal,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        let Some(mut caller) = self.caller.take() else {
+            self.begin_round_if_due(node, peers, at);
+            return None;
+        };
+        let members: Vec<NodeId> = node.ring_config.ring().members().iter().map(|member| member.id).collect();
+        if caller.switching {
+            self.wait_for_switch(node, caller, at);
+            return None;
+        }
+        if caller.stage != Stage::Collect && (node.version != caller.version || node.adopting) {
+            self.give_up_round(&caller, BTreeSet::new(), at.now);
+            return None;
+        }
+        let own = self.take_part(node, participant, removal, caller.ask(), at.now, out);
+        caller.on_reply(node.me, own, at.now);
+        match caller.next(&members, at.now) {
+            Next::Ask => self.ask_members(node, peers, &mut caller, &members, at, out),
+            Next::Stage(stage) => {
+                caller.begin(stage, at.now);
+                self.ask_members(node, peers, &mut caller, &members, at, out);
+            }
+            Next::SwitchEpoch => {
+                let Some(ring_config) = node.ring_config.raise_barrier(caller.round).filter(|_| !node.proposing) else {
+                    self.give_up_round(&caller, BTreeSet::new(), at.now);
+                    return None;
+                };
+                (caller.switching, caller.since) = (true, at.now);
+                self.caller = Some(caller);
+                return Some(ring_config);
+            }
+            Next::End => {
+                self.rounds += u64::from(caller.stage == Stage::Collect);
+                self.waiting_for.clear();
+                let every = self.collect_every_us;
+                let pause = if caller.more { every.min(MORE_US) } else { every };
+                self.not_before = at.now.saturating_add(pause);
+                return None;
+            }
+            Next::GiveUp(on) => {
+                self.give_up_round(&caller, on, at.now);
+                return None;
+            }
+        }
+        self.caller = Some(caller);
+        None
+    }
+
+    fn begin_round_if_due(&mut self, node: &NodeView, peers: &Peers, at: &Situation<'_>) {
+        let due = self.collect_every_us > 0 && at.now >= self.not_before;
+        if !due || !peers.leads(node) || node.quarantined {
+            return;
+        }
+        let ring_config = &node.ring_config;
+        if ring_config.change().is_some() || node.proposing || node.adopting {
+            return;
+        }
+        let alive = peers.alive(node.me);
+        let absent = ring_config.ring().members().iter().map(|member| member.id).filter(|id| !alive.contains(id));
+        self.waiting_for = absent.chain(ring_config.leavers().iter().copied()).collect();
+        if self.waiting_for.is_empty() {
+            self.caller = Some(Caller::new(at.random, node.version, at.now));
+        } else {
+            self.not_before = at.now.saturating_add(CHECK_US.min(self.collect_every_us));
+        }
+    }
+
+    /// Waits for the epoch switch. The barrier is up once the register has this round's own switch: then all members
+    /// had agreed before any node went by it.
+    fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, at: &Situation<'_>) {
+        let version = node.version;
+        if version == caller.version {
+            if at.now.saturating_sub(caller.since) > PATIENCE_US {
+                return self.give_up_round(&caller, BTreeSet::new(), at.now);
+            }
+        } else if version == caller.version + 1 && node.ring_config.last_barrier().round == caller.round {
+            (caller.version, caller.switching) = (version, false);
+            caller.begin(Stage::Passed, at.now);
+        } else {
+            return self.give_up_round(&caller, BTreeSet::new(), at.now);
+        }
+        self.caller = Some(caller);
+    }
+
+    fn ask_members(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        caller: &mut Caller,
+        members: &[NodeId],
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) {
+        if at.now < caller.next_ask {
+            return;
+        }
+        caller.next_ask = at.now.saturating_add(self.ask_us);
+        for id in members {
+            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_asked(*id, Asked::Round);
+            if !asked && peers.reachable().contains(id) {
+                out.ask(*id, Asked::Round, Question::Round(caller.ask()));
+            }
+        }
+    }
+
+    pub(crate) fn round_replied(&mut self, from: NodeId, reply: RoundReply, at: &Situation<'_>) {
+        let Some(mut caller) = self.caller.take() else { return };
+        if caller.on_reply(from, reply, at.now) {
+            self.caller = Some(caller);
+        } else {
+            self.give_up_round(&caller, [from].into(), at.now);
+        }
+    }
+
+    fn give_up_round(&mut self, caller: &Caller, on: BTreeSet<NodeId>, now: u64) {
+        self.given_up += 1;
+        self.given_up_at = caller.stage();
+        self.waiting_for = on;
+        let every = self.collect_every_us;
+        // The epoch was switched in vain, or everything was read, so the next round does not follow soon.
+        let pause = if caller.stage >= Stage::Passed { every } else { every.min(MORE_US.max(every / 10)) };
+        self.not_before = now.saturating_add(pause);
+    }
+}

@@ -1,0 +1,100 @@
+//! The present step of a ring change, as each node computes it from the ring configuration: which partitions move, from
+//! which nodes, to which (§4.9).
+
+use std::collections::BTreeSet;
+
+use dynamo_ring::{NodeId, ring_config::RingConfig};
+
+/// A partition whose preference list differs between the settled ring and the next one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Affected {
+    /// The partition.
+    pub partition: u16,
+    /// Its homes now.
+    pub old: Vec<NodeId>,
+    /// The homes that may have what was acknowledged. Nodes that are down for good are left out.
+    pub sources: Vec<NodeId>,
+    /// Its homes after the step that are no homes of it now.
+    pub gained: Vec<NodeId>,
+    /// Whether an administrator has accepted a loss. Then incomplete homes count as sources, and the sources that are
+    /// left are enough, however few.
+    pub accept_loss: bool,
+}
+
+/// A step of a ring change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Step {
+    /// The register's version to which the step belongs. Under another version it is another step, even over the same
+    /// tokens.
+    pub version: u64,
+    /// The settled ring's epoch.
+    pub epoch: u64,
+    /// The affected partitions.
+    pub affected: Vec<Affected>,
+}
+
+impl Step {
+    /// The step that is under way in a ring configuration, if there is one.
+    pub fn of(version: u64, ring_config: &RingConfig) -> Option<Step> {
+        let (ring, next, change) = (ring_config.ring(), ring_config.next_ring()?, ring_config.change()?);
+        let mut affected = Vec::new();
+        for partition in ring.partitions().iter() {
+            let old = ring.preference_list(partition);
+            let new = next.preference_list(partition);
+            let gained: Vec<NodeId> = new.iter().copied().filter(|id| !old.contains(id)).collect();
+            if gained.is_empty() && old.iter().all(|id| new.contains(id)) {
+                continue;
+            }
+            let sources = old.iter().copied().filter(|id| !change.lost.contains(id)).collect();
+            let (partition, old, accept_loss) = (partition.0, old.to_vec(), change.accept_loss);
+            affected.push(Affected { partition, old, sources, gained, accept_loss });
+        }
+        Some(Step { version, epoch: ring.epoch(), affected })
+    }
+
+    /// The affected partitions of which this node is a home now.
+    pub fn of_home(&self, me: NodeId) -> impl Iterator<Item = &Affected> {
+        self.affected.iter().filter(move |affected| affected.old.contains(&me))
+    }
+
+    /// The partitions that this node gains.
+    pub fn gained_by(&self, me: NodeId) -> impl Iterator<Item = &Affected> {
+        self.affected.iter().filter(move |affected| affected.gained.contains(&me))
+    }
+
+    /// The nodes that have to report: all sources and all gaining nodes.
+    pub fn involved(&self) -> BTreeSet<NodeId> {
+        self.affected.iter().flat_map(|affected| affected.sources.iter().chain(&affected.gained)).copied().collect()
+    }
+
+    /// How many copies of partitions the step makes.
+    pub fn copies(&self) -> usize {
+        self.affected.iter().map(|affected| affected.gained.len()).sum()
+    }
+}
+
+impl Affected {
+    /// From how many complete old homes a gaining node must have everything that they ever acknowledged. `needed` is
+    /// max(R, N - R + 1), the largest over the buckets.
+    pub fn needed(&self, needed: usize) -> usize {
+        let lost = self.old.len() - self.sources.len();
+        if self.accept_loss { needed.min(self.sources.len()) } else { sources_needed(needed, self.old.len(), lost) }
+    }
+}
+
+/// From how many of `homes` old homes everything must be copied if `lost` of them are down for good. One lost home is
+/// allowed even where all would be needed (W = 1, or R = 1). Otherwise no node could ever be replaced there. With a
+/// second lost home, what W nodes acknowledged may be nowhere else.
+pub fn sources_needed(needed: usize, homes: usize, lost: usize) -> usize {
+    needed.min(if lost == 0 { homes } else { homes.saturating_sub(1).max(1) })
+}
+
+/// How many copies of partitions the remaining steps of a configuration's change make.
+pub fn copies(ring_config: &RingConfig) -> usize {
+    let (mut ring_config, mut copies) = (ring_config.clone(), 0);
+    while let (Some(step), Some(next)) = (Step::of(0, &ring_config), ring_config.switch_epoch()) {
+        copies += step.copies();
+        ring_config = next;
+    }
+    copies
+}

@@ -1,0 +1,165 @@
+//! What a node that is to be removed still has. It may go only if nothing would be lost.
+
+use dynamo_gossip::PeerState;
+use dynamo_maintenance::admin::receipt::Receipt;
+use proptest::prelude::*;
+
+use super::cluster::{Cluster, Q, id, incarnation_of, join, leave, remove};
+
+const VERSION: u64 = 9;
+
+fn receipt(cluster: &mut Cluster, number: u128) -> Receipt {
+    let known = cluster.node(number).clone();
+    Receipt::of(&cluster.ring_config, VERSION, &known)
+}
+
+/// Node 4 left, has handed everything over, and said so. Nothing is missing.
+fn left() -> Cluster {
+    let mut cluster = Cluster::of(4, 0);
+    cluster.make(&[leave(4)]);
+    cluster.node(4).info.ring_version = VERSION;
+    cluster.ring_config = cluster.ring_config.release(&[id(4)]).unwrap();
+    cluster
+}
+
+fn lacks(receipt: &Receipt, what: &[&str]) {
+    assert_eq!(receipt.missing.len(), what.len(), "{:?}", receipt.missing);
+    for (missing, what) in receipt.missing.iter().zip(what) {
+        assert!(missing.contains(what), "{missing:?} does not say {what:?}");
+    }
+    assert_eq!(receipt.is_complete(), what.is_empty());
+}
+
+#[test]
+fn a_member_is_home_of_what_the_ring_gives_it() {
+    let mut cluster = Cluster::of(4, 0);
+    cluster.node(4).info.ring_version = VERSION;
+    let receipt = receipt(&mut cluster, 4);
+    lacks(&receipt, &["it is home of"]);
+    assert!(!receipt.left && receipt.tokens > 0 && receipt.homes > receipt.tokens);
+    assert!(receipt.homes < Q as usize, "N = 3 of 4");
+    assert_eq!(receipt.incarnation, incarnation_of(4));
+}
+
+#[test]
+fn a_node_that_left_and_has_handed_everything_over_may_go() {
+    let mut cluster = left();
+    let receipt = receipt(&mut cluster, 4);
+    lacks(&receipt, &[]);
+    assert_eq!((receipt.left, receipt.tokens, receipt.homes, receipt.incarnation), (true, 0, 0, incarnation_of(4)));
+}
+
+#[test]
+fn a_node_that_never_joined_may_go_and_a_merely_configured_node_is_unknown() {
+    let mut cluster = Cluster::of(4, 1);
+    cluster.node(5).info.ring_version = VERSION;
+    let never = receipt(&mut cluster, 5);
+    lacks(&never, &[]);
+    assert!(!never.left);
+    // The node is known from the configuration alone. It has said nothing, and may have anything.
+    cluster.node(5).info.incarnation = 0;
+    cluster.node(5).info.ring_version = 0;
+    cluster.node(5).state = PeerState::Unknown;
+    lacks(
+        &receipt(&mut cluster, 5),
+        &["has not said yet that it knows the present ring", "has not said yet who it is"],
+    );
+}
+
+#[test]
+fn a_node_that_still_hands_over_may_not_go() {
+    let mut cluster = Cluster::of(4, 0);
+    cluster.make(&[leave(4)]);
+    let info = &mut cluster.node(4).info;
+    (info.surrendered, info.load.hints_held) = (7, 11);
+    let receipt = receipt(&mut cluster, 4);
+    lacks(
+        &receipt,
+        &[
+            "it has not said yet that it knows the present ring",
+            "records of 7 partitions",
+            "11 hints for others",
+            "it has not yet told the register that it holds nothing",
+        ],
+    );
+    assert!(receipt.left);
+    assert_eq!((receipt.surrendered, receipt.hints), (7, 11));
+}
+
+#[test]
+fn each_missing_condition_blocks_a_receipt() {
+    type Breaks = fn(&mut Cluster);
+    let cases: [(Breaks, &str); 6] = [
+        (|cluster| cluster.node(4).info.ring_version = VERSION - 1, "knows the present ring"),
+        (|cluster| cluster.node(4).info.surrendered = 1, "records of 1 partitions"),
+        (|cluster| cluster.node(4).info.load.hints_held = 1, "1 hints"),
+        (|cluster| cluster.node(4).info.incarnation = incarnation_of(4) - 1, "an older disk"),
+        (|cluster| cluster.node(4).state = PeerState::Down, "it does not answer"),
+        (
+            |cluster| {
+                cluster.node(4).info.incarnation += 1;
+                cluster.begin(&[join(4)]);
+            },
+            "the change under way gives it partitions",
+        ),
+    ];
+    for (breaks, says) in cases {
+        let mut cluster = left();
+        breaks(&mut cluster);
+        lacks(&receipt(&mut cluster, 4), &[says]);
+    }
+}
+
+#[test]
+fn a_newer_disk_holds_nothing_of_the_ring_and_an_older_disk_gets_no_receipt() {
+    let mut cluster = left();
+    cluster.node(4).info.incarnation = incarnation_of(4) + 1;
+    let newer = receipt(&mut cluster, 4);
+    lacks(&newer, &[]);
+    assert!(!newer.left, "that incarnation never was in the ring");
+    // Each of several incarnations that left counts as one that left, whichever came last.
+    cluster.make(&[join(4)]);
+    cluster.make(&[leave(4)]);
+    cluster.ring_config = cluster.ring_config.release(&[id(4)]).unwrap();
+    for (incarnation, complete) in [
+        (incarnation_of(4) + 1, true),
+        (incarnation_of(4), true),
+        (incarnation_of(4) - 1, false),
+        (incarnation_of(4) + 2, true),
+    ] {
+        cluster.node(4).info.incarnation = incarnation;
+        assert_eq!(receipt(&mut cluster, 4).is_complete(), complete, "incarnation {incarnation}");
+    }
+}
+
+#[test]
+fn a_node_that_was_given_up_does_not_answer() {
+    let mut cluster = Cluster::of(5, 0).with(4, PeerState::Down);
+    cluster.make(&[remove(4)]);
+    cluster.node(4).info.ring_version = VERSION;
+    lacks(&receipt(&mut cluster, 4), &["it does not answer: what it last said may be old"]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// The first homes and all homes of a ring add up over its members, whatever the ring is like.
+    #[test]
+    fn receipts_of_all_members_add_up_to_the_ring(nodes in 1..12_u128, goes in 1..12_u128) {
+        let mut cluster = Cluster::of(nodes, 0);
+        cluster.allow_fewer = true;
+        if goes <= nodes && nodes > 1 {
+            cluster.make(&[leave(goes)]);
+        }
+        let receipts: Vec<Receipt> = (1..=nodes).map(|number| receipt(&mut cluster, number)).collect();
+        prop_assert_eq!(receipts.iter().map(|receipt| receipt.tokens).sum::<usize>(), Q as usize);
+        let homes = cluster.ring_config.ring().members().len().min(3) * Q as usize;
+        prop_assert_eq!(receipts.iter().map(|receipt| receipt.homes).sum::<usize>(), homes);
+        for (number, receipt) in (1..=nodes).zip(receipts) {
+            let member = cluster.ring_config.ring().member(id(number)).is_some();
+            prop_assert_eq!(member, receipt.tokens > 0);
+            prop_assert_eq!(receipt.left, !member);
+            prop_assert!(!receipt.is_complete(), "none has said that it knows version {}", VERSION);
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Writes large files to the disk, and deletes them, in slices, so that the journal's syncs never wait long behind
+//! them.
+//!
+//! fjall writes a whole table and syncs it at the end. The next sync of the journal then waits for tens of MiB, and
+//! all nodes on a machine flush at about the same time. Deleting a large file is no better if the file system tells
+//! the disk which blocks are free (`discard`): no sync ends before that is done.
+//!
+//! So a thread follows fjall's folders through its own file handles. It syncs a growing file every [`SLICE_BYTES`],
+//! and shortens a deleted file by as much at a time.
+//!
+//! Nothing relies on this thread. fjall still syncs each table itself, and sees errors on its own handle. The thread
+//! only shortens a file that has no name any more, which means that fjall no longer uses it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, SystemTime};
+
+/// About 3 ms for a disk that writes 350 MB a second.
+const SLICE_BYTES: u64 = 1 << 20;
+/// Time between two checks while a file grows or is being shortened.
+const BUSY: Duration = Duration::from_millis(3);
+/// Time between two checks of folders in which nothing happens.
+const IDLE: Duration = Duration::from_millis(20);
+/// A file that has not grown for this many checks counts as complete.
+const COMPLETE_AFTER_LOOKS: u32 = 100;
+
+/// The thread. It ends when this is dropped.
+pub(super) struct GradualSync {
+    thread: Option<(SyncSender<()>, JoinHandle<()>)>,
+}
+
+impl GradualSync {
+    /// Follows the files in these folders that have a number as their name. Newer files have higher numbers. In each
+    /// folder it follows only the newest `held_max`, because these grow, and most of them are merged soon. Each takes
+    /// a file handle.
+    pub(super) fn follow(folders: impl IntoIterator<Item = PathBuf>, held_max: usize) -> io::Result<GradualSync> {
+        let folders = folders.into_iter().map(|folder| Folder::new(folder, held_max)).collect();
+        let mut followed = Followed { folders, leaving: VecDeque::new() };
+        let (stop, stopped) = sync_channel(0);
+        let thread = std::thread::Builder::new().name("store-slices".to_owned()).spawn(move || {
+            let mut wait = IDLE;
+            while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
+                wait = if followed.look() { BUSY } else { IDLE };
+            }
+        })?;
+        Ok(GradualSync { thread: Some((stop, thread)) })
+    }
+}
+
+impl Drop for GradualSync {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.thread.take() {
+            drop(stop);
+            // The thread can only have panicked, and nothing relies on its work.
+            let _ = thread.join();
+        }
+    }
+}
+
+struct Followed {
+    folders: Vec<Folder>,
+    /// Deleted files that still have some of their bytes. The first one is being shortened.
+    leaving: VecDeque<File>,
+}
+
+struct Folder {
+    path: PathBuf,
+    /// When a file last appeared or disappeared.
+    changed: Option<SystemTime>,
+    held: BTreeMap<u64, Held>,
+    held_max: usize,
+}
+
+struct Held {
+    file: File,
+    length: u64,
+    /// The length that this thread last synced.
+    synced: u64,
+    looks_since_growth: u32,
+}
+
+impl Followed {
+    /// Does one round of work. Returns whether there will soon be more.
+    fn look(&mut self) -> bool {
+        let mut grows = false;
+        for folder in &mut self.folders {
+            folder.update(&mut self.leaving);
+            grows |= folder.sync_what_grows();
+        }
+        self.shorten();
+        grows || !self.leaving.is_empty()
+    }
+
+    fn shorten(&mut self) {
+        let Some(file) = self.leaving.front() else { return };
+        let length = file.metadata().map_or(0, |metadata| metadata.len()).saturating_sub(SLICE_BYTES);
+        // If a file can't be shortened, dropping its handle deletes it at once.
+        if length == 0 || file.set_len(length).is_err() {
+            self.leaving.pop_front();
+        }
+    }
+}
+
+impl Folder {
+    fn new(path: PathBuf, held_max: usize) -> Folder {
+        Folder { path, changed: None, held: BTreeMap::new(), held_max }
+    }
+
+    /// Opens new files, and moves deleted ones to `leaving`.
+    fn update(&mut self, leaving: &mut VecDeque<File>) {
+        let changed = fs::metadata(&self.path).and_then(|metadata| metadata.modified()).ok();
+        if changed == self.changed {
+            return;
+        }
+        // The folder's time is coarse. A file that appears in the same tick after this check must be found by the next
+        // one.
+        let is_over = changed.and_then(|at| at.elapsed().ok()).is_some_and(|since| since > IDLE);
+        self.changed = changed.filter(|_| is_over);
+        let newest = newest(&self.path, self.held_max);
+        let mut held = std::mem::take(&mut self.held);
+        for (number, path) in newest {
+            if let Some(held) = held.remove(&number).or_else(|| Held::open(&path)) {
+                self.held.insert(number, held);
+            }
+        }
+        let deleted = |held: &Held| held.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
+        leaving.extend(held.into_values().filter(deleted).map(|held| held.file));
+    }
+
+    fn sync_what_grows(&mut self) -> bool {
+        let growing = self.held.values_mut().filter(|held| held.looks_since_growth < COMPLETE_AFTER_LOOKS);
+        growing.map(Held::sync_when_due).count() > 0
+    }
+}
+
+/// The files with the highest numbers.
+fn newest(folder: &Path, most: usize) -> Vec<(u64, PathBuf)> {
+    let paths = fs::read_dir(folder).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
+    let mut files: Vec<_> = paths.filter_map(|path| Some((path.file_stem()?.to_str()?.parse().ok()?, path))).collect();
+    files.sort_unstable();
+    files.split_off(files.len().saturating_sub(most))
+}
+
+impl Held {
+    /// None if the file is gone, or no file handle is left. The file is then not followed, which does no harm.
+    fn open(path: &Path) -> Option<Held> {
+        let file = File::options().write(true).open(path).ok()?;
+        Some(Held { file, length: 0, synced: 0, looks_since_growth: 0 })
+    }
+
+    fn sync_when_due(&mut self) {
+        let length = self.file.metadata().map_or(0, |metadata| metadata.len());
+        self.looks_since_growth = if length > self.length { 0 } else { self.looks_since_growth + 1 };
+        self.length = length;
+        if length >= self.synced + SLICE_BYTES {
+            // fjall gets the same error at its own sync.
+            let _ = self.file.sync_data();
+            self.synced = length;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HELD_MAX: usize = 64;
+
+    fn followed(folder: &Path) -> Followed {
+        Followed { folders: vec![Folder::new(folder.to_owned(), HELD_MAX)], leaving: VecDeque::new() }
+    }
+
+    fn write(path: &Path, slices: u64) {
+        fs::write(path, vec![1; (slices * SLICE_BYTES) as usize]).unwrap();
+    }
+
+    fn held(followed: &Followed) -> Vec<u64> {
+        followed.folders[0].held.keys().copied().collect()
+    }
+
+    #[test]
+    fn what_grows_is_synced_slice_by_slice_until_it_is_complete() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut followed = followed(dir.path());
+        assert!(!followed.look(), "nothing is there");
+        for slices in 1..4 {
+            write(&dir.path().join("7"), slices);
+            assert!(followed.look());
+            assert_eq!(followed.folders[0].held[&7].synced, slices * SLICE_BYTES);
+        }
+        let looks = (0..1000).take_while(|_| followed.look()).count();
+        assert_eq!(looks, COMPLETE_AFTER_LOOKS as usize);
+    }
+
+    #[test]
+    fn what_was_deleted_goes_slice_by_slice_and_what_has_another_name_stays_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, kept) = (dir.path().join("1.jnl"), dir.path().join("kept"));
+        write(&path, 3);
+        write(&dir.path().join("2.jnl"), 3);
+        fs::hard_link(dir.path().join("2.jnl"), &kept).unwrap();
+        let mut followed = followed(dir.path());
+        followed.look();
+        assert_eq!(held(&followed), [1, 2]);
+        let seen = File::open(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        fs::remove_file(dir.path().join("2.jnl")).unwrap();
+        let mut lengths = vec![];
+        while followed.look() {
+            lengths.push(seen.metadata().unwrap().len() / SLICE_BYTES);
+        }
+        assert_eq!(lengths, [2, 1], "the last goes with its handle");
+        assert_eq!((held(&followed), fs::metadata(&kept).unwrap().len()), (vec![], 3 * SLICE_BYTES));
+    }
+
+    #[test]
+    fn the_newest_are_held_and_what_has_no_number_is_not_looked_at() {
+        let dir = tempfile::tempdir().unwrap();
+        let last = HELD_MAX as u64 + 9;
+        (0..=last).for_each(|number| write(&dir.path().join(number.to_string()), 0));
+        ["lock", "version", "keyspaces"].iter().for_each(|name| write(&dir.path().join(name), 0));
+        let mut followed = followed(dir.path());
+        followed.look();
+        assert_eq!(held(&followed), (10..=last).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn the_thread_ends_with_its_owner() {
+        let dir = tempfile::tempdir().unwrap();
+        let slices = GradualSync::follow([dir.path().to_owned()], HELD_MAX).unwrap();
+        write(&dir.path().join("1"), 2);
+        std::thread::sleep(IDLE * 3);
+        drop(slices);
+        fs::remove_file(dir.path().join("1")).unwrap();
+    }
+}

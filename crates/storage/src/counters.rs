@@ -119,8 +119,8 @@ fn hints_key(target: NodeId) -> Bytes {
     [HINTS_PREFIX, &target.0.to_be_bytes()].concat().into()
 }
 
-fn bytes_of(words: &[u64]) -> Bytes {
-    words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>().into()
+fn bytes_of<const N: usize>(words: &[u64; N]) -> Bytes {
+    Bytes::copy_from_slice(words.map(u64::to_le_bytes).as_flattened())
 }
 
 fn words<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {

@@ -82,9 +82,9 @@ impl RecordKey {
         encoded.extend_from_slice(&[0; 2]);
         encoded.push(bucket.len() as u8);
         encoded.extend_from_slice(bucket);
-        for &byte in key {
-            encoded.push(byte);
-            if byte == 0 {
+        for part in key.split_inclusive(|byte| *byte == 0) {
+            encoded.extend_from_slice(part);
+            if part.last() == Some(&0) {
                 encoded.push(0xFF);
             }
         }

@@ -202,8 +202,12 @@ impl Causality {
         if !causality.is_normal() {
             return Err(DecodeError::NotCanonical("a version vector out of order"));
         }
+        let detached = input.count(DOT_BYTES_MIN)?;
+        if detached == 0 {
+            return Ok(causality);
+        }
         let mut cloud = smallvec::SmallVec::new();
-        for _ in 0..input.count(DOT_BYTES_MIN)? {
+        for _ in 0..detached {
             cloud.push(causality.get_dot(input)?);
         }
         causality.cloud = cloud;

@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
 ---
-# Whose token a node shows. There is no such right in a namespace.
+# To verify the tokens of nodes. This right exists only cluster-wide.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -76,7 +76,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, update, patch, delete]
-  # Which configuration a former revision of a StatefulSet refers to.
+  # To find the configuration that an earlier revision of a StatefulSet uses.
   - apiGroups: [apps]
     resources: [controllerrevisions]
     verbs: [list]
@@ -92,12 +92,12 @@ rules:
   - apiGroups: [""]
     resources: [services, serviceaccounts]
     verbs: [get, list, watch, create, patch, delete]
-  # Keys of the clusters' authorities, clients' certificates, and Secrets that a DynamoCluster names. Kubernetes has no rights
-  # by label.
+  # For the keys of the clusters' authorities, clients' certificates, and Secrets that a DynamoCluster names. Kubernetes
+  # can't limit rights by label.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, update, delete]
-  # No budget is ever deleted: the right is for a change of its owner.
+  # The operator never deletes a budget. It needs `delete` to change the budget's owner.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch, delete]
@@ -107,7 +107,7 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [servicemonitors]
     verbs: [get, create, patch, delete]
-  # Why a StatefulSet's pods are refused stands in its events alone.
+  # Only a StatefulSet's events say why its pods are refused.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [list, create, patch]
@@ -119,7 +119,7 @@ rules:
     resources: [storageclasses]
     verbs: [get, list, watch]
 ---
-# Whoever may edit, or view, what is in a namespace may do so with DynamoClusters.
+# Users who may edit or view a namespace may do the same with its DynamoClusters.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -189,7 +189,7 @@ subjects:
     name: dynamo-operator
     namespace: dynamo-system
 ---
-# In the operator's own namespace: the Lease that decides who works, and the key of the signer's own certificate.
+# In the operator's own namespace: the Lease for leader election, and the key of the signer's certificate.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

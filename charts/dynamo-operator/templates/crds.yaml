@@ -92,20 +92,22 @@ spec:
                 certificateDays: 90
                 clientAuth: None
                 mode: OperatorCA
-            description: 'What is wanted of the cluster. Everything has a default: an empty spec is three nodes over the zones that there are.'
+            description: |-
+              The desired state of the cluster. Every key has a default. An empty spec gives three nodes, spread over the existing
+              zones.
             properties:
               buckets:
-                description: Buckets that are created once the cluster is there, up to 64.
+                description: Buckets that the operator creates once the cluster runs, up to 64.
                 items:
                   description: |-
-                    A bucket that is created once the cluster is there. What it is cannot change afterwards. Taking it out of the list
-                    leaves the bucket and its data as they are.
+                    A bucket that the operator creates once the cluster runs. Its settings cannot change afterwards. If you remove it
+                    from the list, the bucket and its data stay.
                   properties:
                     mode:
                       default: siblings
                       description: |-
-                        What becomes of concurrent writes to a key: `siblings` (the default) keeps all of them for the client to
-                        reconcile, `last-write-wins` keeps the latest.
+                        How concurrent writes to a key are resolved. `siblings` (the default) keeps all of them for the client to merge.
+                        `last-write-wins` keeps the latest.
                       enum:
                       - siblings
                       - last-write-wins
@@ -148,10 +150,10 @@ spec:
                 properties:
                   advertise:
                     description: |-
-                      The address that each node gives its clients for direct requests: host:port, in which {pod} stands for the name of
-                      the node's pod and {zone} for its zone, such as {pod}.dynamo.example.com:7400. Default: an address
-                      that is known in this Kubernetes cluster only; clients outside go through the Service then, at one hop more.
-                      Changing it restarts the nodes.
+                      The address that each node advertises to clients for direct requests, as host:port. {pod} stands for the name of
+                      the node's pod and {zone} for its zone, as in {pod}.dynamo.example.com:7400. The default address works only
+                      inside this Kubernetes cluster. Clients outside then use the Service, which costs one more hop. Changing it
+                      restarts the nodes.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -177,17 +179,19 @@ spec:
                 additionalProperties:
                   type: string
                 description: |-
-                  Other keys of the nodes' configuration, such as limits.value_bytes: "4194304"; docs/operating/CONFIGURATION.md has them all. Up
-                  to 64. Changing one restarts the nodes, a safe set at a time, and stops at the first that does not come back.
+                  Up to 64 other keys of the nodes' configuration, such as limits.value_bytes: "4194304".
+                  docs/operating/CONFIGURATION.md lists them all. Changing one starts a rolling restart, which stops at the first
+                  node that does not come back.
                 maxProperties: 64
                 type: object
               durability:
                 default: fsync
                 description: |-
-                  What an acknowledged write has survived. `fsync` (the default): w replicas have it on stable storage. `one-fsync`:
-                  one has, the others have it in memory of the operating system; a crash of any node loses nothing, a power
-                  cut of all together with the loss of one disk may. `interval`: all have it in memory and write it out ten times a
-                  second; a power cut may lose the last moment. Changing it restarts the nodes, and holds once all have.
+                  How durable a write is when it is acknowledged. `fsync` (the default): w replicas have it on stable storage.
+                  `one-fsync`: one replica has it on stable storage, and the others in the operating system's buffers. A node's
+                  crash loses nothing, but a power failure of all replicas together with the loss of one disk may. `interval`: the
+                  replicas have it in buffers, which they sync ten times a second. A power failure may lose the latest writes.
+                  Changing it restarts the nodes, and takes full effect once all have restarted.
                 enum:
                 - fsync
                 - one-fsync
@@ -195,8 +199,8 @@ spec:
                 type: string
               image:
                 description: |-
-                  The image of the nodes. Default: that of the release in `version`. Changing it restarts the nodes, a safe set at a
-                  time, and stops at the first that does not come back.
+                  The image of the nodes. Default: the image of the release in `version`. Changing it starts a rolling restart,
+                  which stops at the first node that does not come back.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -204,48 +208,47 @@ spec:
                 default:
                   pause: false
                   planOnly: false
-                description: Requests of the people who run the cluster.
+                description: Maintenance requests to the operator, such as a pause or a restart.
                 properties:
                   caRequestedAt:
                     description: |-
-                      When a new certificate authority was asked for. A later time than before makes one and moves all nodes to it, in
-                      steps and without a restart.
+                      The time of the last request for a new certificate authority. Set a later time to create one and move all nodes
+                      to it in steps. No node restarts.
                     format: date-time
                     type: string
                   certificatesRequestedAt:
-                    description: When new certificates for all nodes were asked for. A later time than before issues them, without a restart.
+                    description: The time of the last request for new node certificates. Set a later time to issue them. No node restarts.
                     format: date-time
                     type: string
                   pause:
                     default: false
                     description: |-
-                      Whether the operator stops no pod, moves no data and deletes no disk, so that somebody may work by hand. Default false.
-                      The nodes serve as before, and certificates are renewed.
+                      If true, the operator stops no pod, moves no data and deletes no disk, so that you can work by hand. Default
+                      false. The nodes keep serving, and certificates are still renewed.
                     type: boolean
                   planOnly:
                     default: false
                     description: |-
-                      Whether the operator only says in status.plan what it would do, and does nothing. Default false. What was begun in
-                      the ring goes on, and evictions are held back as ever.
+                      If true, the operator only reports in status.plan what it would do. Default false. A ring change that has begun
+                      continues, and unsafe evictions are still held back.
                     type: boolean
                   replace:
                     description: |-
-                      Disks that are to be given up: the node gets an empty one, under the same name, and is filled from the other
-                      replicas. The operator waits while keys would be lost by it. Up to 16; an entry acts once, and may be taken out
-                      when it has.
+                      Disks to replace, up to 16. Each node keeps its name, gets an empty disk, and is filled from the other replicas.
+                      The operator waits as long as that would lose keys. An entry acts once, and you may remove it afterwards.
                     items:
-                      description: A disk that is to be given up.
+                      description: A disk to replace.
                       properties:
                         claimUid:
                           description: |-
-                            The uid of the volume claim that it has now (kubectl get pvc data-NODE -o jsonpath={.metadata.uid}). The one that
-                            follows has another, so the request is not taken twice.
+                            The uid of the node's current volume claim (kubectl get pvc data-NODE -o jsonpath={.metadata.uid}). The new
+                            claim has another uid, so the request acts only once.
                           maxLength: 36
                           minLength: 36
                           pattern: ^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$
                           type: string
                         node:
-                          description: The name of the node, which is its pod's.
+                          description: The name of the node and of its pod.
                           maxLength: 63
                           minLength: 1
                           type: string
@@ -260,30 +263,30 @@ spec:
                     x-kubernetes-list-type: map
                   restartAnyway:
                     description: |-
-                      The template (as in status.template) for which nodes are restarted one at a time even where keys lose their quorum
-                      meanwhile: for a cluster without replicas, or one that only a restart can mend. It counts for that template alone.
+                      Set this to the value of status.template to restart the nodes one at a time even if keys lose their quorum
+                      meanwhile. Use it for a cluster without replicas, or one that only a restart can repair. It applies to that
+                      template only.
                     maxLength: 64
                     minLength: 1
                     type: string
                   restartRequestedAt:
                     description: |-
-                      When a restart of all nodes was asked for, such as 2026-01-31T12:00:00Z. A later time than before restarts each
-                      node that has not been restarted since, a safe set at a time.
+                      The time of the last request to restart all nodes, such as 2026-01-31T12:00:00Z. Set a later time to start a
+                      rolling restart of the nodes that have not restarted since.
                     format: date-time
                     type: string
                 type: object
               networkPolicies:
                 default: true
                 description: |-
-                  Whether NetworkPolicies let only the cluster's own nodes reach the port that nodes use among
-                  themselves. Default true. The clients' port is open to all pods either way.
+                  Whether NetworkPolicies limit the peer port to the cluster's own nodes. Default true. The client port is always
+                  open to all pods.
                 type: boolean
               partitions:
                 default: 256
                 description: |-
-                  Into how many partitions the keys are divided: a power of two up to 65536, at least one for each node that the
-                  cluster will ever have, default 256. Take 1024 for a cluster meant to grow past 64 nodes. Fixed when the
-                  cluster is created.
+                  The number of partitions of the key space: a power of two up to 65536, default 256. The cluster can never have
+                  more nodes than partitions. Use 1024 if it will grow past 64 nodes. Fixed when the cluster is created.
                 maximum: 65536.0
                 minimum: 1.0
                 type: integer
@@ -293,7 +296,7 @@ spec:
                 description: Additions to the nodes' pods.
                 properties:
                   affinity:
-                    description: 'Affinities, beside the operator''s own: it keeps the nodes of a zone on different machines.'
+                    description: Additional affinities. The operator's own keep the nodes of a zone on different machines.
                     properties:
                       nodeAffinity:
                         description: Describes node affinity scheduling rules for the pod.
@@ -801,7 +804,7 @@ spec:
                     type: object
                   containerSecurityContext:
                     description: |-
-                      The security context of the node's container. What it does not name stays as it is by default: no privilege
+                      The security context of the node's container. Fields that you leave out keep their defaults: no privilege
                       escalation, no capabilities, a read-only root file system.
                     properties:
                       allowPrivilegeEscalation:
@@ -1624,9 +1627,9 @@ spec:
                     type: string
                   securityContext:
                     description: |-
-                      The security context of the pods. Default: user, group and fsGroup 65532. When this is given, even as `{}`, the pods
-                      have only the users and groups that it names: OpenShift chooses them itself and refuses fixed ones. runAsNonRoot,
-                      seccompProfile and fsGroupChangePolicy keep the operator's values unless it names others.
+                      The security context of the pods. Default: user, group and fsGroup 65532. When this is given, even as `{}`, the
+                      pods have only the users and groups that it names: OpenShift chooses them itself and refuses fixed ones.
+                      runAsNonRoot, seccompProfile and fsGroupChangePolicy keep the operator's values unless it names others.
                     properties:
                       appArmorProfile:
                         properties:
@@ -1706,13 +1709,13 @@ spec:
                   terminationGracePeriodSeconds:
                     default: 60
                     description: |-
-                      Seconds that a node has to finish its requests and to hand over what it holds for others before it is killed. 10 to
-                      3600, default 60.
+                      How many seconds a node has to finish its requests and hand over its hints before it is killed. 10 to 3600,
+                      default 60.
                     maximum: 3600.0
                     minimum: 10.0
                     type: integer
                   tolerations:
-                    description: Taints that do not matter.
+                    description: The taints that the pods tolerate.
                     items:
                       description: The pod this Toleration is attached to tolerates any taint that matches the triple <key,value,effect> using the matching operator <operator>.
                       properties:
@@ -2697,18 +2700,18 @@ spec:
               replaceAfterSeconds:
                 default: 600
                 description: |-
-                  Seconds for which the machine of a volume has to be gone for good (its Kubernetes node deleted, or tainted as
-                  out of service) before the volume is given up and its node is filled anew on another machine. 0 to 604800 (a week),
-                  default 600. A machine that is only not ready is waited for without end.
+                  How many seconds the operator waits before it gives up a volume whose machine is gone for good. The node is then
+                  filled again on another machine. A machine is gone for good if its Kubernetes node is deleted or tainted as out
+                  of service. 0 to 604800 (a week), default 600. The operator never gives up a machine that is only not ready.
                 maximum: 604800.0
                 minimum: 0.0
                 type: integer
               replicas:
                 default: 3
                 description: |-
-                  How many nodes the whole cluster has; they are spread evenly over the zones. 1 to 1000 and at least
-                  replication.factor, default 3. More: the new nodes join once they run. Fewer: nodes hand over all they have, then go.
-                  `kubectl scale` and autoscalers change it.
+                  The number of nodes in the whole cluster, spread evenly over the zones. 1 to 1000 and at least
+                  replication.factor, default 3. If you raise it, the new nodes join once they run. If you lower it, nodes hand
+                  over their data before they are removed. `kubectl scale` and autoscalers change it.
                 maximum: 1000.0
                 minimum: 1.0
                 type: integer
@@ -2728,23 +2731,23 @@ spec:
                     type: integer
                   r:
                     description: |-
-                      R: how many replicas a read waits for, in the buckets of this resource that do not say it themselves. 1 to factor;
-                      default: a majority of factor. The bucket `default`, which every cluster has, always takes a majority.
+                      R: how many replicas a read waits for, in the buckets of this resource that do not set r. 1 to factor, default a
+                      majority of factor. The built-in bucket `default` always uses a majority.
                     maximum: 16.0
                     minimum: 1.0
                     type: integer
                   sloppy:
                     default: true
                     description: |-
-                      Whether another node may stand in for a replica that does not answer, in the buckets that do not say it
-                      themselves. With true (the default) reads and writes go on while any nodes are there. With false only the key's
-                      own replicas count: a read sees every acknowledged write if r + w is more than factor, and requests fail when too few
+                      Whether another node may stand in for a replica that does not answer, in the buckets that do not set sloppy. If
+                      true (the default), any nodes that are up can serve reads and writes. If false, only the key's own replicas
+                      count. A read then sees every acknowledged write if r + w is more than factor, and requests fail when too few
                       replicas answer.
                     type: boolean
                   w:
                     description: |-
-                      W: how many replicas a write waits for, in the buckets of this resource that do not say it themselves. 1 to factor;
-                      default: a majority of factor. The bucket `default`, which every cluster has, always takes a majority.
+                      W: how many replicas a write waits for, in the buckets of this resource that do not set w. 1 to factor, default
+                      a majority of factor. The built-in bucket `default` always uses a majority.
                     maximum: 16.0
                     minimum: 1.0
                     type: integer
@@ -2758,8 +2761,8 @@ spec:
                   rule: '!has(self.w) || self.w <= self.factor'
               resources:
                 description: |-
-                  Processor time and memory of each node, as of any container. Default: no requests and no limits. A node fits its
-                  threads and caches to its limits. Changing it restarts the nodes, a safe set at a time.
+                  The CPU and memory of each node's container. Default: no requests and no limits. A node fits its threads and
+                  caches to its limits. Changing it starts a rolling restart.
                 properties:
                   claims:
                     description: |-
@@ -2797,19 +2800,19 @@ spec:
               serviceMonitor:
                 default: false
                 description: |-
-                  Whether a ServiceMonitor tells the Prometheus operator to collect the nodes' metrics. Default false. Where that
-                  operator is not installed nothing is made.
+                  Whether a ServiceMonitor tells the Prometheus operator to collect the nodes' metrics. Default false. It has no
+                  effect if the Prometheus operator is not installed.
                 type: boolean
               slo:
                 default:
                   p99Ms: 50
-                description: What clients are promised; background work yields to it.
+                description: The latency target for client requests. Background work slows down to meet it.
                 properties:
                   p99Ms:
                     default: 50
                     description: |-
-                      Milliseconds within which 99 of 100 requests are to be answered, 1 to 60000, default 50. While it takes longer,
-                      transfers and comparisons slow down. Changing it restarts the nodes.
+                      The target for the 99th percentile of request latency, in milliseconds. 1 to 60000, default 50. Transfers and
+                      comparisons slow down while latency is above it. Changing it restarts the nodes.
                     maximum: 60000.0
                     minimum: 1.0
                     type: integer
@@ -2826,13 +2829,13 @@ spec:
                     default:
                       onDelete: Retain
                       onScaleDown: Delete
-                    description: What becomes of volumes that are not needed any more.
+                    description: What happens to volumes that are no longer needed.
                     properties:
                       onDelete:
                         default: Retain
                         description: |-
-                          The volumes when this resource is deleted: `Retain` (the default) or `Delete`. A cluster that is created again
-                          under the same name takes volumes that were retained up again.
+                          What happens to the volumes when this resource is deleted: `Retain` (the default) or `Delete`. A new cluster of
+                          the same name reuses retained volumes.
                         enum:
                         - Retain
                         - Delete
@@ -2840,8 +2843,9 @@ spec:
                       onScaleDown:
                         default: Delete
                         description: |-
-                          The volume of a node that has left the cluster: `Delete` (the default) or `Retain`. A node leaves with a receipt
-                          that all it had is on other nodes, and what it left behind is never used again.
+                          What happens to the volume of a node that has left the cluster: `Delete` (the default) or `Retain`. A node
+                          leaves only after it has confirmed that other nodes have all its data. The data on its volume is never used
+                          again.
                         enum:
                         - Retain
                         - Delete
@@ -2850,9 +2854,9 @@ spec:
                   size:
                     default: 10Gi
                     description: |-
-                      The size of each node's volume, such as 20Gi; at least 512Mi, default 10Gi. It may grow, if the storage class
-                      allows expansion: the volumes are then grown while the nodes go on serving. It never shrinks. A node
-                      whose volume is full refuses writes and goes on reading until it is grown.
+                      The size of each node's volume, such as 20Gi. At least 512Mi, default 10Gi. You can raise it if the storage
+                      class allows expansion. The volumes then grow while the nodes serve. They never shrink. A node with a full
+                      volume refuses writes until it has grown, and still serves reads.
                     maxLength: 20
                     minLength: 1
                     type: string
@@ -2861,8 +2865,8 @@ spec:
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                   storageClassName:
                     description: |-
-                      The storage class of the volumes. Default: the default class of the Kubernetes cluster. Fixed when the cluster is
-                      created.
+                      The storage class of the volumes. Default: the default class of the Kubernetes cluster. Fixed when the cluster
+                      is created.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -2873,30 +2877,31 @@ spec:
                   certificateDays: 90
                   clientAuth: None
                   mode: OperatorCA
-                description: Who may talk to the nodes, and how it is kept from others.
+                description: Encryption and authentication.
                 properties:
                   caDays:
                     default: 3650
                     description: |-
-                      With mode `OperatorCA`: days for which the certificate authority is valid; it is renewed, without a restart and in
-                      steps, when two thirds of them are over. 4 to 36500, at least twice certificateDays, default 3650.
+                      With mode `OperatorCA`: how many days the certificate authority is valid. The operator replaces it after two
+                      thirds of that time, in steps and without a restart. 4 to 36500, at least twice certificateDays, default 3650.
                     maximum: 36500.0
                     minimum: 4.0
                     type: integer
                   certificateDays:
                     default: 90
                     description: |-
-                      With mode `OperatorCA`: days for which a node's certificate is valid; it is renewed, without a restart, when two
-                      thirds of them are over. 2 to 3650, default 90: nodes then restart well with the operator down for 30 days.
+                      With mode `OperatorCA`: how many days a node's certificate is valid. It is renewed after two thirds of that
+                      time, without a restart. 2 to 3650, default 90. With the default, nodes can still restart after the operator has
+                      been down for 30 days.
                     maximum: 3650.0
                     minimum: 2.0
                     type: integer
                   clientAuth:
                     default: None
                     description: |-
-                      What a client has to show. `None` (the default): nothing, whoever trusts the nodes' certificates reads and writes.
-                      `Certificate`: a certificate of the authority that the nodes trust. `Token`: a token of tokensSecretName, or a
-                      certificate. Changing it restarts the nodes.
+                      How clients authenticate. `None` (the default): any client may read and write. `Certificate`: with a certificate
+                      from the authority that the nodes trust. `Token`: with a token from tokensSecretName, or with a certificate.
+                      Changing it restarts the nodes.
                     enum:
                     - None
                     - Certificate
@@ -2904,9 +2909,10 @@ spec:
                     type: string
                   clients:
                     description: |-
-                      With mode `OperatorCA`: clients that get a certificate, up to 64. The operator writes it into the Secret
-                      CLUSTER-client-NAME, with its key, the authorities of the nodes and the endpoint, and renews it when two thirds of
-                      certificateDays are over. The Secret goes when the client is taken out; copies of the certificate are good until they end.
+                      With mode `OperatorCA`: clients that get a certificate, up to 64. The operator writes the certificate, its key,
+                      the nodes' authorities and the endpoint into the Secret CLUSTER-client-NAME. It renews the certificate after two
+                      thirds of certificateDays. If you remove a client, the operator deletes its Secret. Copies of the certificate
+                      stay valid until they expire.
                     items:
                       description: A client that gets a certificate.
                       properties:
@@ -2934,10 +2940,10 @@ spec:
                   mode:
                     default: OperatorCA
                     description: |-
-                      Where certificates come from. `OperatorCA` (the default): the operator keeps a certificate authority for this
-                      cluster, issues each node a certificate of its own and renews it. `Secret`: from a Secret that somebody else
-                      keeps, cert-manager for one. `Plaintext`: there are none, and anyone who reaches a node can read and write
-                      everything. A cluster cannot change between plaintext and the others.
+                      Where certificates come from. `OperatorCA` (the default): the operator runs a certificate authority for this
+                      cluster, and issues and renews a certificate for each node. `Secret`: from a Secret that you manage, for example
+                      with cert-manager. `Plaintext`: there is no TLS, and any client that reaches a node can read and write
+                      everything. A cluster cannot change between plaintext and the other modes.
                     enum:
                     - OperatorCA
                     - Secret
@@ -2945,18 +2951,18 @@ spec:
                     type: string
                   secretName:
                     description: |-
-                      With mode `Secret`: the Secret of this namespace with `tls.crt`, `tls.key` and `ca.crt` that all nodes share. The
-                      certificate has the URI in status.tls.nodesUri among its names, and is for servers and clients. What changes in the
-                      Secret is taken up without a restart.
+                      With mode `Secret`: the Secret in this namespace with the `tls.crt`, `tls.key` and `ca.crt` that all nodes
+                      share. The certificate needs the URI of status.tls.nodesUri among its names, and must allow server and client
+                      authentication. Nodes load changes of the Secret without a restart.
                     maxLength: 253
                     minLength: 1
                     type: string
                   tokensSecretName:
                     description: |-
-                      With clientAuth `Token`: the Secret of this namespace with the keys `read` (tokens that read), `client` (that read and
-                      write), `admin` (that change the ring and make buckets, too) and `metrics` (that read metrics and nothing else), any of
-                      which may be missing; one token a line. A key may go on with whose they are: `client.shop`. Tokens that are added or
-                      removed count without a restart.
+                      With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
+                      rights, and each is optional: `read`, `client` (read and write), `admin` (also change the ring and create
+                      buckets) and `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can
+                      add and remove tokens without a restart.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -2985,32 +2991,34 @@ spec:
                   rule: '!has(self.clients) || self.mode == ''OperatorCA'''
               version:
                 description: |-
-                  The release that the nodes run, such as 0.1.0. Default: the operator's when the cluster is created; an operator
-                  that is upgraded later leaves the nodes at theirs. Changing it restarts the nodes, a safe set at a time.
+                  The release that the nodes run, such as 0.1.0. Default: the operator's release when the cluster is created.
+                  Upgrading the operator does not upgrade the nodes. Changing it starts a rolling restart.
                 maxLength: 128
                 minLength: 1
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9_.-]*$
                 type: string
               zones:
                 description: |-
-                  The zones that the nodes are spread over, up to 16. Default: those that the label topology.kubernetes.io/zone of the
-                  Kubernetes nodes shows when the cluster is created. To take one out hands over what its nodes have, then removes
-                  them.
+                  The zones that the nodes are spread over, up to 16. Default: the values of the label topology.kubernetes.io/zone
+                  on the Kubernetes nodes when the cluster is created. If you remove a zone, its nodes hand over their data and
+                  are then removed.
                 items:
-                  description: 'A zone: its nodes fail together, so a key''s replicas stand in different ones. It has a StatefulSet of its own.'
+                  description: |-
+                    A zone is a group of nodes that may fail together, so a key's replicas are in different zones. Each zone has a
+                    StatefulSet.
                   properties:
                     name:
                       description: |-
                         The zone's name, which is part of its pods' names: 1 to 23 characters a-z, 0-9 and -, no - at either end.
-                        A zone that is called differently is another zone: the old one's nodes leave, the new one's join.
+                        Renaming a zone replaces it: the old zone's nodes leave, and the new zone's nodes join.
                       maxLength: 23
                       minLength: 1
                       type: string
                     nodeLabelValue:
                       description: |-
-                        What the label `topology.kubernetes.io/zone` of the zone's Kubernetes nodes says; its pods run on those only.
-                        Default: the zone's name. Empty: its pods run on any Kubernetes node, which is for development, where zones are
-                        only played. Fixed once the zone is there, since its volumes are.
+                        The zone's pods run only on Kubernetes nodes whose label `topology.kubernetes.io/zone` has this value. Default:
+                        the zone's name. If it is empty, they run on any Kubernetes node, which simulates zones for development. Fixed
+                        once the zone exists, because volumes cannot move.
                       maxLength: 63
                       type: string
                     storage:
@@ -3033,8 +3041,8 @@ spec:
                     weight:
                       default: 1
                       description: |-
-                        The share of the load that each node of this zone takes, against those of other zones: one with 2 holds twice as
-                        much as one with 1. 1 to 1000, default 1. When it changes, data moves until the load is as wanted.
+                        The relative load of each node in this zone. A node with weight 2 holds twice as much as a node with weight 1.
+                        The range is 1 to 1000, default 1. Changing it moves data until the load matches the weights.
                       maximum: 1000.0
                       minimum: 1.0
                       type: integer
@@ -3109,28 +3117,30 @@ spec:
               reason: FieldValueForbidden
               rule: '!has(self.buckets) || !has(oldSelf.buckets) || self.buckets.all(b, oldSelf.buckets.all(o, b.name != o.name || (b.mode == o.mode && (has(b.r) ? b.r : has(self.replication.r) ? self.replication.r : self.replication.factor / 2 + 1) == (has(o.r) ? o.r : has(oldSelf.replication.r) ? oldSelf.replication.r : oldSelf.replication.factor / 2 + 1) && (has(b.w) ? b.w : has(self.replication.w) ? self.replication.w : self.replication.factor / 2 + 1) == (has(o.w) ? o.w : has(oldSelf.replication.w) ? oldSelf.replication.w : oldSelf.replication.factor / 2 + 1) && (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : oldSelf.replication.sloppy))))'
           status:
-            description: What is. Written by the operator alone; nothing in it is needed to go on, all of it can be found again.
+            description: |-
+              The observed state of the cluster. Only the operator writes it. The operator does not depend on it, and can rebuild
+              all of it.
             properties:
               balance:
-                description: 'The load of the most loaded node in parts of the mean, such as 1.04: 1.00 is perfect.'
+                description: The load of the most loaded node divided by the mean, such as 1.04. A perfect balance is 1.00.
                 maxLength: 16
                 type: string
               buckets:
-                description: Buckets of the spec that are there, by name.
+                description: The names of the spec's buckets that exist.
                 items:
                   type: string
                 maxItems: 64
                 type: array
                 x-kubernetes-list-type: set
               clusterName:
-                description: What the nodes call their cluster, so that nodes and disks of two clusters are never mixed.
+                description: The cluster name that the nodes use. It keeps the nodes and disks of two clusters apart.
                 maxLength: 253
                 type: string
               conditions:
                 description: |-
                   `Available`: every key can be read and written. `Progressing`: something is being changed. `Degraded`: something
-                  needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`: every
-                  key is on all its replicas, no hints wait and no disk is being filled.
+                  needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
+                  every key is on all its replicas, no hints wait and no disk is being filled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3167,7 +3177,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               image:
-                description: The image that all nodes run; while they are being changed, the one that all had before.
+                description: The image that all nodes run. During an upgrade, it is the previous image.
                 maxLength: 512
                 type: string
               nodes:
@@ -3177,7 +3187,7 @@ spec:
                   properties:
                     disk:
                       default: Ok
-                      description: '`Ok`, `Full` (it refuses writes and goes on reading) or `Failing`.'
+                      description: '`Ok`, `Full` (the node refuses writes and still serves reads) or `Failing`.'
                       enum:
                       - Ok
                       - Full
@@ -3190,12 +3200,12 @@ spec:
                       type: integer
                     hintsAbout:
                       default: 0
-                      description: 'About how many hints it holds for others: rounded up to a power of ten. 0 when there are none.'
+                      description: How many hints it holds for other nodes, rounded up to a power of ten. 0 when there are none.
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
                     id:
-                      description: Its id in the ring, a UUID. It is made of the cluster's name and its own, and stays the same when it gets another disk.
+                      description: Its id in the ring, a UUID derived from the names of the cluster and the node. A new disk does not change it.
                       maxLength: 36
                       type: string
                     image:
@@ -3203,7 +3213,7 @@ spec:
                       maxLength: 512
                       type: string
                     incarnation:
-                      description: 'The start of its disk that it is at: it never goes back.'
+                      description: The incarnation of its disk. This number never decreases.
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
@@ -3212,7 +3222,7 @@ spec:
                       maxLength: 253
                       type: string
                     name:
-                      description: Its name, which is its pod's.
+                      description: The name of the node and of its pod.
                       maxLength: 63
                       type: string
                     receiving:
@@ -3221,7 +3231,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     state:
-                      description: '`Starting`, `Joining`, `Serving`, `Suspect` (some do not reach it), `Down`, `Leaving` or `Left`.'
+                      description: '`Starting`, `Joining`, `Serving`, `Suspect` (some nodes do not reach it), `Down`, `Leaving` or `Left`.'
                       enum:
                       - Starting
                       - Joining
@@ -3252,26 +3262,26 @@ spec:
                 x-kubernetes-list-type: map
               observedGeneration:
                 description: |-
-                  The generation of the spec that the rest is about. Lower than metadata.generation: the operator has not seen the
-                  latest change yet.
+                  The generation of the spec that this status describes. If it is lower than metadata.generation, the operator has
+                  not seen the latest change yet.
                 format: int64
                 type: integer
               operator:
                 description: |-
-                  The installation of the operator that tends this cluster: its namespace and the name of its Lease. Another one
-                  that watches this namespace steps back.
+                  The operator installation that manages this cluster: its namespace and the name of its Lease. Other
+                  installations leave the cluster alone.
                 maxLength: 512
                 type: string
               plan:
                 description: What the operator does next, and what it waits for.
                 properties:
                   steps:
-                    description: In the order in which they are taken, the first 32 of them.
+                    description: The first 32 steps, in order.
                     items:
                       description: A step.
                       properties:
                         state:
-                          description: '`UnderWay`, `Blocked` (waitsFor says by what) or `Later`.'
+                          description: '`UnderWay`, `Blocked` (waitsFor says why) or `Later`.'
                           enum:
                           - UnderWay
                           - Blocked
@@ -3301,12 +3311,12 @@ spec:
                 minimum: 0.0
                 type: integer
               reason:
-                description: 'What goes on, in one word: "settled", or the reason of the condition or wait that summary has as a sentence.'
+                description: 'The state in one word: "settled", or the reason of the condition or wait that summary describes.'
                 maxLength: 64
                 type: string
               replicas:
                 default: 0
-                description: How many nodes' pods there are.
+                description: The number of node pods.
                 minimum: 0.0
                 type: integer
               ring:
@@ -3328,7 +3338,7 @@ spec:
                         minimum: 0.0
                         type: integer
                       waitsFor:
-                        description: Why it does not go on, a sentence each, up to 8.
+                        description: Up to 8 sentences that say what blocks the change.
                         items:
                           maxLength: 512
                           type: string
@@ -3357,29 +3367,29 @@ spec:
                 - members
                 type: object
               selector:
-                description: Which pods are nodes of this cluster, for autoscalers.
+                description: The label selector of the node pods, for autoscalers.
                 maxLength: 512
                 type: string
               summary:
-                description: What goes on and what it waits for, in one line; "settled" when there is nothing to do.
+                description: What the operator does and waits for, in one line. It is "settled" when there is nothing to do.
                 maxLength: 256
                 type: string
               template:
                 description: |-
-                  Names what the nodes' pods are made of: another one when the image, the configuration or anything else changes that
-                  restarts them.
+                  The name of the pod template. It changes with the image, the configuration, and anything else that restarts the
+                  nodes.
                 maxLength: 64
                 type: string
               tls:
                 description: Certificates.
                 properties:
                   authorities:
-                    description: 'The authorities that nodes trust: one, or two while one follows the other.'
+                    description: 'The authorities that nodes trust: one, or two during a rotation.'
                     items:
                       description: A certificate authority.
                       properties:
                         endsAt:
-                          description: When it ends.
+                          description: When it expires.
                           format: date-time
                           type: string
                         fingerprint:
@@ -3403,18 +3413,18 @@ spec:
                     maxItems: 32
                     type: array
                   certificatesEndAt:
-                    description: When the first certificate of a node ends.
+                    description: The earliest time at which a node's certificate expires.
                     format: date-time
                     type: string
                   nodesUri:
-                    description: The URI that a certificate which all nodes share has among its names (tls.mode `Secret`).
+                    description: 'With tls.mode `Secret`: the URI that the nodes'' shared certificate must have among its names.'
                     maxLength: 512
                     type: string
                   phase:
                     description: |-
-                      `Settled`; or, while the authority changes: `Trusting` (nodes learn to trust the new one beside the old),
-                      `Issuing` (nodes get certificates of the new one) or `Retiring` (nodes learn to trust the new one alone). A phase ends
-                      when every node has said that it has loaded what is new.
+                      `Settled`, or the phase of a change of the authority. `Trusting`: nodes add the new authority to those they
+                      trust. `Issuing`: nodes get certificates from it. `Retiring`: nodes stop trusting the old one. A phase ends when
+                      every node has confirmed that it has loaded the new files.
                     enum:
                     - Settled
                     - Trusting
@@ -3425,11 +3435,11 @@ spec:
                 - phase
                 type: object
               version:
-                description: The release that all nodes run; while they are being changed, the one that all had before.
+                description: The release that all nodes run. During an upgrade, it is the previous release.
                 maxLength: 128
                 type: string
               volumeSize:
-                description: The size that all volumes have by now. While they grow, or can't, storage.size may be set back to it.
+                description: The size that all volumes have reached. You may set storage.size back to it while volumes grow or fail to grow.
                 maxLength: 20
                 type: string
               zones:
@@ -3442,7 +3452,7 @@ spec:
                       maxLength: 63
                       type: string
                     nodeLabelValue:
-                      description: What the label topology.kubernetes.io/zone of its Kubernetes nodes says.
+                      description: The value of the label topology.kubernetes.io/zone on its Kubernetes nodes.
                       maxLength: 63
                       type: string
                     readyReplicas:

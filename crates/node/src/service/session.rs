@@ -31,7 +31,7 @@ use crate::{
     tls::{Grant, NodeTls, Speaker, allowed},
 };
 
-const READS_ONLY: &str = "your credentials do not allow this: nothing was written; give a token or a certificate of \
+const READS_ONLY: &str = "your credentials are not enough for this: nothing was written; give a token or a certificate of \
     a client of this cluster";
 
 /// A silent client is pinged after this time.

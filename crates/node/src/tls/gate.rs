@@ -65,7 +65,7 @@ pub fn allowed(tls: &Arc<NodeTls>, path: &str, speaker: &Speaker, headers: &Head
 fn refusal(held: Option<Right>, needed: Right, shown: bool) -> Status {
     counter!("dynamo_calls_not_allowed_total").increment(1);
     let (code, why) = match (held, shown) {
-        (Some(_), _) => (Code::PermissionDenied, "your credentials do not allow this"),
+        (Some(_), _) => (Code::PermissionDenied, "your credentials are not enough for this"),
         (None, true) => (Code::Unauthenticated, "your credentials are not known here"),
         (None, false) => (Code::Unauthenticated, "you have not shown who you are"),
     };

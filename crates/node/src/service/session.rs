@@ -31,8 +31,8 @@ use crate::{
     tls::{Grant, NodeTls, Speaker, allowed},
 };
 
-const READS_ONLY: &str = "your credentials are not enough for this: nothing was written; give a token or a certificate of \
-    a client of this cluster";
+const READS_ONLY: &str = "your credentials are not enough for this: nothing was written; give a token or a certificate \
+    of a client of this cluster";
 
 /// A silent client is pinged after this time.
 const SILENCE: Duration = Duration::from_secs(20);

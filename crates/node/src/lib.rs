@@ -7,6 +7,7 @@
 //! | `local_node` | the state that all tasks share |
 //! | `service` | what clients, administrators and peers can call |
 //! | `requests`, `handoff` | drive the request path and hinted handoff |
+//! | `tables` | drives the replication of tables |
 //! | `cluster` | drives gossip, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
@@ -30,6 +31,7 @@ mod requests;
 mod service;
 mod store;
 mod system;
+mod tables;
 mod telemetry;
 mod tls;
 

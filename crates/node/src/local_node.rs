@@ -12,6 +12,7 @@ use crate::{
     requests::Requests,
     store::LocalStore,
     system::clock::Clock,
+    tables::NodeTables,
     telemetry::metrics::NodeMetrics,
 };
 
@@ -27,6 +28,8 @@ pub struct LocalNode {
     pub store: Arc<LocalStore>,
     /// The requests that this node coordinates.
     pub requests: Requests,
+    /// Its part in the tables.
+    pub tables: NodeTables,
     /// Sends events to hinted handoff.
     pub handoff: HandoffQueue,
     /// Sends events to maintenance.
@@ -39,4 +42,11 @@ pub struct LocalNode {
     pub metrics: NodeMetrics,
     /// The engine's threads start tasks on it.
     pub runtime: tokio::runtime::Handle,
+}
+
+impl LocalNode {
+    /// The number of unfinished requests of clients, to buckets and to tables.
+    pub fn in_flight(&self) -> usize {
+        self.requests.in_flight() + self.tables.in_flight()
+    }
 }

@@ -5,11 +5,14 @@
 use std::sync::Arc;
 
 use dynamo_request::Waiter;
-use dynamo_storage::{Applied, Busy, Completion, Outcome, Store, StoreError};
+use dynamo_storage::{
+    Applied, Busy, Completion, Outcome, Store, StoreError,
+    tables::{Detail, TableOutcome},
+};
 use dynamo_wire::v1::ReplicaReply;
 use tokio::sync::{mpsc::OwnedPermit, oneshot};
 
-use crate::{local_node::LocalNode, maintenance::Pending, requests::NodeHost};
+use crate::{local_node::LocalNode, maintenance::Pending, requests::NodeHost, tables};
 
 /// The node's store.
 pub type LocalStore = Store<Done>;
@@ -18,22 +21,31 @@ pub type LocalStore = Store<Done>;
 pub enum Done {
     /// To the request path.
     Request(Arc<LocalNode>, Waiter<OwnedPermit<ReplicaReply>>),
+    /// To the tables, with their ticket.
+    Table(Arc<LocalNode>, u64),
     /// To maintenance.
     Maintenance(Arc<Pending>),
     /// To a task that waits for it.
     Task(oneshot::Sender<Result<Outcome, StoreError>>),
 }
 
+/// The error of an operation that the engine's queue did not take.
+pub fn error_of(busy: Busy) -> StoreError {
+    match busy {
+        Busy::Full => StoreError::Overloaded,
+        Busy::Closed => StoreError::Closed,
+    }
+}
+
 impl Done {
     /// The engine's queue did not take the operation.
     pub fn not_taken(self, busy: Busy) {
-        let error = match busy {
-            Busy::Full => StoreError::Overloaded,
-            Busy::Closed => StoreError::Closed,
-        };
+        let error = error_of(busy);
         match &self {
             // In another task, because the caller may hold the request's lock.
-            Self::Request(node, _) => drop(node.runtime.clone().spawn(async move { self.done(Err(error)) })),
+            Self::Request(node, _) | Self::Table(node, _) => {
+                drop(node.runtime.clone().spawn(async move { self.done(Err(error)) }))
+            }
             Self::Maintenance(_) | Self::Task(_) => self.done(Err(error)),
         }
     }
@@ -46,9 +58,17 @@ impl Completion for Done {
         }
     }
 
+    fn table_applied(&mut self, outcome: &TableOutcome) {
+        // Only a client's write goes on before it is durable.
+        if let (Self::Table(node, ticket), false) = (self, matches!(outcome.detail, Detail::Done)) {
+            tables::step(node, |machine, now| machine.on_applied(*ticket, outcome, now));
+        }
+    }
+
     fn done(self, result: Result<Outcome, StoreError>) {
         match self {
             Self::Request(node, waiter) => waiter.done(result, &mut NodeHost::new(&node)),
+            Self::Table(node, ticket) => tables::on_stored(&node, ticket, result),
             Self::Maintenance(pending) => pending.done(result),
             Self::Task(waiting) => drop(waiting.send(result)),
         }

@@ -4,10 +4,12 @@
 //! The store's applying thread and the simulator both call them. There is no clock, thread or engine here. The only
 //! outside input is `fresh`, which hands out key epochs that were reserved durably beforehand.
 
-use crate::record::Record;
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use dynamo_version::{Actor, Causality, Dot, Minter, Mode, Payload, SiblingSet, Timestamp, mint};
-use std::collections::BTreeMap;
+
+use crate::record::Record;
 
 /// A write that this node coordinates.
 #[derive(Clone, Debug)]

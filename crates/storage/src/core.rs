@@ -4,26 +4,37 @@
 //! The applying thread of a [`Store`](crate::Store) drives it. A simulator drives the same code on one thread, over an
 //! engine of its own. There is no clock, random number, queue or thread here, and nothing watches the free space.
 
-use crate::answer;
-use crate::counters::{self, Counters, Totals};
-use crate::engine::{Batch, Engine, EngineError, Scan, Space};
-use crate::epochs::{self, Epochs};
-use crate::error::StoreError;
-use crate::fences::Fences;
-use crate::highwater::HighWater;
-use crate::live::Live;
-use crate::plan::{PlanSettings, Planned, Planner};
-use crate::store::{Identity, Op, Outcome, Read};
-use crate::table::PerPartition;
-use crate::trees::load::{self, Loaded};
-use crate::trees::notes::Notes;
-use crate::trees::{TREE_DEPTH_MAX, Trees};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+};
+
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tracing::{error, info, warn};
+
+use crate::{
+    answer,
+    counters::{self, Counters, Totals},
+    engine::{Batch, Engine, EngineError, Scan, Space},
+    epochs::{self, Epochs},
+    error::StoreError,
+    fences::Fences,
+    highwater::HighWater,
+    live::Live,
+    per_partition::PerPartition,
+    plan::{PlanSettings, Planned, Planner},
+    store::{Identity, Op, Outcome, Read},
+    tables::{ReplicaState, state::TableStates},
+    trees::{
+        TREE_DEPTH_MAX, Trees,
+        load::{self, Loaded},
+        notes::Notes,
+    },
+};
 
 /// Identity, bounds and shape of a [`Core`].
 #[derive(Clone, Copy, Debug)]
@@ -149,11 +160,14 @@ impl Core {
         let fences = Fences::load(&*engine)?;
         let loaded = load::load(&*engine, settings.tree_shape, settings.leaf_notes)?;
         let trees = Trees::new(settings.tree_shape);
+        let tables = TableStates::new();
+        tables.load(&*engine)?;
         let live = Arc::new(Live {
             engine,
             counters: Counters::default(),
             trees,
             fences,
+            tables,
             hinted: PerPartition::new(),
             broken: AtomicBool::new(false),
         });
@@ -269,7 +283,9 @@ impl Core {
     pub(crate) fn try_reopen(&mut self) -> Result<bool, EngineError> {
         self.live.broken.store(true, Ordering::Release);
         let engine = self.live.engine.clone();
+        self.live.tables.stop_leading();
         engine.reopen()?;
+        self.live.tables.load(&*engine)?;
         let found = Totals::load(&*engine)?;
         let (committed, commit) = (self.totals.commit, found.commit);
         // These commits were durable, and the engine has lost them. The next opening has to report it.
@@ -317,6 +333,11 @@ impl Core {
     /// The lowest epoch for which this node still takes requests as a home of the partition. 0 at first.
     pub fn fence(&self, partition: Partition) -> u64 {
         self.live.fences.of(partition)
+    }
+
+    /// What the disk has of tables, by partition.
+    pub fn table_states(&self) -> Vec<(u16, ReplicaState)> {
+        self.live.tables.all()
     }
 
     /// Live figures.

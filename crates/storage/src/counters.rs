@@ -1,12 +1,18 @@
 //! Counts of what is stored. They change in the same batch as the records, and can be read at any time without a lock.
 
-use crate::engine::{Batch, EngineError, Page, Reading, Scan, Space};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_ring::NodeId;
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::engine::{Batch, EngineError, Page, Reading, Scan, Space};
 
 pub(crate) const TOTALS_KEY: &[u8] = b"store/totals";
 const HINTS_PREFIX: &[u8] = b"store/hints/";

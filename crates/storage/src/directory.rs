@@ -7,12 +7,15 @@
 //! The identity of the node that owns the directory belongs to the node program. That program locks the directory
 //! first, and then opens the store in it.
 
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, Read, Write},
+    path::{Path, PathBuf},
+};
+
+use rustix::{fs::FlockOperation, io::Errno};
+
 use crate::error::StoreError;
-use rustix::fs::FlockOperation;
-use rustix::io::Errno;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
 
 /// The layout that this program writes.
 pub const DIRECTORY_FORMAT: u32 = 2;

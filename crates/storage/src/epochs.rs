@@ -7,8 +7,9 @@
 //! The *floor* says which records' memories can't be trusted. A power failure may have rolled back a record after its
 //! newer dots had left the node. So the node mints nothing more under a key epoch below the floor.
 
-use crate::engine::{Batch, EngineError, Reading, Space};
 use bytes::Bytes;
+
+use crate::engine::{Batch, EngineError, Reading, Space};
 
 pub(crate) const KEY: &[u8] = b"store/epochs";
 /// Key epochs to reserve at a time. Each reservation costs one extra sync.

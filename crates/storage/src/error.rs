@@ -1,9 +1,8 @@
 //! The errors of a store, worded for the person who has to act on them.
 
-use crate::engine::EngineError;
-use crate::key::RecordKey;
-use std::io;
-use std::path::PathBuf;
+use std::{io, path::PathBuf};
+
+use crate::{engine::EngineError, key::RecordKey};
 
 /// Why an operation, or the opening of a store, failed.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -7,12 +7,18 @@
 //! The *floor* is one such epoch for everything: all partitions, and the hints that this node keeps for others. The
 //! collection of tombstones relies on it: once the floor is raised, the node accepts nothing that was sent before.
 
-use crate::engine::{Batch, EngineError, Page, Reading, Scan, Space};
-use crate::table::PerPartition;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering},
+};
+
 use bytes::Bytes;
 use dynamo_ring::Partition;
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::{
+    engine::{Batch, EngineError, Page, Reading, Scan, Space},
+    per_partition::PerPartition,
+};
 
 const PREFIX: &[u8] = b"store/fence/";
 /// This key does not begin with the prefix of the fences.

@@ -9,12 +9,16 @@
 //! The file has two slots with a checksum each, which are written in turn. So an interrupted write loses the last
 //! update only, and not the file.
 
-use crate::directory::{read_small, sync_folder};
-use std::fs::{File, OpenOptions};
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::{
+    fs::{File, OpenOptions},
+    io,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+};
+
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::directory::{read_small, sync_folder};
 
 const SLOT_BYTES: usize = 40;
 const MAGIC: u32 = 0x4859_4431;

@@ -16,10 +16,13 @@
 //! This module does not compute the position of a key on the ring (§4.2): the caller passes the partition. The
 //! position comes from another hash. With the same hash, the leaves of a partition would fill unevenly.
 
+use std::fmt;
+
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
-use std::fmt;
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::tables::layout;
 
 /// Bytes before the length of the bucket name.
 const HEAD_BYTES: usize = 4;
@@ -179,7 +182,8 @@ fn placing_hash(bucket_and_key: &[u8]) -> [u8; 2] {
 /// The number by which a hash tree knows a key. Its top 16 bits are the hash in the key, which chooses the leaf. The
 /// other bits are a hash of the whole key. Any bytes give a number, because peers may send any.
 pub fn tree_hash(encoded_key: &[u8]) -> u64 {
-    let placing = match encoded_key.get(2..HEAD_BYTES) {
+    let at = if layout::is_item(encoded_key) { layout::HASH_AT } else { 2 };
+    let placing = match encoded_key.get(at..at + 2) {
         Some(hash) => u64::from(hash[0]) << 8 | u64::from(hash[1]),
         None => 0,
     };

@@ -11,6 +11,7 @@
 //! | `fences` | the epochs that are still accepted (§4.9) |
 //! | [`epochs`] | key epochs |
 //! | [`counters`] | live figures |
+//! | [`tables`] | the items of tables |
 //! | `answer` | reads |
 //! | [`Store`] | threads, queues and group commit |
 //!
@@ -31,14 +32,13 @@ mod fences;
 mod highwater;
 pub mod key;
 mod live;
+mod per_partition;
 mod plan;
 pub mod record;
 mod space;
 mod store;
-mod table;
+pub mod tables;
 mod trees;
-
-pub use crate::core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened};
 
 pub use counters::{Counters, DiskState, HintCount};
 pub use directory::{DIRECTORY_FORMAT, DataDir};
@@ -51,3 +51,5 @@ pub use store::{
     Settings, Store,
 };
 pub use trees::TREE_DEPTH_MAX;
+
+pub use crate::core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened};

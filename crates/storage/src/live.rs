@@ -1,19 +1,26 @@
 //! The state that all reads use: the engine, and what is kept in memory beside it. One thread changes it
 //! ([`Core`](crate::Core)), and any number read it.
 
-use crate::counters::Counters;
-use crate::engine::{Engine, EngineError};
-use crate::fences::Fences;
-use crate::table::PerPartition;
-use crate::trees::Trees;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use crate::{
+    counters::Counters,
+    engine::{Engine, EngineError},
+    fences::Fences,
+    per_partition::PerPartition,
+    tables::state::TableStates,
+    trees::Trees,
+};
 
 pub(crate) struct Live {
     pub engine: Arc<dyn Engine>,
     pub counters: Counters,
     pub trees: Trees,
     pub fences: Fences,
+    pub tables: TableStates,
     /// How many hints were stored in this run for keys of each partition. If the number is the same at two looks, none
     /// came.
     pub hinted: PerPartition<AtomicU64>,

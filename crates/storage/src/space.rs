@@ -1,7 +1,6 @@
 //! Asks for free space on the disk. Tests can give their own answer.
 
-use std::io;
-use std::path::Path;
+use std::{io, path::Path};
 
 /// Free bytes of a file system.
 pub trait SpaceProbe: Send + 'static {

@@ -5,7 +5,9 @@
 
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
-pub const PEER_PROTOCOL: u32 = 2;
+pub const PEER_PROTOCOL: u32 = 3;
+/// The first version that has tables.
+pub const PEER_PROTOCOL_TABLES: u32 = 3;
 /// The oldest version that this release knows. Each release knows the newest version of the release before, so that
 /// nodes can be upgraded one by one.
 pub const PEER_PROTOCOL_LOWEST: u32 = 2;

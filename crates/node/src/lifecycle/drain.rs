@@ -42,17 +42,18 @@ impl Drain {
         tracing::info!(target: "dynamo_node::handover", seconds = patience.as_secs(), "handing over before a stop");
         self.readiness.draining().await;
         let _ = timeout(TELL.min(patience), self.membership.announce(Phase::Draining)).await;
+        self.node.tables.hand_over(until).await;
         while self.deliverable() > 0 && Instant::now() < until {
             sleep(LOOK).await;
         }
         let mut quiet_since = Instant::now();
         while quiet_since.elapsed() < QUIET && Instant::now() < until {
             sleep(LOOK).await;
-            if self.node.requests.in_flight() > 0 {
+            if self.node.in_flight() > 0 {
                 quiet_since = Instant::now();
             }
         }
-        let (hints, requests) = (self.node.store.counters().hints(), self.node.requests.in_flight());
+        let (hints, requests) = (self.node.store.counters().hints(), self.node.in_flight());
         tracing::info!(target: "dynamo_node::handover", hints, requests, "handed over: waiting to be told to stop");
         format!(
             "handed over: {hints} hints are held still, for nodes that are down, and {requests} requests are in \

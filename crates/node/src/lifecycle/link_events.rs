@@ -1,10 +1,10 @@
-//! Passes what the links report to gossip, requests, hinted handoff and maintenance.
+//! Passes what the links report to gossip, requests, tables, hinted handoff and maintenance.
 
 use std::sync::Arc;
 
 use dynamo_request::{Class, Lost, Standing, coordinator, hinted_handoff};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::ReplicaReply;
+use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use crate::{
     cluster::membership::Membership,
@@ -12,6 +12,7 @@ use crate::{
     maintenance::{MaintenanceEvent, MaintenanceQueue},
     net::link::LinkEvents,
     requests::{self, NodeHost},
+    tables,
 };
 
 pub struct Events {
@@ -33,6 +34,9 @@ impl LinkEvents for Events {
     }
 
     fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
+        if let Some(Reply::Table(answer)) = reply.reply {
+            return tables::on_answer(&self.node, answer);
+        }
         match class {
             Class::Foreground => coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node)),
             Class::Background if MaintenanceQueue::is_own(&reply) => {
@@ -43,6 +47,7 @@ impl LinkEvents for Events {
     }
 
     fn down(&self, peer: NodeId, class: Class, lost: Lost) {
+        tables::step(&self.node, |machine, now| machine.on_stream_end(peer, class, lost, now));
         if class == Class::Foreground {
             self.membership.failed(peer, lost);
             requests::peer_lost(&self.node, peer, lost);

@@ -7,6 +7,7 @@ use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
 use dynamo_maintenance::driver::{Departure, Start, Verdict};
 use dynamo_process::metrics::Metrics;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
+use dynamo_table::Tables;
 use dynamo_version::ContextCodec;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
@@ -14,7 +15,7 @@ use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 use super::{
     disk::{is_born, open_store, started},
     link_events::Events,
-    settings::{configured_address, configured_info, my_info, others, request_settings, secret},
+    settings::{configured_address, configured_info, my_info, others, request_settings, secret, table_settings},
 };
 use crate::{
     cluster::{
@@ -46,6 +47,7 @@ use crate::{
     },
     store::LocalStore,
     system::clock::Clock,
+    tables::{self, NodeTables},
     telemetry::metrics::NodeMetrics,
     tls::{self, NodeTls, Signer},
 };
@@ -198,6 +200,11 @@ impl Assembly {
             maintenance: maintenance_events.clone(),
             limits: config.limits.clone(),
             requests: Requests::new(request_settings(config)),
+            tables: NodeTables::new(Tables::new(
+                table_settings(config, id, &start),
+                store.table_states(),
+                clock.now_us(),
+            )),
             clock,
             metrics: NodeMetrics::new(),
             runtime: tokio::runtime::Handle::current(),
@@ -257,6 +264,7 @@ impl Assembly {
         let mut verdict = maintenance.verdict();
         tasks.spawn(maintenance.run(end.clone()));
         tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
+        tasks.spawn(tables::run_ticker(node.clone(), end.clone()));
         tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
         let interval = Duration::from_millis(config.gossip.interval_ms);
         tasks.spawn(membership.clone().run(interval, end.clone()));
@@ -309,6 +317,7 @@ impl Assembly {
         }
         node.requests.open();
         if readiness.is_starting().await {
+            node.tables.open();
             membership.announce(Phase::Serving).await;
             readiness.ready().await;
         }
@@ -336,6 +345,7 @@ impl Assembly {
         readiness.draining().await;
         let announced = membership.announce(Phase::Draining);
         let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
+        node.tables.hand_over(tokio::time::Instant::now() + Duration::from_millis(config.timeouts.drain_ms)).await;
         node.requests.stop();
         let drained = drain(&node, Duration::from_millis(config.timeouts.drain_ms));
         tokio::join!(drained, sessions.end(CLOSE_WAIT));
@@ -356,13 +366,13 @@ const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 async fn drain(node: &LocalNode, patience: Duration) {
     let until = tokio::time::Instant::now() + patience;
-    while node.requests.in_flight() > 0 && tokio::time::Instant::now() < until {
+    while node.in_flight() > 0 && tokio::time::Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    if node.requests.in_flight() > 0 {
+    if node.in_flight() > 0 {
         tracing::warn!(
             target: "dynamo_node::server",
-            requests = node.requests.in_flight(),
+            requests = node.in_flight(),
             "requests were not finished in time; their clients see the connection close"
         );
     }
@@ -375,6 +385,6 @@ async fn upkeep(metrics: Metrics, node: Arc<LocalNode>, mut stop: watch::Receive
             () = tokio::time::sleep(Duration::from_secs(1)) => {}
         }
         metrics.run_upkeep();
-        node.metrics.sample(node.requests.in_flight(), &node.store);
+        node.metrics.sample(node.in_flight(), &node.store);
     }
 }

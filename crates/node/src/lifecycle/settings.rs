@@ -1,6 +1,7 @@
 //! Derives the settings of a node's parts from its configuration.
 
 use dynamo_gossip::NodeInfo;
+use dynamo_maintenance::driver::Start;
 use dynamo_request::Durability;
 use dynamo_ring::NodeId;
 
@@ -84,5 +85,17 @@ mod tests {
     #[test]
     pub fn the_simulator_runs_requests_with_a_nodes_defaults() {
         assert_eq!(request_settings(&Config::default()), dynamo_request::Settings::default());
+    }
+}
+
+/// The settings of the tables.
+pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_table::Settings {
+    dynamo_table::Settings {
+        me,
+        incarnation: start.started.incarnation,
+        nonce: start.started.nonce,
+        deadline_us: config.timeouts.request_ms * 1000,
+        in_flight: config.limits.inflight,
+        evaluate: dynamo_dynamodb::evaluate,
     }
 }

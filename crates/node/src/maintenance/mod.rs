@@ -35,6 +35,7 @@ use crate::{
     local_node::LocalNode,
     maintenance::store::LocalTrees,
     net::peers::Network,
+    tables,
     telemetry::latency::Fared,
 };
 
@@ -139,7 +140,7 @@ pub fn open(node: &LocalNode, config: &Config, first: &RingConfig, start: &Start
 impl MaintenanceTask {
     /// The task around maintenance.
     pub fn new(
-        maintenance: Maintenance,
+        mut maintenance: Maintenance,
         node: Arc<LocalNode>,
         membership: Arc<Membership>,
         network: Arc<Network>,
@@ -151,7 +152,8 @@ impl MaintenanceTask {
         node.cluster.set_quarantined(maintenance.is_quarantined());
         // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
         // one that is done.
-        membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling() as u32);
+        let behind = tables::exchange(&node, &mut maintenance).behind;
+        membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(behind) as u32);
         Self {
             maintenance,
             node,
@@ -229,7 +231,9 @@ impl MaintenanceTask {
             self.node.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
-        self.membership.set_upkeep(status.surrendered as u32, status.refilling as u32);
+        // The operator restarts the next node only when no home is behind.
+        let behind = tables::exchange(&self.node, &mut self.maintenance).behind;
+        self.membership.set_upkeep(status.surrendered as u32, status.refilling.max(behind) as u32);
         self.node.metrics.maintenance(&status);
     }
 
@@ -374,6 +378,7 @@ impl MaintenanceTask {
             "the ring has changed"
         );
         self.node.cluster.adopt(view(&self.network, &self.membership, ring_config));
+        tables::exchange(&self.node, &mut self.maintenance);
         self.membership.ring_changed(ring.epoch(), version);
         self.node.handoff.send(hinted_handoff::Event::RingChanged);
         self.publish();

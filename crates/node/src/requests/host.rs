@@ -14,11 +14,13 @@ use dynamo_request::{
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_storage::{Op, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::{ReplicaReply, ReplicaRequest};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage};
 use tokio::sync::mpsc::OwnedPermit;
 
 use super::{observe::observe, reply::ReplyTo};
-use crate::{cluster::View, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done, system::clock::Clock};
+use crate::{
+    cluster::View, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done, system::clock::Clock, tables,
+};
 
 /// The node during one call into the request path. It loads the view at most once, so make a new one for each call.
 pub struct NodeHost<'a> {
@@ -141,6 +143,10 @@ impl Host for NodeHost<'_> {
 
     fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Self::Place) {
         self.node.maintenance.send(MaintenanceEvent::Question { from, id, question, place });
+    }
+
+    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Self::Place) {
+        tables::on_question(self.node, from, question, place);
     }
 
     fn submit(&mut self, op: Op, waiter: Waiter<Self::Place>) {

@@ -8,10 +8,12 @@ use std::{
 
 use arc_swap::ArcSwap;
 use dynamo_gossip::PeerState;
-use dynamo_maintenance::ChangeError;
-use dynamo_maintenance::admin::{
-    edits::{self, Edit, EditError, Edits, Known, Next, Wanted},
-    receipt::Receipt,
+use dynamo_maintenance::{
+    ChangeError,
+    admin::{
+        edits::{self, Edit, EditError, Edits, Known, Next, Wanted},
+        receipt::Receipt,
+    },
 };
 use dynamo_ring::{NodeId, Ring, planner, ring_config::RingConfig};
 use dynamo_wire::v1::{

@@ -53,4 +53,7 @@ pub use stale_disk::{
     rollback::{Found, Mark, STARTS_KEY, Started, Superseded},
 };
 pub use tombstones::CollectStatus;
-pub use topology::{report::Report, step_tracker::StepProgress};
+pub use topology::{
+    report::{Report, TableReport},
+    step_tracker::StepProgress,
+};

@@ -7,7 +7,6 @@ use dynamo_ring::{
     NodeId,
     register::{self, Value},
 };
-
 use dynamo_transfer::{RootsQuestion, RootsReply};
 
 use crate::{

@@ -3,19 +3,23 @@
 
 mod records;
 
-use crate::counters::Totals;
-use crate::engine::{EngineError, Reading, Scan, Space};
-use crate::error::StoreError;
-use crate::key::{RecordKey, hint_key, partition_of_hint, split_hint_key, target_partition_prefix, target_prefix};
-use crate::live::Live;
-use crate::plan::{corrupt, decode, decode_checked, node_meta_key};
-use crate::record::Record;
-use crate::store::{HintEntry, Hinted, Outcome, Read};
+use std::{collections::BTreeSet, sync::atomic::Ordering};
+
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::{Mode, SiblingSet};
-use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
+
+use crate::{
+    counters::Totals,
+    engine::{EngineError, Reading, Scan, Space},
+    error::StoreError,
+    key::{RecordKey, hint_key, partition_of_hint, split_hint_key, target_partition_prefix, target_prefix},
+    live::Live,
+    plan::{corrupt, decode, decode_checked, node_meta_key},
+    record::Record,
+    store::{HintEntry, Hinted, Outcome, Read},
+    tables,
+};
 
 /// Bytes in one page of hints, keys and bodies together.
 const HINT_PAGE_BYTES_MAX: usize = 4 << 20;
@@ -43,6 +47,9 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
             let digest = |key: &RecordKey| own(engine, key).ok().flatten().map(|(_, digest)| digest);
             Ok(Outcome::Digests(keys.iter().map(digest).collect()))
         }
+        Read::Table(partition, read) => {
+            tables::answer(engine, live, *partition, read).map(|outcome| Outcome::Table(Box::new(outcome)))
+        }
         Read::Hinted => hinted(engine, live).map(Outcome::Hinted),
         Read::Meta { key } => get(engine, Space::Meta, &node_meta_key(key)).map(Outcome::Meta),
     };
@@ -51,6 +58,9 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
 
 /// Answers a question without waiting. This works only for a single record that is in memory.
 pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<Outcome, StoreError>> {
+    if let Read::Table(partition, read) = read {
+        return Some(tables::at_hand(live, *partition, read)?.map(|outcome| Outcome::Table(Box::new(outcome))));
+    }
     let Read::State { key, hints, epoch, digest_only, .. } = read else { return None };
     if !hints.is_empty() {
         return None;

@@ -1,18 +1,22 @@
 //! Answers questions about many records: pages of a partition, records by their keys, and the keys and digests of one
 //! leaf of the hash tree (§4.7).
 
-use super::{damaged_key, own};
-use crate::counters::Counters;
-use crate::engine::{Reading, Scan, Space};
-use crate::error::StoreError;
-use crate::key::{RecordKey, leaf_range, partition_prefix};
-use crate::plan::{corrupt, decode};
-use crate::record::Head;
-use crate::store::{Outcome, RecordFound, ScanEntry};
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
-use std::sync::atomic::Ordering;
+
+use super::{damaged_key, own};
+use crate::{
+    counters::Counters,
+    engine::{Reading, Scan, Space},
+    error::StoreError,
+    key::{RecordKey, leaf_range, partition_prefix},
+    plan::{corrupt, decode},
+    record::Head,
+    store::{Outcome, RecordFound, ScanEntry},
+};
 
 /// Bytes to read at a time for a leaf. Records come with their values, though only their heads are needed.
 const LEAF_READ_BYTES: usize = 256 << 10;

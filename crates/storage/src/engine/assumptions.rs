@@ -12,8 +12,10 @@
 //! (`journal::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
 //! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 

@@ -19,22 +19,31 @@
 //!   flusher for good. The committing thread would hang. So [`FjallEngine`] waits before the commit, where it can
 //!   notice this and give up.
 
-use super::gradual_sync::GradualSync;
-use super::journal::{self, JournalSync};
-use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
-use super::{new_journal, presence};
-use crate::directory::sync_folder;
-use crate::space::{SpaceProbe, disk_probe};
+use std::{
+    ops::Bound,
+    panic::AssertUnwindSafe,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
 use bytes::Bytes;
-use fjall::compaction::Leveled;
-use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
+use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, compaction::Leveled};
 use parking_lot::RwLock;
-use std::ops::Bound;
-use std::panic::AssertUnwindSafe;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+
+use super::{
+    Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space,
+    gradual_sync::GradualSync,
+    journal::{self, JournalSync},
+    new_journal, presence,
+};
+use crate::{
+    directory::sync_folder,
+    space::{SpaceProbe, disk_probe},
+};
 
 /// One keyspace for all spaces. See the module's documentation.
 const KEYSPACE: &str = "records";
@@ -224,7 +233,7 @@ fn tagged(space: Space, key: &[u8]) -> Vec<u8> {
     tagged
 }
 
-fn collect(iter: fjall::Iter, scan: &Scan<'_>) -> Result<Page, EngineError> {
+fn collect(iter: impl Iterator<Item = fjall::Guard>, scan: &Scan<'_>) -> Result<Page, EngineError> {
     let mut page = Page::default();
     let mut bytes = 0;
     for guard in iter {
@@ -237,6 +246,23 @@ fn collect(iter: fjall::Iter, scan: &Scan<'_>) -> Result<Page, EngineError> {
     }
     page.end = true;
     Ok(page)
+}
+
+fn collect_from(
+    snapshot: &fjall::Snapshot,
+    keyspace: &Keyspace,
+    scan: &Scan<'_>,
+    from: &[u8],
+    backward: bool,
+) -> Result<Page, EngineError> {
+    let ((start, end), from) = (range_of(scan), tagged(scan.space, from));
+    let start = match (&start, &end) {
+        (_, Bound::Excluded(end)) if *end <= from => return Ok(Page { entries: Vec::new(), end: true }),
+        (Bound::Included(first) | Bound::Excluded(first), _) if *first >= from => start,
+        _ => Bound::Included(from),
+    };
+    let entries = snapshot.range(keyspace, (start, end));
+    if backward { collect(entries.rev(), scan) } else { collect(entries, scan) }
 }
 
 /// The range of a scan in tagged keys: those that begin with the prefix, are greater than `after` and less than
@@ -295,6 +321,10 @@ impl Reading for FjallView {
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
         self.with(|open| collect(self.snapshot.range(&open.keyspace, range_of(&scan)), &scan))
     }
+
+    fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
+        self.with(|open| collect_from(&self.snapshot, &open.keyspace, &scan, from, backward))
+    }
 }
 
 impl Reading for FjallEngine {
@@ -305,6 +335,10 @@ impl Reading for FjallEngine {
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
         // Reads through a snapshot, because fjall's plain range can see half of a batch that is being applied.
         self.shared.with(|open| collect(open.database.snapshot().range(&open.keyspace, range_of(&scan)), &scan))
+    }
+
+    fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
+        self.shared.with(|open| collect_from(&open.database.snapshot(), &open.keyspace, &scan, from, backward))
     }
 }
 

@@ -11,14 +11,16 @@
 //! Nothing relies on this thread. fjall still syncs each table itself, and sees errors on its own handle. The thread
 //! only shortens a file that has no name any more, which means that fjall no longer uses it.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::fs::{self, File};
-use std::io;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
-use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fs::{self, File},
+    io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel},
+    thread::JoinHandle,
+    time::{Duration, SystemTime},
+};
 
 /// About 3 ms for a disk that writes 350 MB a second.
 const SLICE_BYTES: u64 = 1 << 20;

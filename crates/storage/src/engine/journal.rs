@@ -8,17 +8,22 @@
 //! - A batch is `Start(1, count, seqno)`, `count` entries, `End(3, xxh3, "FJL\x03")`.
 //! - A new journal has its full length from the start, filled with zeroes.
 
-use super::EngineError;
-use super::preallocate::Preallocator;
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, BufReader, Read},
+    path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
 use parking_lot::{Mutex, MutexGuard};
-use rustix::fs::{Mode, OFlags};
-use rustix::io::Errno;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, Read};
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use rustix::{
+    fs::{Mode, OFlags},
+    io::Errno,
+};
 use tracing::{debug, warn};
 use xxhash_rust::xxh3::Xxh3;
+
+use super::{EngineError, preallocate::Preallocator};
 
 /// fjall starts a new journal only beyond this length. So a shorter journal that has a successor was truncated.
 pub(super) const SEALED_LENGTH_MIN: u64 = 64_000_000;
@@ -341,9 +346,12 @@ pub(super) fn rewrite_active(folder: &Path) -> Result<(), EngineError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space};
-    use super::*;
     use bytes::Bytes;
+
+    use super::{
+        super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space},
+        *,
+    };
 
     fn put(engine: &FjallEngine, key: u32, value: Bytes) {
         let mut batch = Batch::new();

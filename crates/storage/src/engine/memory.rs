@@ -3,12 +3,12 @@
 //! While the process lives, it keeps the same promises as the engine on disk. It can also simulate a power failure:
 //! [`MemoryEngine::lose_power`] forgets every batch that was not synced.
 
-use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use std::collections::BTreeMap;
-use std::ops::Bound;
-use std::sync::Arc;
+
+use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
 
 type Map = BTreeMap<(Space, Bytes), Bytes>;
 

@@ -19,14 +19,14 @@ mod preallocate;
 mod presence;
 mod record_cache;
 
+use std::io;
+
+use bytes::Bytes;
 pub use fjall::{FjallEngine, FjallSettings};
 pub use memory::MemoryEngine;
 pub(crate) use presence::clear_unfinished;
 pub use record_cache::{Recent, RecentStats};
-
-use bytes::Bytes;
 use rustix::io::Errno;
-use std::io;
 
 /// The key spaces of a node. A batch is atomic across all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -36,6 +36,8 @@ pub enum Space {
     Data = b'd',
     /// Hints: what this node keeps for other nodes (§4.6).
     Hints = b'h',
+    /// The local indexes of tables. Each replica derives them from its items.
+    Indexes = b'i',
     /// The store's own book-keeping, and values of the node program.
     Meta = b'm',
     /// Leaves of the hash trees (§4.7).
@@ -44,7 +46,7 @@ pub enum Space {
 
 impl Space {
     /// All spaces, in key order.
-    pub const ALL: [Space; 4] = [Space::Data, Space::Hints, Space::Meta, Space::Trees];
+    pub const ALL: [Space; 5] = [Space::Data, Space::Hints, Space::Indexes, Space::Meta, Space::Trees];
 }
 
 /// One change of a batch.
@@ -191,6 +193,24 @@ pub trait Reading: Send + Sync {
 
     /// A page of a range.
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError>;
+
+    /// A page of the part of a range that is not below `from`. With `backward`, it has the last entries, last first.
+    ///
+    /// This default reads the whole range, which suits only an engine in memory.
+    fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
+        let mut entries = self.scan(Scan { limit: usize::MAX, bytes_max: usize::MAX, ..scan })?.entries;
+        entries.retain(|(key, _)| **key >= *from);
+        if backward {
+            entries.reverse();
+        }
+        let (mut taken, mut bytes) = (0, 0);
+        while taken < entries.len().min(scan.limit) && (taken == 0 || bytes < scan.bytes_max) {
+            bytes += entries[taken].0.len() + entries[taken].1.len();
+            taken += 1;
+        }
+        let end = entries.split_off(taken).is_empty();
+        Ok(Page { entries, end })
+    }
 }
 
 /// An ordered map that survives crashes.

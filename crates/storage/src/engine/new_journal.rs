@@ -8,10 +8,7 @@
 //! few writes, that is days after each restart. So this module fills the rest of the old journal with batches that
 //! change nothing, and flushes the memtable. Most of the filling is a hole, which takes no space on disk.
 
-use std::fs::OpenOptions;
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::{fs::OpenOptions, io, os::unix::fs::FileExt, path::Path};
 
 use fjall::Keyspace;
 use xxhash_rust::xxh3::Xxh3;
@@ -68,13 +65,17 @@ fn filling() -> (Vec<u8>, Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::MetadataExt;
-    use std::time::{Duration, Instant};
+    use std::{
+        os::unix::fs::MetadataExt,
+        time::{Duration, Instant},
+    };
 
     use bytes::Bytes;
 
-    use super::super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space};
-    use super::*;
+    use super::{
+        super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space},
+        *,
+    };
 
     fn put(engine: &FjallEngine, key: u8) {
         let mut batch = Batch::new();

@@ -9,10 +9,12 @@
 //! meanwhile: a commit holds the lock on this state until it is done. The file never becomes longer either. fjall
 //! appends to the end of a journal that it has reopened, and soon starts a new one ([`super::new_journal`]).
 
-use std::fs::{File, OpenOptions};
-use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::{
+    fs::{File, OpenOptions},
+    io,
+    os::unix::fs::FileExt,
+    path::Path,
+};
 
 /// Bytes that are prepared at once. 1 or 4 MiB gain nothing.
 const STEP: usize = 256 << 10;

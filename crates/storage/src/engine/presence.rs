@@ -7,9 +7,10 @@
 //! The data tree gets the lowest free number: 1, or a higher one if an earlier first opening was interrupted. So the
 //! only number that this module relies on is 0, fjall's own list of trees.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use super::{EngineError, journal};
 

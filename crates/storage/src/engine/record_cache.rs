@@ -12,12 +12,16 @@
 //! - After a failed commit the engine's content is unknown, so the batch's keys are removed from the cache.
 //! - After a reopening, the whole cache is emptied.
 
+use std::time::Duration;
+
+use bytes::Bytes;
+use quick_cache::{
+    DefaultHashBuilder, OptionsBuilder, Weighter,
+    sync::{Cache, GuardResult},
+};
+
 use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
 use crate::record::Record;
-use bytes::Bytes;
-use quick_cache::sync::{Cache, GuardResult};
-use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
-use std::time::Duration;
 
 /// Memory for a record beyond its key and value: two handles with their counts, an entry, and its slot in a table.
 /// Measured, records took half as much memory again, probably because the allocator rounds sizes up.
@@ -100,6 +104,10 @@ impl<E: Engine> Reading for Recent<E> {
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
         self.engine.scan(scan)
     }
+
+    fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
+        self.engine.range(scan, from, backward)
+    }
 }
 
 impl<E: Engine> Engine for Recent<E> {
@@ -156,10 +164,13 @@ impl<E: Engine> Engine for Recent<E> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{
+        atomic::{AtomicBool, Ordering},
+        mpsc::{Receiver, SyncSender, sync_channel},
+    };
+
     use super::*;
     use crate::engine::MemoryEngine;
-    use std::sync::atomic::{AtomicBool, Ordering};
-    use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
     /// An engine that can pause a reader after it has read.
     struct Held {

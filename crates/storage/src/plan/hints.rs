@@ -1,14 +1,17 @@
 //! Operations on hints (§4.6): remember that another home misses a record, and delete a hint that was delivered.
 
-use super::{Planner, apply_error, decode};
-use crate::apply;
-use crate::engine::Space;
-use crate::error::StoreError;
-use crate::key::{RecordKey, hint_key};
-use crate::record::Record;
-use crate::store::Outcome;
 use bytes::Bytes;
 use dynamo_ring::NodeId;
+
+use super::{Planner, apply_error, decode};
+use crate::{
+    apply,
+    engine::Space,
+    error::StoreError,
+    key::{RecordKey, hint_key},
+    record::Record,
+    store::Outcome,
+};
 
 impl Planner<'_> {
     pub(super) fn keep_hint(&mut self, target: NodeId, key: &RecordKey) -> Result<Outcome, StoreError> {

@@ -1,29 +1,33 @@
 //! Turns operations into one atomic batch. Writes, merges and fences are here. Hints are in [`hints`], removals and
-//! repairs in [`upkeep`].
+//! repairs in [`upkeep`], the items of tables in [`tables`].
 //!
 //! The operations of a batch see each other's changes through an overlay. So two writes of one key do not overwrite
 //! each other, and no write gets past a fence that was raised earlier in the batch. Counters and hash tree leaves
-//! (§4.7) change in the same batch. Planning changes nothing outside the batch.
+//! (§4.7) change in the same batch. Planning changes nothing outside the batch, except the state of the tables.
 
 mod hints;
+mod tables;
 mod upkeep;
 
-use crate::apply::{self, ApplyError, MergeInput, WriteInput};
-use crate::counters::Totals;
-use crate::engine::{Batch, Space};
-use crate::epochs::Epochs;
-use crate::error::StoreError;
-use crate::fences::{fence_key, fence_value, floor_key};
-use crate::key::{RecordKey, hint_key, partition_of_hint};
-use crate::live::Live;
-use crate::record::{Record, RecordError};
-use crate::store::{Applied, Op, Outcome};
-use crate::trees::notes::Notes;
-use crate::trees::plan::PlannedLeaves;
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::Minter;
-use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    apply::{self, ApplyError, MergeInput, WriteInput},
+    counters::Totals,
+    engine::{Batch, Space},
+    epochs::Epochs,
+    error::StoreError,
+    fences::{fence_key, fence_value, floor_key},
+    key::{RecordKey, hint_key, partition_of_hint},
+    live::Live,
+    record::{Record, RecordError},
+    store::{Applied, Op, Outcome},
+    trees::{notes::Notes, plan::PlannedLeaves},
+};
 
 /// If a record is larger than this, and has more versions than the limit on siblings, equal versions are joined.
 /// Otherwise each further write would store and send all of them.
@@ -100,6 +104,7 @@ impl<'a> Planner<'a> {
             Op::Prune { key, digest, actors } => self.prune(&key, digest, &actors),
             Op::Mend { key } => self.mend(&key),
             Op::Rebuild { partition } => self.rebuild(partition),
+            Op::Table(partition, op) => self.table_op(partition, op),
             Op::PutMeta { key, value } => {
                 self.overlay.insert((Space::Meta, node_meta_key(&key)), value);
                 Ok(Outcome::MetaSet)

@@ -5,19 +5,23 @@
 //! compared with what is stored at that moment. Each operation reads first, and changes the batch afterwards, so a
 //! failed one changes nothing.
 
-use super::{Planner, apply_error};
-use crate::apply::{self, ApplyError};
-use crate::engine::{EngineError, Scan, Space};
-use crate::error::StoreError;
-use crate::key::{RecordKey, hint_key, leaf_range, partition_prefix, tree_hash};
-use crate::record::{Head, Record, RecordError};
-use crate::store::Outcome;
-use crate::trees::load::for_each_head;
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use dynamo_merkle::Tree;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::{Actor, DecodeError, SiblingSet};
-use std::collections::BTreeSet;
+
+use super::{Planner, apply_error};
+use crate::{
+    apply::{self, ApplyError},
+    engine::{EngineError, Scan, Space},
+    error::StoreError,
+    key::{RecordKey, hint_key, leaf_range, partition_prefix, tree_hash},
+    record::{Head, Record, RecordError},
+    store::Outcome,
+    trees::load::for_each_head,
+};
 
 /// Bytes of records that one `Forget` reads, besides its limit on their number.
 const FORGET_BYTES_MAX: usize = 4 << 20;
@@ -45,7 +49,7 @@ impl Planner<'_> {
             fence if fence == epoch && epoch > 0 => {}
             fence => return Err(StoreError::Serving { fence }),
         }
-        let (found, end) = self.some_records(partition, limit.max(1))?;
+        let (found, end) = self.some_records(&partition_prefix(partition), limit.max(1))?;
         let (mut removals, mut copies, mut strays) = (Vec::with_capacity(found.len()), Vec::new(), Vec::new());
         for (slot, value) in found {
             let Ok(key) = RecordKey::decode(&slot) else {
@@ -210,16 +214,14 @@ impl Planner<'_> {
         Ok(sums.leaf(leaf))
     }
 
-    /// Some of a partition's records in key order, with the changes of this batch so far. Also returns whether these
+    /// Some records with a prefix, in key order, with the changes of this batch so far. Also returns whether these
     /// are all.
-    fn some_records(&self, partition: Partition, limit: usize) -> Result<(Vec<(Bytes, Bytes)>, bool), StoreError> {
-        let prefix = partition_prefix(partition);
+    pub(super) fn some_records(&self, prefix: &[u8], limit: usize) -> Result<(Vec<(Bytes, Bytes)>, bool), StoreError> {
         let (space, bytes_max) = (Space::Data, FORGET_BYTES_MAX);
-        let scan = Scan { space, prefix: &prefix, after: None, until: None, limit, bytes_max };
+        let scan = Scan { space, prefix, after: None, until: None, limit, bytes_max };
         let page = self.live.engine.scan(scan).map_err(|error| StoreError::running(&error))?;
         let stored = page.entries.into_iter().filter(|(slot, _)| !self.is_touched(slot));
-        let touched =
-            self.touched(&prefix, None, None).filter_map(|(slot, value)| Some((slot.clone(), value?.clone())));
+        let touched = self.touched(prefix, None, None).filter_map(|(slot, value)| Some((slot.clone(), value?.clone())));
         let mut records: Vec<(Bytes, Bytes)> = stored.chain(touched).collect();
         records.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         Ok((records, page.end))

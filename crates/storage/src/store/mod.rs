@@ -21,24 +21,32 @@ mod reader;
 mod syncer;
 mod writer;
 
-pub use op::{Applied, Busy, Completion, HintEntry, Hinted, Op, Outcome, Read, RecordFound, ScanEntry};
-pub use open::Settings;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+    },
+    thread::JoinHandle,
+    time::Duration,
+};
 
-use crate::answer::{answer, at_hand};
-use crate::counters::Counters;
-use crate::directory::DataDir;
-use crate::engine::{EngineStats, Reading, RecentStats};
-use crate::error::StoreError;
-use crate::highwater::HighWaterFile;
-use crate::live::Live;
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use flume::{Sender, TrySendError};
+pub use op::{Applied, Busy, Completion, HintEntry, Hinted, Op, Outcome, Read, RecordFound, ScanEntry};
+pub use open::Settings;
 use parking_lot::Mutex;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::thread::JoinHandle;
-use std::time::Duration;
+
+use crate::{
+    answer::{answer, at_hand},
+    counters::Counters,
+    directory::DataDir,
+    engine::{EngineStats, Reading, RecentStats},
+    error::StoreError,
+    highwater::HighWaterFile,
+    live::Live,
+    tables::ReplicaState,
+};
 
 /// When an operation counts as done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -182,6 +190,11 @@ impl<C: Completion> Store<C> {
     /// The store is closed.
     pub fn snapshot(&self) -> Result<Box<dyn Reading>, StoreError> {
         self.shared.live.engine.snapshot().map_err(|error| StoreError::running(&error))
+    }
+
+    /// What the disk has of tables, by partition.
+    pub fn table_states(&self) -> Vec<(u16, ReplicaState)> {
+        self.shared.live.tables.all()
     }
 
     /// Live figures.

@@ -1,14 +1,21 @@
 //! The operations and questions that a store takes, and its answers.
 
-use super::Durability;
-use crate::error::StoreError;
-use crate::key::RecordKey;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::{Causality, Dot, Mode, Payload, Timestamp};
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+
+use super::Durability;
+use crate::{
+    error::StoreError,
+    key::RecordKey,
+    tables::{TableOp, TableOutcome, TableRead},
+};
 
 /// A change. All changes go through one thread, in the order in which they were submitted.
 #[derive(Clone, Debug)]
@@ -127,6 +134,8 @@ pub enum Op {
         /// Which partition.
         partition: Partition,
     },
+    /// Changes the tables of a partition.
+    Table(u16, TableOp),
     /// Sets or removes (`None`) a value of the node program. It is always durable before it is done.
     PutMeta {
         /// Any bytes.
@@ -148,6 +157,7 @@ impl Op {
             }
             Op::Prune { key, actors, .. } => key.as_bytes().len() + size_of_val(&actors[..]),
             Op::Forget { .. } | Op::Rebuild { .. } => 0,
+            Op::Table(_, op) => op.bytes(),
             Op::Fence { partitions, .. } => size_of_val(&partitions[..]),
             Op::PutMeta { key, value } => key.len() + value.as_ref().map_or(0, |value| value.len()),
         };
@@ -160,6 +170,7 @@ impl Op {
             Op::Write { .. } | Op::Merge { .. } | Op::KeepHint { .. } => true,
             Op::DropHint { .. } | Op::Fence { .. } | Op::Rebuild { .. } => false,
             Op::Forget { .. } | Op::Collect { .. } | Op::Prune { .. } | Op::Mend { .. } => false,
+            Op::Table(_, op) => op.takes_space(),
             Op::PutMeta { value, .. } => value.as_ref().is_some_and(|value| value.len() > 64 << 10),
         }
     }
@@ -173,7 +184,7 @@ impl Op {
             (Op::Forget { .. } | Op::Collect { .. } | Op::Prune { .. } | Op::Mend { .. } | Op::Rebuild { .. }, _) => {
                 false
             }
-            (Op::PutMeta { .. } | Op::Fence { .. }, _) => true,
+            (Op::PutMeta { .. } | Op::Fence { .. } | Op::Table(..), _) => true,
             (_, Durability::Fsync) => true,
             (_, Durability::Interval { .. }) => false,
             (Op::Write { sync, .. } | Op::Merge { sync, .. }, Durability::OneFsync) => *sync,
@@ -259,6 +270,8 @@ pub enum Read {
     /// The partitions for whose keys this node holds hints, and how many hints it has stored in this run. See
     /// [`Hinted`].
     Hinted,
+    /// A question about the tables of a partition.
+    Table(u16, Box<TableRead>),
     /// A value set by `PutMeta`.
     Meta {
         /// Its key.
@@ -380,6 +393,8 @@ pub enum Outcome {
     Digests(Vec<Option<u64>>),
     /// `Read::Hinted`.
     Hinted(Hinted),
+    /// `Op::Table` and `Read::Table`.
+    Table(Box<TableOutcome>),
     /// `Read::Meta`.
     Meta(Option<Bytes>),
 }
@@ -393,6 +408,11 @@ pub trait Completion: Send + 'static {
     /// while this disk still syncs. Called at most once, before `done`, and only for writes and merges.
     fn applied(&mut self, applied: &Applied) {
         let _ = applied;
+    }
+
+    /// The same for an [`Op::Table`]. The calls come in the order of the operations.
+    fn table_applied(&mut self, outcome: &TableOutcome) {
+        let _ = outcome;
     }
 
     /// The operation is over. Called exactly once.

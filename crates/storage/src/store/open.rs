@@ -1,23 +1,33 @@
 //! Opens a store's files, starts its threads, and closes it in order.
 
-use super::syncer::{self, BATCHES_WAITING_MAX};
-use super::writer::{Health, Held, Writer};
-use super::{Completion, Durability, Identity, Shared, Store, Threads, reader};
-use crate::core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape};
-use crate::directory::DataDir;
-use crate::engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Recent, clear_unfinished};
-use crate::error::StoreError;
-use crate::highwater::{HighWater, HighWaterFile};
-use crate::space::{SpaceProbe, disk_probe};
+use std::{
+    io,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize},
+    },
+};
+
 use dynamo_merkle::Shape;
 use flume::bounded;
 use parking_lot::Mutex;
-use std::io;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use tracing::{info, warn};
 use xxhash_rust::xxh3::xxh3_64;
+
+use super::{
+    Completion, Durability, Identity, Shared, Store, Threads, reader,
+    syncer::{self, BATCHES_WAITING_MAX},
+    writer::{Health, Held, Writer},
+};
+use crate::{
+    core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
+    directory::DataDir,
+    engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Recent, clear_unfinished},
+    error::StoreError,
+    highwater::{HighWater, HighWaterFile},
+    space::{SpaceProbe, disk_probe},
+};
 
 /// Sizes, limits and durability of a store.
 #[derive(Clone, Debug)]

@@ -1,9 +1,11 @@
 //! The reading threads. Each takes a question and answers it, which may wait for the disk.
 
+use std::sync::Arc;
+
+use flume::Receiver;
+
 use super::{Completion, Question, Shared};
 use crate::answer::answer;
-use flume::Receiver;
-use std::sync::Arc;
 
 /// Answers questions from the engine. On the runtime's threads instead, reads alone gained 4 percent, and half reads
 /// lost 12: these threads then wait for the engine's locks and files.

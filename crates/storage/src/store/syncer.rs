@@ -4,14 +4,16 @@
 //! While it waits for the disk, the applying thread commits more batches, and the next sync covers all of them. So the
 //! number of syncs depends on the disk's speed, not on the number of writes.
 
-use super::{Completion, Outcome, Shared};
-use crate::error::StoreError;
-use crate::highwater::HighWater;
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+
 use flume::{Receiver, RecvTimeoutError};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
 use tracing::error;
+
+use super::{Completion, Outcome, Shared};
+use crate::{error::StoreError, highwater::HighWater};
 
 /// The operations of one batch that wait to become durable.
 pub(super) type Unsynced<C> = Vec<(C, Outcome)>;

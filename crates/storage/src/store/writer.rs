@@ -4,19 +4,26 @@
 //! This thread also watches the disk. It refuses writes while free space is below the reserve. It reopens a broken
 //! engine, because no other thread commits.
 
-use super::syncer::{self, Unsynced};
-use super::{Command, Completion, Durability, Op, Outcome, Shared};
-use crate::core::{Core, Uncommitted};
-use crate::counters::DiskState;
-use crate::engine::EngineError;
-use crate::error::StoreError;
-use crate::highwater::HighWater;
-use crate::space::SpaceProbe;
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+
 use flume::{Receiver, RecvTimeoutError, Sender};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
+
+use super::{
+    Command, Completion, Durability, Op, Outcome, Shared,
+    syncer::{self, Unsynced},
+};
+use crate::{
+    core::{Core, Uncommitted},
+    counters::DiskState,
+    engine::EngineError,
+    error::StoreError,
+    highwater::HighWater,
+    space::SpaceProbe,
+};
 
 /// How often to check free space.
 const PROBE_EVERY: Duration = Duration::from_millis(100);
@@ -155,8 +162,10 @@ impl<C: Completion> Writer<C> {
     fn tell(&mut self, results: impl Iterator<Item = ((C, bool), Result<Outcome, StoreError>)>) {
         let mut unsynced = Vec::new();
         for ((mut completion, sync), result) in results {
-            if let Ok(Outcome::Applied(applied)) = &result {
-                completion.applied(applied);
+            match &result {
+                Ok(Outcome::Applied(applied)) => completion.applied(applied),
+                Ok(Outcome::Table(outcome)) => completion.table_applied(outcome),
+                _ => {}
             }
             match result {
                 Ok(outcome) if sync => unsynced.push((completion, outcome)),

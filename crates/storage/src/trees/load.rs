@@ -1,14 +1,18 @@
 //! Loads hash trees from their stored pages and notes ([`super::notes`]). If these can't be used, it builds the trees
 //! from the records.
 
-use super::notes::{NOTES_PREFIX, Notes, PageId, decode_note, decode_page, put_page};
-use crate::engine::{Batch, EngineError, Reading, Scan, Space};
-use crate::key::{partition_prefix, tree_hash};
-use crate::record::{Head, RecordError};
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
-use std::collections::{BTreeMap, BTreeSet};
+
+use super::notes::{NOTES_PREFIX, Notes, PageId, decode_note, decode_page, put_page};
+use crate::{
+    engine::{Batch, EngineError, Reading, Scan, Space},
+    key::{partition_prefix, tree_hash},
+    record::{Head, RecordError},
+};
 
 /// The key that marks the stored leaves as valid. Its value is the shape and the number of places for notes for which
 /// they were stored. Without it, stored leaves do not count.

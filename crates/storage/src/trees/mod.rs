@@ -12,11 +12,12 @@ pub(crate) mod load;
 pub(crate) mod notes;
 pub(crate) mod plan;
 
-use crate::table::PerPartition;
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 use parking_lot::RwLock;
 use plan::PlannedLeaves;
+
+use crate::per_partition::PerPartition;
 
 /// The deepest tree whose leaves are ranges of keys, because a key begins with 16 bits of its hash.
 pub const TREE_DEPTH_MAX: u8 = 4;

@@ -10,14 +10,17 @@
 //! neither, it is 0. This holds because a page waits from the first note that names one of its leaves, and that note
 //! stays until the page is stored.
 
-use super::Trees;
-use super::plan::PlannedLeaves;
-use crate::engine::{Batch, Space};
+use std::{
+    collections::{HashSet, VecDeque},
+    ops::Range,
+};
+
 use bytes::Bytes;
 use dynamo_ring::Partition;
-use std::collections::{HashSet, VecDeque};
-use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Trees, plan::PlannedLeaves};
+use crate::engine::{Batch, Space};
 
 /// Leaves in a page. A tree of the least depth has fewer.
 const PAGE_LEAVES: u32 = 256;

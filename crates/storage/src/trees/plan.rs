@@ -1,11 +1,13 @@
 //! Collects the hash tree leaves that a batch changes. Each leaf is stored once, however many of its keys the batch
 //! changes.
 
-use super::Trees;
-use crate::key::RecordKey;
+use std::ops::Range;
+
 use dynamo_merkle::entry_sum;
 use dynamo_ring::Partition;
-use std::ops::Range;
+
+use super::Trees;
+use crate::key::RecordKey;
 
 /// A leaf's sum before and after a batch.
 #[derive(Clone, Copy, Debug)]
@@ -26,9 +28,20 @@ pub(crate) struct PlannedLeaves {
 impl PlannedLeaves {
     /// A record's digest changes from `before` to `after`. None means that there is no record.
     pub fn record_changed(&mut self, trees: &Trees, key: &RecordKey, before: Option<u64>, after: Option<u64>) {
-        let hash = key.tree_hash();
+        self.entry_changed(trees, key.partition(), key.tree_hash(), before, after);
+    }
+
+    /// The same for the record whose key has this [`tree_hash`](crate::tree_hash).
+    pub fn entry_changed(
+        &mut self,
+        trees: &Trees,
+        partition: Partition,
+        hash: u64,
+        before: Option<u64>,
+        after: Option<u64>,
+    ) {
         let sum = |digest: Option<u64>| digest.map_or(0, |digest| entry_sum(hash, digest));
-        let planned = self.at(trees, key.partition(), trees.shape().leaf_of(hash));
+        let planned = self.at(trees, partition, trees.shape().leaf_of(hash));
         planned.after = planned.after.wrapping_add(sum(after)).wrapping_sub(sum(before));
     }
 

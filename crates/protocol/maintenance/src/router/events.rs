@@ -7,6 +7,7 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_transfer::Class;
 
 use crate::{
+    TableReport,
     consensus::spread,
     effect::{Effect, Effects, StoreDone},
     input::Situation,
@@ -314,6 +315,17 @@ impl Maintenance {
     /// if there were no requests.
     pub fn on_foreground(&mut self, p99_us: Option<u64>, now: u64) {
         self.slices.on_sample(p99_us, None, now);
+    }
+
+    /// Says how far the items of tables have moved under the present ring configuration.
+    pub fn on_tables(&mut self, report: TableReport) {
+        self.handover.on_tables(report);
+    }
+
+    /// This many bytes of items were copied since the last call, and there are more to copy. Returns how many bytes may
+    /// be copied in a second.
+    pub fn items_moved(&mut self, bytes: u64, now: u64) -> u64 {
+        self.slices.paced(Class::Transfers, bytes, now)
     }
 
     /// This many bytes of hints were delivered since the last call, and there are more to deliver. Returns how many

@@ -205,6 +205,11 @@ impl Maintenance {
         self.handover.report(&self.view(), &self.surrendered, &self.completeness)
     }
 
+    /// Whether the old homes of the present step were asked to seal.
+    pub fn is_sealing(&self) -> bool {
+        self.handover.is_sealing()
+    }
+
     /// Whether there is something to do. Then maintenance has to be told the time more often.
     pub fn is_busy(&self) -> bool {
         let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.surrendered.is_empty();

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_transfer::{Class, Outcome};
 
 use crate::{
+    TableReport,
     cluster::{NodeView, Peers},
     effect::StoreAsk,
     outbox::{Outbox, Ticket},
@@ -33,6 +34,7 @@ pub(crate) struct Handover {
     fills: BTreeMap<u16, Fill>,
     /// Bytes received for the step.
     fetched: u64,
+    tables: TableReport,
 }
 
 impl Handover {
@@ -72,7 +74,7 @@ impl Handover {
     pub(crate) fn begin_step(&mut self, node: &NodeView) {
         let ring_config = &node.ring_config;
         self.step = Step::of(node.version, ring_config);
-        (self.sealing, self.fetched) = (false, 0);
+        (self.sealing, self.fetched, self.tables) = Default::default();
         let me = node.me;
         let fill = |affected: &Affected| {
             // Each gained partition begins with another source, so that one source does not serve all of them.
@@ -82,6 +84,10 @@ impl Handover {
             (affected.partition, Fill::new(affected.partition, sources))
         };
         self.fills = self.step.iter().flat_map(|step| step.gained_by(me)).map(fill).collect();
+    }
+
+    pub(crate) fn on_tables(&mut self, report: TableReport) {
+        self.tables = report;
     }
 
     /// The epoch switched, which ends all seals.
@@ -175,6 +181,7 @@ impl Handover {
             surrendered: surrendered.len() as u32,
             refilling: completeness.refilling() as u32,
             blocked: self.trouble(node),
+            tables: self.tables.clone(),
         }
     }
 

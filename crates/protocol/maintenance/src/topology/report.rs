@@ -37,6 +37,19 @@ pub struct Report {
     pub refilling: u32,
     /// Why it makes no progress, in a sentence. Empty if it does.
     pub blocked: String,
+    /// Its part for the items of tables.
+    pub tables: TableReport,
+}
+
+/// A node's part in moving the items of tables. Each partition's leader moves them (`dynamo_table`).
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TableReport {
+    /// The partitions that it leads, and whose new homes have caught up.
+    pub caught_up: Vec<u16>,
+    /// The partitions that it has handed over: the old homes are sealed, and the new ones have every write.
+    pub handed_over: Vec<u16>,
+    /// Whether it has sealed a partition, which then waits for the next epoch.
+    pub sealed: bool,
 }
 
 impl Report {
@@ -53,8 +66,7 @@ impl Report {
         let blocked = &self.blocked.as_bytes()[..self.blocked.floor_char_boundary(1000)];
         out.extend_from_slice(&(blocked.len() as u16).to_be_bytes());
         out.extend_from_slice(blocked);
-        out.extend_from_slice(&(self.lacking.len() as u32).to_be_bytes());
-        self.lacking.iter().for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
+        put_partitions(&mut out, &self.lacking);
         out.extend_from_slice(&(self.fills.len() as u32).to_be_bytes());
         for FillReport { partition, caught_up, drained } in &self.fills {
             out.extend_from_slice(&partition.to_be_bytes());
@@ -62,6 +74,12 @@ impl Report {
                 out.push(nodes.len() as u8);
                 nodes.iter().for_each(|node| out.extend_from_slice(&node.0.to_be_bytes()));
             }
+        }
+        // Left out in a cluster without tables, whose nodes may not know it.
+        if self.tables != TableReport::default() {
+            put_partitions(&mut out, &self.tables.caught_up);
+            put_partitions(&mut out, &self.tables.handed_over);
+            out.push(self.tables.sealed.into());
         }
         out
     }
@@ -83,20 +101,30 @@ impl Report {
         let (blocked, rest) = input.0.split_at_checked(length).ok_or_else(short)?;
         input.0 = rest;
         let blocked = String::from_utf8(blocked.to_vec()).map_err(|_| Malformed("words that are no text".into()))?;
-        let mut lacking = Vec::new();
-        for _ in 0..input.u32()? {
-            lacking.push(u16::from_be_bytes(input.take()?));
-        }
+        let lacking = input.partitions()?;
         let mut fills = Vec::new();
         for _ in 0..input.u32()? {
             let partition = u16::from_be_bytes(input.take()?);
             fills.push(FillReport { partition, caught_up: input.nodes()?, drained: input.nodes()? });
         }
+        let tables = match input.0 {
+            [] => TableReport::default(),
+            _ => TableReport {
+                caught_up: input.partitions()?,
+                handed_over: input.partitions()?,
+                sealed: input.take()? == [1],
+            },
+        };
         if !input.0.is_empty() {
             return Err(Malformed("bytes after a report's end".into()));
         }
-        Ok(Report { version, incarnation, sealed, lacking, fills, bytes, surrendered, refilling, blocked })
+        Ok(Report { version, incarnation, sealed, lacking, fills, bytes, surrendered, refilling, blocked, tables })
     }
+}
+
+fn put_partitions(out: &mut Vec<u8>, partitions: &[u16]) {
+    out.extend_from_slice(&(partitions.len() as u32).to_be_bytes());
+    partitions.iter().for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
 }
 
 struct Input<'a>(&'a [u8]);
@@ -114,6 +142,10 @@ impl Input<'_> {
 
     fn u32(&mut self) -> Result<u32, Malformed> {
         self.take().map(u32::from_be_bytes)
+    }
+
+    fn partitions(&mut self) -> Result<Vec<u16>, Malformed> {
+        (0..self.u32()?).map(|_| self.take().map(u16::from_be_bytes)).collect()
     }
 
     fn nodes(&mut self) -> Result<Vec<NodeId>, Malformed> {

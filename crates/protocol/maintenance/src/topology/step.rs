@@ -31,6 +31,8 @@ pub struct Step {
     pub epoch: u64,
     /// The affected partitions.
     pub affected: Vec<Affected>,
+    /// Whether the items of tables have to move, too.
+    pub tables: bool,
 }
 
 impl Step {
@@ -49,7 +51,7 @@ impl Step {
             let (partition, old, accept_loss) = (partition.0, old.to_vec(), change.accept_loss);
             affected.push(Affected { partition, old, sources, gained, accept_loss });
         }
-        Some(Step { version, epoch: ring.epoch(), affected })
+        Some(Step { version, epoch: ring.epoch(), affected, tables: ring_config.has_tables() })
     }
 
     /// The affected partitions of which this node is a home now.

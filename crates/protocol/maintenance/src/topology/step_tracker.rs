@@ -15,8 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_ring::NodeId;
 
 use crate::{
-    topology::report::Report,
-    topology::step::{Affected, Step},
+    TableReport,
+    topology::{
+        report::Report,
+        step::{Affected, Step},
+    },
 };
 
 /// How long the driver waits for old homes that are slow to seal, once enough have sealed, in microseconds.
@@ -92,7 +95,8 @@ impl StepTracker {
             (self.version, self.began, self.sealed_since, self.enough_since) = (step.version, now, None, None);
         }
         self.late = now.saturating_sub(self.began) > LATE_US;
-        let any_sealed = step.involved().iter().any(|id| self.of(step, *id).is_some_and(|report| report.sealed));
+        let sealed = |report: &Report| report.sealed || report.tables.sealed;
+        let any_sealed = step.involved().iter().any(|id| self.of(step, *id).is_some_and(sealed));
         if !any_sealed {
             self.sealed_since = None;
         }
@@ -127,6 +131,7 @@ impl StepTracker {
         let caught_up = |(affected, id): &(&Affected, NodeId)| {
             self.fill(step, *id, affected.partition)
                 .is_some_and(|fill| fill.caught_up.len() >= affected.needed(needed).max(1))
+                && self.leader_reports(step, affected, |tables| &tables.caught_up)
         };
         let copies_done = fills().filter(caught_up).count();
         let mut blocked_by = Vec::new();
@@ -202,11 +207,20 @@ impl StepTracker {
         refilled.iter().map(waits).chain(gone).collect()
     }
 
+    /// Whether the leader of the partition's tables lists it. If all old homes are lost, there are no items to move.
+    fn leader_reports(&self, step: &Step, affected: &Affected, list: fn(&TableReport) -> &Vec<u16>) -> bool {
+        let lists = |report: &Report| list(&report.tables).contains(&affected.partition);
+        !step.tables
+            || affected.sources.is_empty()
+            || affected.sources.iter().any(|id| self.of(step, *id).is_some_and(lists))
+    }
+
     fn has_caught_up(&self, step: &Step, affected: &Affected, needed: usize, alive: &BTreeSet<NodeId>) -> bool {
         let from = |id: &NodeId| alive.contains(id);
         let complete =
             |id: &&NodeId| from(id) && (affected.gained.is_empty() || self.is_complete(step, affected, **id));
         affected.sources.iter().filter(complete).count() >= affected.needed(needed)
+            && self.leader_reports(step, affected, |tables| &tables.caught_up)
             && affected.gained.iter().all(|gained| {
                 self.fill(step, *gained, affected.partition).is_some_and(|fill| {
                     affected.sources.iter().filter(|id| from(id)).all(|id| fill.caught_up.contains(id))
@@ -225,6 +239,7 @@ impl StepTracker {
         // A home that is incomplete never gives everything.
         let complete = |id: &NodeId| self.is_complete(step, affected, *id);
         has(&sealed, &|_| true)
+            && self.leader_reports(step, affected, |tables| &tables.handed_over)
             && affected.gained.iter().all(|gained| {
                 self.fill(step, *gained, affected.partition)
                     .is_some_and(|fill| has(&|id: &NodeId| fill.drained.contains(id), &complete))

@@ -15,7 +15,7 @@ const S: u64 = 1_000_000;
 fn step() -> Step {
     let old = vec![NodeId(1), NodeId(2), NodeId(3)];
     let affected = Affected { partition: 5, sources: old.clone(), old, gained: vec![NodeId(4)], accept_loss: false };
-    Step { version: 9, epoch: 1, affected: vec![affected] }
+    Step { version: 9, epoch: 1, affected: vec![affected], tables: false }
 }
 
 fn nodes(ids: &[u128]) -> Vec<NodeId> {

@@ -10,6 +10,7 @@
 //! - Format 2 has both.
 //! - Format 3 also says that the change accepts a loss. A node that reads only up to format 2 must not drive such a
 //!   change, nor mistake it for another one.
+//! - Format 4 says that the cluster uses tables. A byte behind the change says whether that accepts a loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,9 @@ use crate::{
 };
 
 /// The newest format that is written and read.
-pub const RING_CONFIG_FORMAT: u8 = 3;
+pub const RING_CONFIG_FORMAT: u8 = 4;
+/// This format has no tables.
+const FORMAT_3: u8 = 3;
 /// This format has no change that accepts a loss.
 const FORMAT_2: u8 = 2;
 /// This format has neither a barrier nor leavers.
@@ -35,7 +38,8 @@ impl RingConfig {
     pub fn encode(&self) -> Vec<u8> {
         let plain = self.barrier == Barrier::default() && self.leavers.is_empty();
         let format = match &self.change {
-            Some(change) if change.accept_loss => RING_CONFIG_FORMAT,
+            _ if self.tables => RING_CONFIG_FORMAT,
+            Some(change) if change.accept_loss => FORMAT_3,
             _ if plain => FORMAT_1,
             _ => FORMAT_2,
         };
@@ -52,6 +56,7 @@ impl RingConfig {
         out.push(self.change.is_some().into());
         if let Some(change) = &self.change {
             put_change(&mut out, change);
+            out.extend(self.tables.then_some(u8::from(change.accept_loss)));
         }
         if format > FORMAT_1 {
             out.extend_from_slice(&self.barrier.epoch.to_be_bytes());
@@ -70,7 +75,7 @@ impl RingConfig {
     /// The bytes are damaged, of a newer format, or hold something that is no ring.
     pub fn decode(bytes: &[u8]) -> Result<RingConfig, RingConfigError> {
         let format = match bytes {
-            [KIND, format @ (FORMAT_1 | FORMAT_2 | RING_CONFIG_FORMAT), ..] if bytes.len() > CHECK + 2 => *format,
+            [KIND, format @ FORMAT_1..=RING_CONFIG_FORMAT, ..] if bytes.len() > CHECK + 2 => *format,
             [KIND, found, ..] if *found > RING_CONFIG_FORMAT => {
                 return Err(RingConfigError::NewerFormat { found: *found });
             }
@@ -95,7 +100,8 @@ impl RingConfig {
             [1] => Some(change(&mut input)?),
             _ => return Err(RingConfigError::Malformed("neither a change nor none")),
         };
-        if format == RING_CONFIG_FORMAT {
+        let tables = format > FORMAT_3;
+        if format == FORMAT_3 || (tables && change.is_some() && take(&mut input)? == [1]) {
             change.as_mut().ok_or(RingConfigError::Malformed("a loss is accepted, and nothing changes"))?.accept_loss =
                 true;
         }
@@ -110,7 +116,7 @@ impl RingConfig {
         if !input.0.is_empty() {
             return Err(RingConfigError::Malformed("bytes after its end"));
         }
-        let ring_config = RingConfig { ring, incarnations, gone, change, barrier, leavers };
+        let ring_config = RingConfig { ring, incarnations, gone, change, barrier, leavers, tables };
         // Later code relies on every step making a ring, so all steps are checked here.
         let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {

@@ -9,10 +9,10 @@
 mod encode;
 mod error;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 pub use encode::RING_CONFIG_FORMAT;
 pub use error::RingConfigError;
-
-use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     id::NodeId,
@@ -20,6 +20,9 @@ use crate::{
     register::Voter,
     ring::{Member, Ring},
 };
+
+/// The largest Q of a ring with tables. The store keeps their items under the partition numbers above.
+pub const TABLE_PARTITIONS_MAX: u32 = 1 << 15;
 
 /// A token that gets another owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,18 +108,30 @@ pub struct RingConfig {
     change: Option<RingChange>,
     barrier: Barrier,
     leavers: BTreeSet<NodeId>,
+    tables: bool,
 }
 
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
         let (incarnations, gone, barrier, leavers) = Default::default();
-        RingConfig { ring, incarnations, gone, change: None, barrier, leavers }
+        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables: false }
     }
 
     /// The settled ring.
     pub fn ring(&self) -> &Ring {
         &self.ring
+    }
+
+    /// Whether the cluster uses tables. Once it does, it always will.
+    pub fn has_tables(&self) -> bool {
+        self.tables
+    }
+
+    /// Switches tables on. Every node must know them: an older one can't read the result. `None` if the ring has more
+    /// than [`TABLE_PARTITIONS_MAX`] partitions.
+    pub fn with_tables(&self) -> Option<RingConfig> {
+        (self.ring.partitions().get() <= TABLE_PARTITIONS_MAX).then(|| RingConfig { tables: true, ..self.clone() })
     }
 
     /// The change that is under way.

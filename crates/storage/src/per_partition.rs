@@ -3,8 +3,9 @@
 //! The store does not know how many partitions the ring has, only that a `u16` can number them. So the table consists
 //! of chunks. An unused chunk costs a pointer, and no lookup takes a lock.
 
-use dynamo_ring::Partition;
 use std::sync::OnceLock;
+
+use dynamo_ring::Partition;
 
 const CHUNKS: usize = 256;
 const CHUNK: usize = 256;

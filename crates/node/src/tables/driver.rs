@@ -1,0 +1,118 @@
+//! Carries out the effects of the tables' state machine with this node's links and store.
+
+use std::sync::Arc;
+
+use dynamo_item::{Error, Response};
+use dynamo_storage::{Busy, Op, Outcome, Read, StoreError, tables::TableOutcome};
+use dynamo_table::{Effect, Tables, message::Answer};
+use dynamo_wire::v1::ReplicaReply;
+use slab::Slab;
+use smallvec::SmallVec;
+use tokio::sync::mpsc::OwnedPermit;
+
+use crate::{local_node::LocalNode, store::Done};
+
+/// The machine, and where its answers go.
+pub(super) struct Driver {
+    pub machine: Tables,
+    pub callers: Slab<Caller>,
+    /// For each open question of a peer: the peer's number for it, and the answer's place in the stream.
+    pub places: Slab<(u64, OwnedPermit<ReplicaReply>)>,
+}
+
+pub(super) struct Caller {
+    pub reply: Box<dyn FnOnce(Result<Response, Error>) + Send>,
+    pub write: bool,
+    pub began_us: u64,
+}
+
+/// What is done after the lock is released, because it may take long and its order does not matter.
+enum Later {
+    Reply(Caller, Result<Response, Error>),
+    Answer((u64, OwnedPermit<ReplicaReply>), Answer),
+}
+
+/// Runs one step, and all its effects.
+pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) {
+    let mut later = SmallVec::<[Later; 2]>::new();
+    let mut driver = node.tables.driver.lock();
+    let (now, tick_us) = (node.clock.now_us(), driver.machine.tick_us());
+    step(&mut driver, now);
+    while let Some(effect) = driver.machine.next_effect() {
+        later.extend(driver.carry_out(effect, node, now));
+    }
+    if driver.machine.tick_us() < tick_us {
+        node.tables.hurry.notify_one();
+    }
+    drop(driver);
+    for later in later {
+        match later {
+            Later::Reply(Caller { reply, write, began_us }, result) => {
+                match (&result, write) {
+                    (Ok(Response::Counts(_) | Response::Purged { .. }) | Err(_), _) => {}
+                    (Ok(_), true) => node.metrics.put(now - began_us),
+                    (Ok(_), false) => node.metrics.got(now - began_us),
+                }
+                reply(result);
+            }
+            Later::Answer((call, place), answer) => drop(place.send(answer.to_wire(call))),
+        }
+    }
+}
+
+/// The store has finished an operation or a read.
+pub fn on_stored(node: &Arc<LocalNode>, ticket: u64, result: Result<Outcome, StoreError>) {
+    drive(node, |driver, now| driver.machine.on_stored(ticket, result.map(table_outcome), now));
+}
+
+fn table_outcome(outcome: Outcome) -> TableOutcome {
+    let Outcome::Table(outcome) = outcome else { unreachable!("the store answers in kind") };
+    *outcome
+}
+
+impl Driver {
+    pub fn new(machine: Tables) -> Self {
+        Self { machine, callers: Slab::new(), places: Slab::new() }
+    }
+
+    fn carry_out(&mut self, effect: Effect, node: &Arc<LocalNode>, now: u64) -> Option<Later> {
+        match effect {
+            Effect::Ask { to, call, question } => {
+                let view = node.cluster.view();
+                let request = question.to_wire(call, view.ring().epoch());
+                if view.link(to, question.class()).is_none_or(|link| link.send(request).is_err()) {
+                    self.machine.on_unsent(call, now);
+                }
+            }
+            Effect::Answer { place, answer: answer @ (Answer::Served(_) | Answer::Difference { .. }) } => {
+                return Some(Later::Answer(self.places.try_remove(place as usize)?, answer));
+            }
+            Effect::Answer { place, answer } => {
+                let (call, place) = self.places.try_remove(place as usize)?;
+                place.send(answer.to_wire(call));
+            }
+            Effect::Submit { ticket, partition, op } => {
+                let taken = node.store.submit(Op::Table(partition, op), Done::Table(node.clone(), ticket));
+                self.check_taken(ticket, taken, now);
+            }
+            Effect::Read { ticket, partition, read } => {
+                let read = Read::Table(partition, Box::new(read));
+                match node.store.at_hand(&read) {
+                    Some(result) => self.machine.on_stored(ticket, result.map(table_outcome), now),
+                    None => self.check_taken(ticket, node.store.read(read, Done::Table(node.clone(), ticket)), now),
+                }
+            }
+            Effect::Reply { caller, result } => {
+                return Some(Later::Reply(self.callers.try_remove(caller as usize)?, result));
+            }
+            Effect::Observe(partition, event) => node.tables.metrics.observe(partition, event),
+        }
+        None
+    }
+
+    fn check_taken(&mut self, ticket: u64, taken: Result<(), (Done, Busy)>, now: u64) {
+        if let Err((_, busy)) = taken {
+            self.machine.on_stored(ticket, Err(crate::store::error_of(busy)), now);
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Runs the tables' state machine, [`Tables`], on this node's threads. Nothing is decided here.
+//!
+//! One lock guards the machine. The thread that has news runs the step, and queues its messages and store operations
+//! before it releases the lock, which keeps their order.
+
+mod activation;
+mod driver;
+mod observe;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use dynamo_item::{Error, Request, Response, codec::Codec};
+use dynamo_maintenance::Maintenance;
+use dynamo_ring::NodeId;
+use dynamo_storage::DiskState;
+use dynamo_table::{
+    Fitness, Summary, Tables,
+    message::{Answer, Question},
+};
+use dynamo_wire::v1::{ReplicaReply, TableMessage};
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Notify, mpsc::OwnedPermit, oneshot, watch},
+    time::{Instant, sleep},
+};
+
+pub use self::{
+    activation::{activate, are_active},
+    driver::on_stored,
+};
+use self::{
+    driver::{Caller, Driver, drive},
+    observe::TableMetrics,
+};
+use crate::local_node::LocalNode;
+
+/// This node's tables.
+pub struct NodeTables {
+    driver: Mutex<Driver>,
+    /// Whether the node has started, and is not about to stop.
+    serving: AtomicBool,
+    /// Wakes the ticker when a request begins to wait.
+    hurry: Notify,
+    metrics: TableMetrics,
+}
+
+impl NodeTables {
+    /// The machine does nothing until the ring configuration has tables.
+    pub fn new(machine: Tables) -> Self {
+        let (driver, metrics) = (Mutex::new(Driver::new(machine)), TableMetrics::new());
+        Self { driver, serving: AtomicBool::new(false), hurry: Notify::new(), metrics }
+    }
+
+    /// The node is ready to lead from now on.
+    pub fn open(&self) {
+        self.serving.store(true, Ordering::Relaxed);
+    }
+
+    /// Passes this node's partitions to other leaders, as far as there are any, until the deadline.
+    pub async fn hand_over(&self, until: Instant) {
+        self.serving.store(false, Ordering::Relaxed);
+        while self.summary().transferable > 0 && Instant::now() < until {
+            sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    /// The number of unfinished requests of clients.
+    pub fn in_flight(&self) -> usize {
+        self.driver.lock().machine.in_flight()
+    }
+
+    /// This node's part in the tables.
+    pub fn summary(&self) -> Summary {
+        self.driver.lock().machine.summary()
+    }
+}
+
+/// Begins a client's request. `reply` gets the result on any thread, and must not block.
+pub fn begin(node: &Arc<LocalNode>, request: Request, reply: impl FnOnce(Result<Response, Error>) + Send + 'static) {
+    let (reply, write) = (Box::new(reply), request.is_write());
+    drive(node, |driver, now| {
+        let caller = driver.callers.insert(Caller { reply, write, began_us: now });
+        driver.machine.begin(caller as u64, request, now);
+    });
+}
+
+/// Makes a request, and waits for its result.
+pub async fn request(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
+    let (reply, result) = oneshot::channel();
+    begin(node, request, |result| drop(reply.send(result)));
+    result.await.unwrap_or(Err(Error::MayBeWritten))
+}
+
+/// Gives the machine an event and the time.
+pub fn step(node: &Arc<LocalNode>, event: impl FnOnce(&mut Tables, u64)) {
+    drive(node, |driver, now| event(&mut driver.machine, now));
+}
+
+/// A peer has sent a question.
+pub fn on_question(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, place: OwnedPermit<ReplicaReply>) {
+    let Some(question) = Question::decode(message.body) else {
+        return drop(place.send(Answer::Refused.to_wire(message.call)));
+    };
+    drive(node, |driver, now| {
+        let place = driver.places.insert((message.call, place));
+        driver.machine.on_question(from, place as u64, question, now);
+    });
+}
+
+/// A peer has answered.
+pub fn on_answer(node: &Arc<LocalNode>, message: TableMessage) {
+    let answer = Answer::decode(message.body);
+    step(node, |machine, now| machine.on_answer(message.call, answer, now));
+}
+
+/// See [`Tables::exchange`].
+pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary {
+    let serving = node.tables.serving.load(Ordering::Relaxed);
+    let fitness = Fitness { serving, writable: node.store.counters().disk() == DiskState::Ok };
+    step(node, |machine, now| machine.exchange(maintenance, fitness, now));
+    let summary = node.tables.summary();
+    node.tables.metrics.sample(&summary);
+    summary
+}
+
+/// Tells the machine the time, until `stop` turns true.
+pub async fn run_ticker(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
+    loop {
+        step(&node, Tables::on_time);
+        let pause = Duration::from_micros(node.tables.driver.lock().machine.tick_us());
+        tokio::select! {
+            () = sleep(pause) => {}
+            () = node.tables.hurry.notified() => {}
+            _ = stop.wait_for(|stop| *stop) => return,
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Turns what the tables' state machine reports into metrics and log lines.
+
+use dynamo_table::{Event, Summary};
+use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
+
+pub(super) struct TableMetrics {
+    led: Gauge,
+    behind: Gauge,
+    leaderless: Gauge,
+    elections: Counter,
+    copied: Counter,
+}
+
+impl TableMetrics {
+    pub fn new() -> Self {
+        describe_gauge!("dynamo_table_partitions_led", "Partitions whose tables this node leads");
+        describe_gauge!("dynamo_table_partitions_behind", "Partitions in whose tables this home has to catch up");
+        describe_gauge!("dynamo_table_partitions_leaderless", "Partitions for whose tables this home knows no leader");
+        describe_counter!("dynamo_table_elections_total", "Elections that this node has won");
+        describe_counter!("dynamo_table_items_copied_total", "Items that this node has changed to catch up");
+        Self {
+            led: gauge!("dynamo_table_partitions_led"),
+            behind: gauge!("dynamo_table_partitions_behind"),
+            leaderless: gauge!("dynamo_table_partitions_leaderless"),
+            elections: counter!("dynamo_table_elections_total"),
+            copied: counter!("dynamo_table_items_copied_total"),
+        }
+    }
+
+    pub fn sample(&self, summary: &Summary) {
+        self.led.set(summary.led.len() as f64);
+        self.behind.set(summary.behind as f64);
+        self.leaderless.set(summary.leaderless as f64);
+    }
+
+    pub fn observe(&self, partition: u16, event: Event) {
+        tracing::trace!(target: "dynamo_node::tables", partition, ?event);
+        match event {
+            Event::Elected(_) => self.elections.increment(1),
+            Event::Copied(items) => self.copied.increment(items as u64),
+            Event::Salvaged => tracing::error!(
+                target: "dynamo_node::tables",
+                partition,
+                "most disks of this partition were lost or rolled back: its tables go on with the newest items that \
+                 are left, and the last acknowledged writes may be missing"
+            ),
+            Event::Damaged => tracing::warn!(
+                target: "dynamo_node::tables",
+                partition,
+                "an item is damaged: the node fetches it from another home"
+            ),
+            _ => {}
+        }
+    }
+}

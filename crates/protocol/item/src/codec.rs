@@ -1,0 +1,167 @@
+//! The binary encoding of the tables' messages and book-keeping.
+//!
+//! Numbers are big-endian. Bytes and lists have a `u32` length before them, and a variant has a tag of one byte. Fields
+//! have no tags, so a released type never changes: add a variant instead. Decoding copies no bytes, never panics, and
+//! allocates nothing because of a length alone.
+
+use bytes::Buf;
+pub use bytes::Bytes;
+use dynamo_ring::NodeId;
+
+/// A type with an encoding. [`struct_codec`](crate::struct_codec) and [`enum_codec`](crate::enum_codec) implement it.
+pub trait Codec: Sized {
+    /// Appends the encoding.
+    fn put(&self, out: &mut Vec<u8>);
+
+    /// Takes a value from the front of the input. `None` if there is no valid one.
+    fn take(input: &mut Bytes) -> Option<Self>;
+
+    /// The encoding.
+    fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(128);
+        self.put(&mut out);
+        out.into()
+    }
+
+    /// Reads exactly one value.
+    fn decode(mut input: Bytes) -> Option<Self> {
+        Self::take(&mut input).filter(|_| input.is_empty())
+    }
+}
+
+/// Encodes the named fields of a struct, in this order.
+#[macro_export]
+macro_rules! struct_codec {
+    ($name:ty { $($field:tt),* $(,)? }) => {
+        impl $crate::codec::Codec for $name {
+            fn put(&self, out: &mut Vec<u8>) {
+                $($crate::codec::Codec::put(&self.$field, out);)*
+            }
+
+            fn take(input: &mut $crate::codec::Bytes) -> Option<Self> {
+                Some(Self { $($field: $crate::codec::Codec::take(input)?),* })
+            }
+        }
+    };
+}
+
+/// Encodes each variant of an enum as its tag, followed by its fields.
+#[macro_export]
+macro_rules! enum_codec {
+    ($name:ty { $($tag:literal => $variant:ident $({ $($field:ident),* })? $(($inner:ident))?),* $(,)? }) => {
+        impl $crate::codec::Codec for $name {
+            fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$variant $({ $($field),* })? $(($inner))? => {
+                        out.push($tag);
+                        $($($crate::codec::Codec::put($field, out);)*)?
+                        $($crate::codec::Codec::put($inner, out);)?
+                    })*
+                }
+            }
+
+            fn take(input: &mut $crate::codec::Bytes) -> Option<Self> {
+                match <u8 as $crate::codec::Codec>::take(input)? {
+                    $($tag => {
+                        $($(let $field = $crate::codec::Codec::take(input)?;)*)?
+                        $(let $inner = $crate::codec::Codec::take(input)?;)?
+                        Some(Self::$variant $({ $($field),* })? $(($inner))?)
+                    })*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+macro_rules! numbers {
+    ($($number:ty),*) => {$(
+        impl Codec for $number {
+            #[inline]
+            fn put(&self, out: &mut Vec<u8>) {
+                out.extend_from_slice(&self.to_be_bytes());
+            }
+
+            #[inline]
+            fn take(input: &mut Bytes) -> Option<Self> {
+                let number = Self::from_be_bytes(*input.first_chunk()?);
+                input.advance(size_of::<Self>());
+                Some(number)
+            }
+        }
+    )*};
+}
+
+numbers!(u8, u16, u32, u64, u128, i64);
+struct_codec!(NodeId { 0 });
+
+impl Codec for bool {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(u8::from(*self));
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        u8::take(input).filter(|byte| *byte <= 1).map(|byte| byte == 1)
+    }
+}
+
+impl Codec for Bytes {
+    fn put(&self, out: &mut Vec<u8>) {
+        // With room for the few fields that follow a large value, which would otherwise be copied again.
+        out.reserve(self.len() + 64);
+        (self.len() as u32).put(out);
+        out.extend_from_slice(self);
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        let length = u32::take(input)? as usize;
+        (length <= input.len()).then(|| input.split_to(length))
+    }
+}
+
+impl<T: Codec> Codec for Vec<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.len() as u32).put(out);
+        self.iter().for_each(|value| value.put(out));
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        (0..u32::take(input)?).map(|_| T::take(input)).collect()
+    }
+}
+
+impl<T: Codec> Codec for Option<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.is_some().put(out);
+        self.iter().for_each(|value| value.put(out));
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        if bool::take(input)? { T::take(input).map(Some) } else { Some(None) }
+    }
+}
+
+impl<T: Codec, E: Codec> Codec for Result<T, E> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.is_ok().put(out);
+        match self {
+            Ok(value) => value.put(out),
+            Err(error) => error.put(out),
+        }
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        if bool::take(input)? { T::take(input).map(Ok) } else { E::take(input).map(Err) }
+    }
+}
+
+impl<A: Codec, B: Codec> Codec for (A, B) {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+        self.1.put(out);
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        Some((A::take(input)?, B::take(input)?))
+    }
+}

@@ -1,0 +1,19 @@
+//! The items of tables, and the requests about them. An item has exactly one value, and a write can depend on it.
+//!
+//! These types are the contract between the APIs that clients use, the replication protocol (`dynamo_table`), and the
+//! store. This crate knows none of the three. Keys and values are plain bytes here.
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+pub mod codec;
+mod error;
+mod mutation;
+mod record;
+mod request;
+mod stamp;
+
+pub use error::Error;
+pub use mutation::{Condition, Decision, Evaluate, Evaluated, Mutation};
+pub use record::{IndexKey, Item};
+pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, TableId, partition_of};
+pub use stamp::{Ballot, Stamp};

@@ -1,0 +1,111 @@
+//! What a write does to an item. The leader evaluates a mutation, and its followers get only the resulting record.
+
+use bytes::Bytes;
+
+use crate::{IndexKey, Item, Stamp, enum_codec};
+
+/// A change that may depend on the item's present state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Mutation {
+    /// Sets the value, if the condition holds.
+    Put {
+        /// The condition.
+        condition: Condition,
+        /// The new value.
+        value: Bytes,
+    },
+    /// Deletes the item, if the condition holds.
+    Delete(Condition),
+    /// Adds to a counter, which is an `i64` in decimal digits. A missing item counts as 0. The answer is the new value.
+    /// The item stays as it is if it is no counter, or if the sum would overflow.
+    Add(i64),
+    /// A change that the node's [`Evaluate`] function understands.
+    Program(Bytes),
+}
+
+/// What must hold for a write to happen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Condition {
+    /// Nothing.
+    Always,
+    /// The item does not exist.
+    Absent,
+    /// The item has this version.
+    Version(Stamp),
+}
+
+enum_codec!(Mutation { 1 => Put { condition, value }, 2 => Delete(condition), 3 => Add(amount), 4 => Program(bytes) });
+enum_codec!(Condition { 1 => Always, 2 => Absent, 3 => Version(stamp) });
+
+/// Runs a [`Mutation::Program`] on an item. It runs on the thread that applies all of a node's writes. So it must be
+/// pure and quick, and must not panic, whatever the bytes are.
+pub type Evaluate = fn(program: &Bytes, item: Option<&Item>) -> Evaluated;
+
+/// The result of a mutation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Evaluated {
+    /// What happens to the item.
+    pub decision: Decision,
+    /// What the client gets in [`Response::Written`](crate::Response::Written).
+    pub answer: Bytes,
+}
+
+/// What happens to an item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Decision {
+    /// It stays as it is.
+    Keep,
+    /// It gets a new value.
+    Put {
+        /// The value.
+        value: Bytes,
+        /// Its places in local indexes.
+        index_keys: Vec<IndexKey>,
+    },
+    /// It is deleted.
+    Delete,
+}
+
+impl Mutation {
+    /// Decides what happens to the item.
+    pub fn evaluate(&self, item: Option<&Item>, evaluate: Evaluate) -> Evaluated {
+        let put = |value: &Bytes| Decision::Put { value: value.clone(), index_keys: Vec::new() };
+        let decision = match self {
+            Mutation::Put { condition, value } if condition.holds(item) => put(value),
+            Mutation::Delete(condition) if condition.holds(item) => Decision::Delete,
+            Mutation::Put { .. } | Mutation::Delete(_) => Decision::Keep,
+            Mutation::Add(amount) => match add(item, *amount) {
+                Some(answer) => return Evaluated { decision: put(&answer), answer },
+                None => Decision::Keep,
+            },
+            Mutation::Program(program) => return evaluate(program, item),
+        };
+        Evaluated { decision, answer: Bytes::new() }
+    }
+
+    /// The bytes of its value or program.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Mutation::Put { value: bytes, .. } | Mutation::Program(bytes) => bytes.len(),
+            Mutation::Delete(_) | Mutation::Add(_) => 0,
+        }
+    }
+}
+
+impl Condition {
+    fn holds(self, item: Option<&Item>) -> bool {
+        match self {
+            Condition::Always => true,
+            Condition::Absent => item.is_none(),
+            Condition::Version(version) => item.is_some_and(|item| item.version == version),
+        }
+    }
+}
+
+fn add(item: Option<&Item>, amount: i64) -> Option<Bytes> {
+    let counter: i64 = match item {
+        Some(item) => std::str::from_utf8(&item.value).ok()?.trim().parse().ok()?,
+        None => 0,
+    };
+    Some(counter.checked_add(amount)?.to_string().into())
+}

@@ -1,0 +1,224 @@
+//! Requests to one partition of a table, and their responses.
+
+use bytes::Bytes;
+use dynamo_ring::{PartitionCount, Position};
+
+use crate::{Item, Mutation, Stamp, enum_codec, struct_codec};
+
+/// A page ends at this size, whatever its request allows.
+pub const PAGE_BYTES_MAX: u32 = 4 << 20;
+
+/// The number under which a table's items are stored. A table needs no creation at this level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TableId(pub u64);
+
+impl TableId {
+    /// The table that holds the definitions of DynamoDB tables. The other ids below 2^61 are reserved.
+    pub const CATALOG: TableId = TableId(0);
+    const BUCKET: u64 = 1 << 63;
+    const MARKER: u64 = 1 << 62;
+    const CREATED: u64 = 1 << 61;
+
+    /// The id of a bucket whose mode is `table`.
+    pub fn of_bucket(name: &str) -> TableId {
+        TableId(Self::BUCKET | (Position::of(name.as_bytes()).0 >> 66) as u64)
+    }
+
+    /// The id of a new DynamoDB table. A table that is created again under the same name gets another id.
+    pub fn from_random(random: u64) -> TableId {
+        TableId(Self::CREATED | random >> 3)
+    }
+
+    /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail
+    /// there with [`Error::Dropped`](crate::Error::Dropped), except for [`Action::Purge`]. So a node with an outdated
+    /// definition can't acknowledge writes to a deleted table.
+    #[must_use]
+    pub fn drop_marker(self) -> TableId {
+        TableId(self.0 | Self::MARKER)
+    }
+
+    /// The table of which this one is the drop marker, if it is one.
+    pub fn marks(self) -> Option<TableId> {
+        (self.0 & Self::MARKER != 0).then_some(TableId(self.0 & !Self::MARKER))
+    }
+}
+
+/// The key of an item in its table.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    /// Chooses the partition. Never empty.
+    pub partition_key: Bytes,
+    /// Orders the items of one partition key, byte by byte. May be empty.
+    pub sort_key: Bytes,
+}
+
+impl Key {
+    /// The longest partition key, sort key or index key. Together, and escaped, they fit into a key of the engine.
+    pub const BYTES_MAX: usize = 16 << 10;
+}
+
+/// The partition of a partition key. It is the same as in a bucket, so a client's routing by the ring finds the leader.
+pub fn partition_of(partitions: PartitionCount, partition_key: &[u8]) -> u16 {
+    partitions.partition_of(Position::of(partition_key)).0
+}
+
+/// A request to one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Request {
+    /// For an item: [`partition_of`] its key. A drop marker goes to each partition, whatever its key is.
+    pub partition: u16,
+    /// The table.
+    pub table: TableId,
+    /// Whether a read must see every write that was acknowledged before it. If not, it may see an older state, but
+    /// never a write that can still be undone. Writes ignore this.
+    pub consistent: bool,
+    /// What to do.
+    pub action: Action,
+}
+
+/// What a request does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    /// Reads an item: [`Response::Item`].
+    Get(Key),
+    /// Changes an item atomically: [`Response::Written`].
+    Write {
+        /// The item.
+        key: Key,
+        /// The change.
+        mutation: Mutation,
+    },
+    /// Reads a range of the items of one partition key: [`Response::Page`].
+    Query(Query),
+    /// Reads the table's items in the partition: [`Response::Page`]. Partition keys come in an arbitrary but fixed
+    /// order, each with its items by sort key.
+    Scan {
+        /// Begins behind this key, which need not exist.
+        after: Option<Key>,
+        /// Where the page ends.
+        size: PageSize,
+    },
+    /// Counts the table's items in the partition, without reading them: [`Response::Counts`] with one entry or none.
+    Count,
+    /// Counts the items of all tables that have some in the partition: [`Response::Counts`].
+    CountAll,
+    /// Deletes some hundred of the table's items: [`Response::Purged`].
+    Purge,
+}
+
+/// A range of the items of one partition key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Query {
+    /// The partition key.
+    pub partition_key: Bytes,
+    /// With an index, the bounds and the order are those of [`IndexKey::order`](crate::IndexKey::order). Without one,
+    /// they are those of the sort key.
+    pub index: Option<u8>,
+    /// The lower bound, included. Append a zero byte to a key to exclude it.
+    pub from: Bytes,
+    /// The upper bound, excluded.
+    pub until: Option<Bytes>,
+    /// Reads from the upper bound down.
+    pub backward: bool,
+    /// Where the page ends.
+    pub size: PageSize,
+}
+
+/// Where a page ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PageSize {
+    /// After this many items. 0 counts as 1.
+    pub items: u32,
+    /// After the item that reaches this many stored bytes.
+    pub bytes: u32,
+}
+
+/// The size of a table in one partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Count {
+    /// Its items.
+    pub items: u64,
+    /// The stored bytes of their keys and records.
+    pub bytes: u64,
+}
+
+/// The response to a request. Each [`Action`] names its kind.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Response {
+    /// The item, if it exists.
+    Item(Option<Item>),
+    /// The mutation was evaluated, and its result is durable on a majority.
+    Written {
+        /// False after [`Decision::Keep`](crate::Decision::Keep), for example because a condition failed.
+        applied: bool,
+        /// The item's version afterwards, if it exists.
+        version: Option<Stamp>,
+        /// See [`Evaluated::answer`](crate::Evaluated::answer).
+        answer: Bytes,
+    },
+    /// Items in order.
+    Page {
+        /// At least one, unless the range has ended.
+        items: Vec<(Key, Item)>,
+        /// Whether the range has no more items.
+        end: bool,
+    },
+    /// Sizes by table.
+    Counts(Vec<(TableId, Count)>),
+    /// Items were deleted.
+    Purged {
+        /// Whether the table has more items in the partition.
+        left: bool,
+    },
+}
+
+struct_codec!(TableId { 0 });
+struct_codec!(Key { partition_key, sort_key });
+struct_codec!(Request { partition, table, consistent, action });
+struct_codec!(Query { partition_key, index, from, until, backward, size });
+struct_codec!(PageSize { items, bytes });
+struct_codec!(Count { items, bytes });
+enum_codec!(Action {
+    1 => Get(key),
+    2 => Write { key, mutation },
+    3 => Query(query),
+    4 => Scan { after, size },
+    5 => Count,
+    6 => CountAll,
+    7 => Purge,
+});
+enum_codec!(Response {
+    1 => Item(item),
+    2 => Written { applied, version, answer },
+    3 => Page { items, end },
+    4 => Counts(counts),
+    5 => Purged { left },
+});
+
+impl Request {
+    /// Whether the request may change items.
+    pub fn is_write(&self) -> bool {
+        matches!(self.action, Action::Write { .. } | Action::Purge)
+    }
+
+    /// Whether any home may answer it, and not only the leader.
+    pub fn is_eventual(&self) -> bool {
+        !self.consistent && !self.is_write()
+    }
+
+    /// Whether its keys are within their limits.
+    pub fn is_valid(&self) -> bool {
+        let fits = |partition_key: &Bytes, rest: usize| {
+            (1..=Key::BYTES_MAX).contains(&partition_key.len()) && rest <= Key::BYTES_MAX
+        };
+        match &self.action {
+            Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => {
+                fits(&key.partition_key, key.sort_key.len())
+            }
+            Action::Query(Query { partition_key, from, until, .. }) => {
+                fits(partition_key, from.len().max(until.as_ref().map_or(0, Bytes::len)))
+            }
+            Action::Scan { after: None, .. } | Action::Count | Action::CountAll | Action::Purge => true,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Ballots and stamps: the order of all writes of one partition.
+
+use crate::struct_codec;
+
+/// The term of one leader of a partition. No ballot is used twice.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ballot {
+    /// The epoch of the ring whose homes elected the leader.
+    pub epoch: u64,
+    /// Rises with each election. No leader has the number 0.
+    pub number: u64,
+}
+
+/// A place in a partition's history. The stamp of an item's last write is its version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp {
+    /// The leader's ballot.
+    pub ballot: Ballot,
+    /// How many writes the leader had made by then.
+    pub sequence: u64,
+}
+
+struct_codec!(Ballot { epoch, number });
+struct_codec!(Stamp { ballot, sequence });
+
+impl Ballot {
+    /// The ballot above all ballots of this epoch, and below all leaders of later ones.
+    pub fn seal(epoch: u64) -> Ballot {
+        Ballot { epoch: epoch + 1, number: 0 }
+    }
+
+    /// The place after this many writes of the ballot's leader.
+    pub fn at(self, sequence: u64) -> Stamp {
+        Stamp { ballot: self, sequence }
+    }
+}
+
+impl Stamp {
+    /// The stamp of the same leader's next write.
+    #[must_use]
+    pub fn next(self) -> Stamp {
+        self.ballot.at(self.sequence + 1)
+    }
+}

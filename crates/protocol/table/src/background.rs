@@ -1,0 +1,90 @@
+//! Background work on items: the pace at which followers catch up (§6.5), and the scrubber.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use dynamo_maintenance::Maintenance;
+use dynamo_storage::tables::TableRead;
+
+use crate::{
+    node::{Node, Waiter},
+    replica::Replica,
+};
+
+/// The chunks that are compared at once. Each takes a few MiB of memory at most.
+const CHUNKS_MAX: usize = 8;
+/// The pause between two pages of the scrubber, which makes about 1 MiB a second, and that between two passes.
+const SCRUB_PAGE_US: u64 = 250_000;
+const SCRUB_PASS_US: u64 = 60_000_000;
+
+/// The partitions that wait to compare their next chunk. The lowest goes first, so that few are half done.
+#[derive(Default)]
+pub(crate) struct CopyQueue {
+    /// Clients wait for these, so they are not paced.
+    urgent: BTreeSet<u16>,
+    paced: BTreeSet<u16>,
+    /// The open calls and store operations of followers that catch up.
+    pub running: usize,
+    /// The bytes that were moved ahead of the rate.
+    debt: u64,
+    /// The bytes that maintenance was not told of.
+    moved: u64,
+    paced_at: u64,
+}
+
+impl CopyQueue {
+    pub fn push(&mut self, partition: u16, urgent: bool) {
+        let queue = if urgent { &mut self.urgent } else { &mut self.paced };
+        queue.insert(partition);
+    }
+
+    pub fn pop(&mut self) -> Option<u16> {
+        /// What may be moved at once.
+        const BURST_BYTES: u64 = 4 << 20;
+        if self.running >= CHUNKS_MAX {
+            return None;
+        }
+        self.urgent.pop_first().or_else(|| if self.debt < BURST_BYTES { self.paced.pop_first() } else { None })
+    }
+
+    pub fn charge(&mut self, bytes: usize) {
+        self.debt += bytes as u64;
+        self.moved += bytes as u64;
+    }
+
+    /// Takes this node's share of the rate of all background work.
+    pub fn pace(&mut self, maintenance: &mut Maintenance, now: u64) {
+        let passed = now - std::mem::replace(&mut self.paced_at, now);
+        if self.debt > 0 {
+            let rate = maintenance.items_moved(std::mem::take(&mut self.moved), now);
+            self.debt = self.debt.saturating_sub(rate.saturating_mul(passed) / 1_000_000);
+        }
+    }
+}
+
+/// Reads all items in small steps, to find damaged ones early.
+#[derive(Default)]
+pub(crate) struct Scrubber {
+    partition: u16,
+    after: Option<Bytes>,
+    not_before: u64,
+}
+
+impl Scrubber {
+    pub fn on_time(&mut self, replicas: &BTreeMap<u16, Replica>, node: &mut Node) {
+        if node.now < self.not_before {
+            return;
+        }
+        let Some((&partition, _)) = replicas.range(self.partition..).next() else {
+            *self = Scrubber { not_before: node.now + SCRUB_PASS_US, ..Scrubber::default() };
+            return;
+        };
+        (self.partition, self.not_before) = (partition, u64::MAX);
+        node.read(partition, TableRead::Scrub(self.after.take()), Waiter::Scrub);
+    }
+
+    pub fn on_page(&mut self, go_on: Option<Bytes>, now: u64) {
+        self.partition += u16::from(go_on.is_none());
+        (self.after, self.not_before) = (go_on, now + SCRUB_PAGE_US);
+    }
+}

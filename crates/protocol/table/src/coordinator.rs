@@ -1,0 +1,195 @@
+//! Takes a client's request to the partition's leader. Any node does this, also one that is no home.
+//!
+//! The coordinator repeats a write only if it knows that the last attempt wrote nothing. Requests wait here during an
+//! election, and never at a replica.
+//!
+//! A forwarded write could reach the leader after its client has given up and read the item. So each attempt names a
+//! time on the leader's clock after which it must not begin. The client hears of an unknown outcome only after that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_item::{Error, Request, Response, Stamp};
+use dynamo_ring::{NodeId, Partition, Ring};
+
+use crate::{
+    Effect,
+    message::{Question, Served},
+    node::{Asked, Node, Origin},
+    replica::Replica,
+};
+
+/// How long a forwarded write may travel at first. It doubles each time that the leader finds it too late.
+const WINDOW_US: u64 = 300_000;
+const PAUSE_MAX_US: u64 = 64_000;
+/// After this time, an eventually consistent read accepts a state older than one that this node has shown.
+const FRESH_US: u64 = 300_000;
+/// A request fails after this time if most homes seem to be down. The client then tries another node sooner.
+const MINORITY_US: u64 = 1_000_000;
+
+struct Pending {
+    caller: u64,
+    request: Request,
+    began: u64,
+    attempts: u32,
+    window_us: u64,
+    /// Set while an attempt may have written: from when on it can't begin any more.
+    unknown_after: Option<u64>,
+    why: Error,
+}
+
+/// What the coordinator has learnt about a partition from earlier requests.
+#[derive(Default, Clone, Copy)]
+struct Route {
+    leader: Option<NodeId>,
+    /// With this, a client that keeps to one node reads its own writes, even by eventually consistent reads.
+    seen: Stamp,
+}
+
+#[derive(Default)]
+pub(crate) struct Coordinator {
+    /// The oldest first.
+    pending: BTreeMap<u64, Pending>,
+    /// When to go on with which request.
+    waiting: BTreeSet<(u64, u64)>,
+    routes: BTreeMap<u16, Route>,
+}
+
+impl Coordinator {
+    pub fn in_flight(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub fn begin(&mut self, caller: u64, request: Request, node: &mut Node) {
+        let (id, began, why) = (node.fresh(), node.now, Error::NoMajority);
+        let pending = Pending { caller, request, began, attempts: 0, window_us: WINDOW_US, unknown_after: None, why };
+        self.pending.insert(id, pending);
+        self.waiting.insert((began, id));
+    }
+
+    /// Goes on with one request whose time has come. Returns whether there was one.
+    pub fn resume(&mut self, ring: &Ring, replicas: &mut BTreeMap<u16, Replica>, node: &mut Node) -> bool {
+        let Some(&(_, id)) = self.waiting.first().filter(|(at, _)| *at <= node.now) else { return false };
+        self.waiting.pop_first();
+        if let Err(error) = self.attempt(id, ring, replicas, node) {
+            self.reply(id, Err(error), node);
+        }
+        true
+    }
+
+    fn attempt(
+        &mut self,
+        id: u64,
+        ring: &Ring,
+        replicas: &mut BTreeMap<u16, Replica>,
+        node: &mut Node,
+    ) -> Result<(), Error> {
+        let Some(pending) = self.pending.get_mut(&id) else { return Ok(()) };
+        let (request, age) = (pending.request.clone(), node.now - pending.began);
+        let partition = request.partition;
+        let mut homes = ring.preference_list(Partition(partition));
+        homes.retain(|home| !node.peers.is_down(*home));
+        let hopeless = 2 * homes.len() <= ring.homes() && !request.is_eventual() && age >= MINORITY_US;
+        if pending.unknown_after.is_some() || hopeless || age >= node.settings.deadline_us {
+            return Err(pending.error());
+        }
+
+        let route = self.routes.get(&partition).copied().unwrap_or_default();
+        let at_least = if age < FRESH_US { route.seen } else { Stamp::default() };
+        let replica = replicas.get_mut(&partition);
+        let here = replica.as_ref().filter(|replica| pending.attempts == 0 && replica.is_up_to_date());
+        let here = here.filter(|_| request.is_eventual()).map(|_| node.me());
+        // Two nodes may name each other as the leader, so each third attempt asks the next home instead.
+        let leader = replica.as_ref().and_then(|replica| replica.leader(node)).or(route.leader);
+        let leader = leader.filter(|leader| homes.contains(leader) && pending.attempts % 3 != 2);
+        let next_home = homes.iter().copied().cycle().nth(pending.attempts as usize / 3);
+        pending.attempts += 1;
+
+        match (here.or(leader).or(next_home), replica) {
+            (Some(to), _) if to != node.me() => {
+                let window_us = pending.window_us.min(node.settings.deadline_us - age);
+                let before = node.peers.clock_after(to, node.now, window_us).filter(|_| request.is_write());
+                // Without a time the leader refuses the write, and tells its clock.
+                pending.unknown_after = before.map(|_| node.now + window_us);
+                node.call(
+                    to,
+                    partition,
+                    Question::Forward { request, at_least, before },
+                    Asked::Forward { request: id },
+                );
+            }
+            (Some(_), Some(replica)) => {
+                pending.unknown_after = request.is_write().then_some(node.now);
+                replica.serve(request, at_least, Origin::Here(id), node);
+            }
+            _ => self.retry(id, node),
+        }
+        Ok(())
+    }
+
+    pub fn on_served(&mut self, id: u64, from: NodeId, served: Served, node: &mut Node) {
+        let Some(pending) = self.pending.get_mut(&id) else { return };
+        let route = self.routes.entry(pending.request.partition).or_default();
+        match served {
+            Served::Done { result, chosen } => {
+                route.seen = route.seen.max(chosen);
+                if !pending.request.is_eventual() {
+                    route.leader = Some(from);
+                }
+                return self.reply(id, result, node);
+            }
+            Served::Retry { leader, why } => {
+                route.leader = leader;
+                // The other reasons say more.
+                pending.why = if why == Error::NoMajority { pending.why } else { why };
+            }
+            Served::Late(clock) => {
+                node.peers.on_clock(from, clock, node.now);
+                if pending.unknown_after.is_some() {
+                    pending.window_us = pending.window_us.saturating_mul(2);
+                }
+            }
+        }
+        self.retry(id, node);
+    }
+
+    /// A forwarded request will get no answer.
+    pub fn on_lost(&mut self, id: u64, maybe_begun: bool, node: &mut Node) {
+        match self.pending.get(&id).and_then(|pending| pending.unknown_after).filter(|_| maybe_begun) {
+            Some(at) => drop(self.waiting.insert((at, id))),
+            None => self.retry(id, node),
+        }
+    }
+
+    /// Ends the requests whose time is up.
+    pub fn expire(&mut self, node: &mut Node) {
+        while let Some((&id, pending)) = self.pending.first_key_value()
+            && node.now >= pending.began + node.settings.deadline_us
+        {
+            self.reply(id, Err(pending.error()), node);
+        }
+    }
+
+    /// The last attempt has written nothing. The first redirections need no pause.
+    fn retry(&mut self, id: u64, node: &Node) {
+        let Some(pending) = self.pending.get_mut(&id) else { return };
+        pending.unknown_after = None;
+        let pause = if pending.attempts <= 3 { 0 } else { (1000 << (pending.attempts / 2).min(10)).min(PAUSE_MAX_US) };
+        self.waiting.insert((node.now + pause, id));
+    }
+
+    fn reply(&mut self, id: u64, result: Result<Response, Error>, node: &mut Node) {
+        if let Some(Pending { caller, .. }) = self.pending.remove(&id) {
+            node.effects.push_back(Effect::Reply { caller, result });
+        }
+    }
+}
+
+impl Pending {
+    fn error(&self) -> Error {
+        if self.unknown_after.is_some() { Error::MayBeWritten } else { self.why }
+    }
+}

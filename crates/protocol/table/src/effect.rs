@@ -1,0 +1,87 @@
+//! What [`Tables`](crate::Tables) asks its driver to do.
+
+use dynamo_item::{Ballot, Error, Response};
+use dynamo_ring::NodeId;
+use dynamo_storage::tables::{TableOp, TableRead};
+
+use crate::message::{Answer, Question};
+
+/// What the driver has to do, in this order.
+#[derive(Debug)]
+pub enum Effect {
+    /// Send a question on the stream of its [class](Question::class), at most once. Report the result with
+    /// [`on_answer`](crate::Tables::on_answer), [`on_unsent`](crate::Tables::on_unsent) or
+    /// [`on_stream_end`](crate::Tables::on_stream_end).
+    Ask {
+        /// The peer.
+        to: NodeId,
+        /// The question's number.
+        call: u64,
+        /// The question.
+        question: Question,
+    },
+    /// Answer a peer. Each question gets one answer.
+    Answer {
+        /// The driver's number for the question.
+        place: u64,
+        /// The answer.
+        answer: Answer,
+    },
+    /// Queue an operation. Call [`on_applied`](crate::Tables::on_applied) if the operating system has it, and then
+    /// [`on_stored`](crate::Tables::on_stored) when it is durable or has failed.
+    Submit {
+        /// The operation's number.
+        ticket: u64,
+        /// The partition.
+        partition: u16,
+        /// The operation.
+        op: TableOp,
+    },
+    /// Read the store. Report the result with [`on_stored`](crate::Tables::on_stored).
+    Read {
+        /// The read's number.
+        ticket: u64,
+        /// The partition.
+        partition: u16,
+        /// The question.
+        read: TableRead,
+    },
+    /// Answer a client. Each request gets one reply.
+    Reply {
+        /// The driver's number for the request.
+        caller: u64,
+        /// The result.
+        result: Result<Response, Error>,
+    },
+    /// Something has happened in a partition. It is only for logs, metrics and traces.
+    Observe(u16, Event),
+}
+
+/// What has happened at this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Event {
+    /// It has won an election.
+    Elected(Ballot),
+    /// It has won with the best that all remaining disks have, because too many were lost. Writes may be missing.
+    Salvaged,
+    /// It has asked a home with newer items to run for leader.
+    Referred,
+    /// It has passed the leadership to another home, with no request open.
+    Transferred,
+    /// It has stopped leading.
+    SteppedDown,
+    /// As the leader, it has let a disk without a vote follow.
+    Vouched,
+    /// As a follower, it has taken so many records or deletions by a comparison.
+    Copied(usize),
+    /// As the leader, it has handed the partition over to the homes of the next ring.
+    HandedOver,
+    /// It has deleted the items of a partition of which it is no home any more.
+    Forgot,
+    /// It has refused a forwarded write that came too late.
+    RefusedLate,
+    /// It has answered an eventually consistent read without being the leader.
+    ReadAsFollower,
+    /// It has found a damaged record.
+    Damaged,
+}

@@ -1,0 +1,36 @@
+//! Replicates tables: items with one value each, linearizable, with conditional writes.
+//!
+//! One home leads each partition. It gives each write the next stamp, and the other homes apply the writes in that
+//! order. There is no log: a home that has missed writes compares hash trees with the leader.
+//! docs/internals/TABLES.md has the rules and their reasons.
+//!
+//! Each node has one [`Tables`], a state machine without I/O. The node and the simulator drive the same one.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `router` | [`Tables`]: takes the driver's events, and passes them to the parts below |
+//! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
+//! | `replica` | this node's part in one partition: election, leader, follower, handover |
+//! | `homes` | a partition's homes, and which of them are a quorum |
+//! | `peers` | which peers answer, and their clocks |
+//! | `background` | paces catching up, and scrubs |
+//! | `node`, [`message`] | open calls and store operations; what nodes say to each other |
+//!
+//! This crate does not know what a value means, which tables exist, or how items are stored. Hints, read repair and
+//! sloppy quorums have no part in tables.
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+mod background;
+mod coordinator;
+mod effect;
+mod homes;
+pub mod message;
+mod node;
+mod peers;
+mod replica;
+mod router;
+
+pub use effect::{Effect, Event};
+pub use node::{Fitness, Settings};
+pub use router::{Summary, Tables};

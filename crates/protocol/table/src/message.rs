@@ -1,0 +1,249 @@
+//! What nodes say to each other about tables. [`Codec`] encodes it.
+
+use dynamo_item::{Ballot, Error, Request, Response, Stamp, codec::Codec, enum_codec, struct_codec};
+use dynamo_request::Class;
+use dynamo_ring::NodeId;
+use dynamo_storage::tables::{Change, Chunk, Difference};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};
+
+/// A question to a peer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Question {
+    /// Whether the peer runs: [`Answer::Pong`].
+    Ping,
+    /// A client's request, for the partition's leader: [`Answer::Served`].
+    Forward {
+        /// The request.
+        request: Request,
+        /// An eventually consistent read must see the writes up to here.
+        at_least: Stamp,
+        /// A write may begin only before this time on the receiver's clock.
+        before: Option<Moment>,
+    },
+    /// A question to the peer's replica of a partition.
+    Replica {
+        /// The partition.
+        partition: u16,
+        /// The question.
+        ask: Ask,
+    },
+}
+
+/// A question between two replicas. The answer is [`Answer::Status`], unless another is named.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ask {
+    /// Whether an election could succeed. It changes nothing, so a node that is cut off disturbs no leader.
+    Poll {
+        /// The sender's ring.
+        epoch: u64,
+    },
+    /// Promise this ballot.
+    Prepare(Ballot),
+    /// Run for leader now, with a ballot above this one.
+    TakeOver(Ballot),
+    /// Whether the receiver has promised a higher ballot than the leader's.
+    Probe {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// Up to where its writes are chosen.
+        chosen: Option<u64>,
+        /// Whether clients wait for the receiver to catch up.
+        urgent: bool,
+    },
+    /// Take the leader's writes from now on, and catch up with the earlier ones.
+    Follow {
+        /// The leader's last write.
+        from: Stamp,
+        /// A quorum has confirmed the leader since the receiver's start with this nonce.
+        vouched: Option<u64>,
+        /// As in `Probe`.
+        urgent: bool,
+    },
+    /// Apply the leader's next write.
+    Append {
+        /// Its stamp.
+        stamp: Stamp,
+        /// As in `Probe`.
+        chosen: Option<u64>,
+        /// What it changed.
+        changes: Vec<Change>,
+    },
+    /// For the leader's hash tree: [`Answer::Leaves`].
+    Leaves {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The root of the sender's tree.
+        root: u64,
+    },
+    /// How the sender's items differ from the leader's: [`Answer::Difference`].
+    Compare {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The sender's items.
+        chunk: Chunk,
+    },
+    /// The sender has caught up, so the leader should probe it now.
+    CaughtUp,
+    /// Promise [`Ballot::seal`] of the epoch, unless a higher ballot than the leader's was promised.
+    Seal {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The epoch that ends.
+        epoch: u64,
+    },
+}
+
+/// A peer's answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// The peer runs.
+    Pong {
+        /// Its clock.
+        clock: Moment,
+        /// What it can do.
+        health: Health,
+    },
+    /// What became of a forwarded request.
+    Served(Served),
+    /// The replica's state, after it has durably done what it could.
+    Status(Status),
+    /// The leader's hash tree.
+    Leaves {
+        /// Its leaves. `None` if the roots are equal.
+        leaves: Option<Vec<(u32, u64)>>,
+        /// The leader's last write by then.
+        at: Stamp,
+    },
+    /// The result of a comparison.
+    Difference {
+        /// What the follower has to change.
+        difference: Difference,
+        /// The leader's last write by then.
+        at: Stamp,
+    },
+    /// The peer can't answer this question at present.
+    Refused,
+}
+
+/// A time on one node's monotonic clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Moment {
+    /// The start of the node to which the clock belongs.
+    pub nonce: u64,
+    /// Microseconds.
+    pub us: u64,
+}
+
+/// What a node can do for tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Health {
+    /// Everything.
+    Ready,
+    /// It starts or is about to stop. It leads only if no other home can.
+    Unwilling,
+    /// Its disk takes no items. It leads only if no other home can.
+    ReadOnly,
+    /// Nothing: its disk stands still, or may be an old copy.
+    Absent,
+}
+
+/// The state of a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Status {
+    /// The highest ballot that it has promised.
+    pub promised: Ballot,
+    /// The writes that it has durably, without a gap.
+    pub complete: Stamp,
+    /// Set if its disk has no vote, because it may have forgotten something: the nonce of the node's start.
+    pub blank: Option<u64>,
+    /// Whether it takes the writes of the promised ballot.
+    pub following: bool,
+    /// Whether it still compares itself with the leader.
+    pub catching_up: bool,
+    /// The node that it takes for a working leader.
+    pub leader: Option<NodeId>,
+}
+
+/// What a replica did with a client's request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Served {
+    /// The request is over.
+    Done {
+        /// Its result.
+        result: Result<Response, Error>,
+        /// All writes up to here are chosen.
+        chosen: Stamp,
+    },
+    /// Nothing was written, and the request may be tried again.
+    Retry {
+        /// Where to try.
+        leader: Option<NodeId>,
+        /// The error for the client, if no later attempt succeeds.
+        why: Error,
+    },
+    /// The write came too late, and was not begun. This is the receiver's clock.
+    Late(Moment),
+}
+
+enum_codec!(Question { 1 => Ping, 2 => Forward { request, at_least, before }, 3 => Replica { partition, ask } });
+enum_codec!(Ask {
+    1 => Poll { epoch },
+    2 => Prepare(ballot),
+    3 => TakeOver(ballot),
+    4 => Probe { ballot, chosen, urgent },
+    5 => Follow { from, vouched, urgent },
+    6 => Append { stamp, chosen, changes },
+    7 => Leaves { ballot, root },
+    8 => Compare { ballot, chunk },
+    9 => CaughtUp,
+    10 => Seal { ballot, epoch },
+});
+enum_codec!(Answer {
+    1 => Pong { clock, health },
+    2 => Served(served),
+    3 => Status(status),
+    4 => Leaves { leaves, at },
+    5 => Difference { difference, at },
+    6 => Refused,
+});
+enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
+enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });
+struct_codec!(Moment { nonce, us });
+struct_codec!(Status { promised, complete, blank, following, catching_up, leader });
+
+/// The id of all table messages. No other request has it, so the refusal of a node without tables counts nowhere.
+const MESSAGE_ID: u64 = u64::MAX >> 1;
+
+impl Answer {
+    /// The message that answers the peer's question with this number.
+    pub fn to_wire(&self, call: u64) -> ReplicaReply {
+        let reply = replica_reply::Reply::Table(TableMessage { call, body: self.encode() });
+        ReplicaReply { id: MESSAGE_ID, reply: Some(reply) }
+    }
+}
+
+impl Question {
+    /// The message that asks the question. `epoch` is that of the sender's ring.
+    pub fn to_wire(&self, call: u64, epoch: u64) -> ReplicaRequest {
+        let request = replica_request::Request::Table(TableMessage { call, body: self.encode() });
+        ReplicaRequest { id: MESSAGE_ID, epoch, request: Some(request) }
+    }
+
+    /// The stream that carries the question and its answer.
+    pub fn class(&self) -> Class {
+        match self {
+            Question::Replica { ask: Ask::Compare { .. }, .. } => Class::Background,
+            _ => Class::Foreground,
+        }
+    }
+}
+
+impl Served {
+    pub(crate) fn failed(error: Error) -> Served {
+        Served::Done { result: Err(error), chosen: Stamp::default() }
+    }
+
+    pub(crate) fn retry(leader: Option<NodeId>) -> Served {
+        Served::Retry { leader, why: Error::NoMajority }
+    }
+}

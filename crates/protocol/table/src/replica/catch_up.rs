@@ -1,0 +1,202 @@
+//! Makes a follower's items equal to the leader's, while the leader's new writes keep coming.
+//!
+//! The follower compares hash trees, and then the leaves that differ, chunk by chunk. Where they differ it takes the
+//! leader's record, also an older one or none. So a write that an earlier leader left half done disappears, and a
+//! deleted item needs no tombstone.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use dynamo_item::Ballot;
+use dynamo_storage::{
+    StoreError,
+    tables::{Change, Chunk, Detail, Difference, TableOp, TableOutcome, TableRead},
+};
+
+use super::{Replica, Role};
+use crate::{
+    Event,
+    message::{Answer, Ask},
+    node::{Asked, Node, Waiter},
+};
+
+/// What an item that is only compared counts for in the rate of background work.
+const COMPARED_BYTES: usize = 64;
+
+#[derive(Default)]
+pub(super) struct CatchUp {
+    step: Step,
+    urgent: bool,
+    /// The leaves that differ.
+    leaves: Vec<u32>,
+    /// The items up to this slot are done.
+    after: Option<Bytes>,
+}
+
+/// What the follower waits for.
+#[derive(Default)]
+enum Step {
+    #[default]
+    OwnTree,
+    LeadersTree {
+        own: Vec<(u32, u64)>,
+    },
+    /// Its turn among the node's partitions.
+    Queued,
+    OwnItems,
+    /// `written` are the items that the stream has changed since the question. The answer may be older for them.
+    Difference {
+        own: Vec<(Bytes, u64)>,
+        written: BTreeSet<Bytes>,
+    },
+    Copy,
+    Complete,
+}
+
+impl CatchUp {
+    pub fn on_write(&mut self, changes: &[Change]) {
+        if let Step::Difference { written, .. } = &mut self.step {
+            written.extend(changes.iter().map(|change| Bytes::copy_from_slice(&change.slot)));
+        }
+    }
+}
+
+/// The leader's side. What it has read counts only if it still led afterwards.
+pub(super) fn source_answer(ballot: Ballot, theirs: Option<u64>, result: Result<TableOutcome, StoreError>) -> Answer {
+    let Some(TableOutcome { state, detail }) =
+        result.ok().filter(|read| read.state.leading && read.state.promised == ballot)
+    else {
+        return Answer::Refused;
+    };
+    match detail {
+        Detail::Leaves { root, leaves } => {
+            Answer::Leaves { leaves: (theirs != Some(root)).then_some(leaves), at: state.applied }
+        }
+        Detail::Difference(difference) => Answer::Difference { difference, at: state.applied },
+        _ => Answer::Refused,
+    }
+}
+
+/// The leader's records, and the deletions of the items that it does not have, in key order.
+fn changes_of(difference: Difference, own: Vec<(Bytes, u64)>, written: &BTreeSet<Bytes>) -> Vec<Change> {
+    let Difference { mut changes, unmatched, reached } = difference;
+    let compared = own.into_iter().filter(|(slot, _)| reached.as_ref().is_none_or(|reached| slot <= reached));
+    let surplus = compared.filter(|(_, sum)| unmatched.binary_search(sum).is_ok());
+    changes.extend(surplus.map(|(slot, _)| Change { slot, record: None }));
+    // The sort is stable, so the leader's record stays where there is one.
+    changes.sort_by(|one, other| one.slot.cmp(&other.slot));
+    changes.dedup_by(|later, first| later.slot == first.slot);
+    changes.retain(|change| !written.contains(&change.slot));
+    changes
+}
+
+impl Replica {
+    fn catching_up(&mut self) -> Option<&mut CatchUp> {
+        self.following(self.session)?.catch_up.as_mut()
+    }
+
+    pub(super) fn begin_catching_up(&mut self, node: &mut Node) {
+        node.read(self.partition, TableRead::Leaves, Waiter::CatchUp { session: self.session });
+    }
+
+    pub(super) fn set_urgent(&mut self, ballot: Ballot, urgent: bool, node: &mut Node) {
+        let (partition, promised) = (self.partition, self.promised);
+        let Some(catch_up) = self.catching_up().filter(|_| ballot == promised) else { return };
+        catch_up.urgent = urgent;
+        if let Step::Queued = catch_up.step {
+            node.copies.push(partition, urgent);
+        }
+    }
+
+    /// It is this partition's turn.
+    pub fn compare_next_chunk(&mut self, node: &mut Node) {
+        let Some(catch_up) = self.catching_up().filter(|catch_up| matches!(catch_up.step, Step::Queued)) else {
+            return;
+        };
+        catch_up.step = Step::OwnItems;
+        let read = TableRead::List { leaves: catch_up.leaves.clone(), after: catch_up.after.clone() };
+        node.read(self.partition, read, Waiter::CatchUp { session: self.session });
+    }
+
+    pub(super) fn on_catch_up_stored(
+        &mut self,
+        session: u64,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        let (partition, ballot, asked) = (self.partition, self.promised, Asked::CatchUp { session });
+        let Some(follower) = self.following(session) else { return };
+        let Some(catch_up) = &mut follower.catch_up else { return };
+        match (&catch_up.step, result.map(|outcome| outcome.detail)) {
+            (Step::OwnTree, Ok(Detail::Leaves { root, leaves })) => {
+                catch_up.step = Step::LeadersTree { own: leaves };
+                node.ask(follower.leader, partition, Ask::Leaves { ballot, root }, asked);
+            }
+            (Step::OwnItems, Ok(Detail::Listed { items, end })) => {
+                let last = items.last().filter(|_| !end).map(|(slot, _)| slot.clone());
+                let sums = items.iter().map(|(_, sum)| *sum).collect();
+                let chunk = Chunk { leaves: catch_up.leaves.clone(), after: catch_up.after.clone(), last, sums };
+                catch_up.step = Step::Difference { own: items, written: BTreeSet::new() };
+                node.ask(follower.leader, partition, Ask::Compare { ballot, chunk }, asked);
+            }
+            (Step::Copy, Ok(Detail::Done)) => self.go_on(node),
+            (Step::Complete, Ok(Detail::Done)) => {
+                follower.catch_up = None;
+                node.ask(follower.leader, partition, Ask::CaughtUp, Asked::Nothing);
+                self.caught_up = true;
+                self.damaged.clear();
+                self.update_readable();
+            }
+            _ => self.stop_following(),
+        }
+    }
+
+    pub(super) fn on_source_answer(&mut self, session: u64, answer: Option<Answer>, node: &mut Node) {
+        let Role::Follower(follower) = &mut self.role else { return };
+        let Some(catch_up) = follower.catch_up.as_mut().filter(|_| session == self.session) else { return };
+        match (std::mem::replace(&mut catch_up.step, Step::Copy), answer) {
+            (Step::LeadersTree { own }, Some(Answer::Leaves { leaves, at })) => {
+                let mut differing = self.damaged.clone();
+                if let Some(leaves) = leaves {
+                    let [own, theirs] = [own, leaves].map(BTreeSet::from_iter);
+                    differing.extend(own.symmetric_difference(&theirs).map(|(leaf, _)| *leaf));
+                }
+                (catch_up.leaves, follower.copied) = (differing.into_iter().collect(), at);
+                self.caught_up &= catch_up.leaves.is_empty();
+            }
+            (Step::Difference { own, written }, Some(Answer::Difference { difference, at })) => {
+                (catch_up.after, follower.copied) = (difference.reached.clone(), at);
+                if catch_up.after.is_none() {
+                    catch_up.leaves.clear();
+                }
+                if !catch_up.urgent {
+                    let copied: usize = difference.changes.iter().map(Change::bytes).sum();
+                    node.copies.charge(copied + own.len() * COMPARED_BYTES);
+                }
+                let changes = changes_of(difference, own, &written);
+                if !changes.is_empty() {
+                    node.observe(self.partition, Event::Copied(changes.len()));
+                    let op = TableOp::Copy { ballot: self.promised, changes };
+                    return node.submit(self.partition, op, Waiter::CatchUp { session });
+                }
+            }
+            _ => return self.stop_following(),
+        }
+        self.go_on(node);
+    }
+
+    /// Queues the next chunk, or notes that there is none.
+    fn go_on(&mut self, node: &mut Node) {
+        let (partition, session) = (self.partition, self.session);
+        let Some(follower) = self.following(session) else { return };
+        let Some(catch_up) = &mut follower.catch_up else { return };
+        if catch_up.leaves.is_empty() {
+            catch_up.step = Step::Complete;
+            let op = TableOp::Complete { received: follower.received, incarnation: node.settings.incarnation };
+            node.submit(partition, op, Waiter::CatchUp { session });
+        } else {
+            catch_up.step = Step::Queued;
+            node.copies.push(partition, catch_up.urgent);
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Elects a partition's leader.
+//!
+//! A candidate polls the homes, promises a new ballot itself, and asks the others to promise it. It counts only homes
+//! that have no more writes than it has. A quorum of these shows that it has every chosen write, so it leads with its
+//! own items. If another home has more, the candidate asks that one to run instead.
+
+use dynamo_item::{Ballot, Stamp};
+use dynamo_ring::NodeId;
+use dynamo_storage::tables::TableOp;
+
+use super::{Replica, Role, leader::Leader};
+use crate::{
+    Event,
+    homes::Nodes,
+    message::{Answer, Ask, Health, Status},
+    node::{Asked, Node, Waiter},
+};
+
+/// How long a home leaves the election to each working home before it in the preference list.
+const STAGGER_US: u64 = 300_000;
+/// The first pause after a failed election. It doubles four times.
+const BACKOFF_US: u64 = 30_000;
+const POLL_US: u64 = 1_000_000;
+/// The time for a phase that waits for disks.
+const PHASE_US: u64 = 3_000_000;
+/// How long a home leaves the partition to a candidate.
+pub(super) const CANDIDATE_US: u64 = 1_000_000;
+
+#[derive(Default)]
+pub(super) struct Campaign {
+    election: Option<Election>,
+    due: Option<u64>,
+    failures: u32,
+    /// The highest ballot that another home has promised.
+    highest: Ballot,
+}
+
+struct Election {
+    id: u64,
+    phase: Phase,
+    until: u64,
+    waits_for: Nodes,
+    /// The homes that agree, this one included.
+    votes: Vec<(NodeId, Status)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Poll,
+    OwnPromise,
+    Prepare,
+    /// Asks the same homes once more. With more than three homes, one may have promised, lost its disk, and been filled
+    /// by the old leader before the last one promised.
+    Recheck,
+    Lead,
+}
+
+impl Campaign {
+    pub fn is_candidate(&self) -> bool {
+        self.election.as_ref().is_some_and(|election| election.phase != Phase::Poll)
+    }
+
+    pub fn cancel(&mut self) {
+        (self.election, self.due) = (None, None);
+    }
+
+    pub fn start_over(&mut self) {
+        self.cancel();
+        self.failures = 0;
+    }
+
+    pub fn saw(&mut self, ballot: Ballot, epoch: u64) {
+        if ballot.epoch <= epoch {
+            self.highest = self.highest.max(ballot);
+        }
+    }
+
+    fn fail(&mut self, node: &mut Node) {
+        self.election = None;
+        self.due = Some(node.now + node.jitter(BACKOFF_US << self.failures.min(4)));
+        self.failures = self.failures.saturating_add(1);
+    }
+}
+
+impl Replica {
+    /// Whether this node takes part in elections under the ring of this epoch.
+    fn elects_in(&self, epoch: u64, node: &Node) -> bool {
+        epoch == self.homes.epoch && self.homes.is_present(node.me()) && !self.is_sealed() && !node.is_absent(node.me())
+    }
+
+    pub(super) fn on_poll(&mut self, from: NodeId, place: u64, epoch: u64, node: &mut Node) {
+        self.trusted = self.trusted.filter(|(leader, _)| *leader != from);
+        if self.elects_in(epoch, node) { self.answer_status(place, node) } else { node.answer(place, Answer::Refused) }
+    }
+
+    pub(super) fn on_prepare(&mut self, from: NodeId, place: u64, ballot: Ballot, node: &mut Node) {
+        if !self.elects_in(ballot.epoch, node) {
+            return node.answer(place, Answer::Refused);
+        }
+        if ballot < self.promised {
+            return self.answer_status(place, node);
+        }
+        self.promise(ballot, node);
+        self.trusted = Some((from, node.now + CANDIDATE_US));
+        node.submit(self.partition, TableOp::Promise(ballot), Waiter::Status { place });
+    }
+
+    pub(super) fn on_take_over(&mut self, place: u64, above: Ballot, node: &mut Node) {
+        if self.elects_in(self.homes.epoch, node) && above >= self.promised && self.leader(node) != Some(node.me()) {
+            self.campaign.saw(above, self.homes.epoch);
+            self.promise_own_ballot(node);
+        }
+        self.answer_status(place, node);
+    }
+
+    pub(super) fn campaign_if_due(&mut self, node: &mut Node) {
+        if let Some(election) = &self.campaign.election {
+            if node.now >= election.until {
+                self.give_up(node);
+            }
+            return;
+        }
+        let could_win = || self.homes.is_quorum(|home| (!node.is_absent(home)).then_some(true));
+        if self.leader(node).is_some() || !self.elects_in(self.homes.epoch, node) || !could_win() {
+            return self.campaign.cancel();
+        }
+        let ready = |home: &NodeId| node.health(*home) == Health::Ready;
+        let rank = self.homes.present().filter(ready).take_while(|home| *home != node.me()).count();
+        if node.now >= *self.campaign.due.get_or_insert(node.now + rank as u64 * STAGGER_US) {
+            self.ask_homes(Phase::Poll, self.homes.present().collect(), node);
+        }
+    }
+
+    fn enter(&mut self, phase: Phase, waits_for: Nodes, node: &mut Node) -> u64 {
+        let (id, until) = (node.fresh(), node.now + if phase == Phase::Poll { POLL_US } else { PHASE_US });
+        let votes = vec![(node.me(), self.status(node))];
+        self.campaign.election = Some(Election { id, phase, until, waits_for, votes });
+        id
+    }
+
+    fn ask_homes(&mut self, phase: Phase, mut homes: Nodes, node: &mut Node) {
+        homes.retain(|home| *home != node.me() && !node.peers.is_down(*home));
+        let ask =
+            if phase == Phase::Poll { Ask::Poll { epoch: self.homes.epoch } } else { Ask::Prepare(self.promised) };
+        let election = self.enter(phase, homes.clone(), node);
+        homes.into_iter().for_each(|home| node.ask(home, self.partition, ask.clone(), Asked::Vote { election }));
+        self.count_votes(node);
+    }
+
+    /// The ballot is durable before any peer hears of it, so that it is not used again after a restart.
+    fn promise_own_ballot(&mut self, node: &mut Node) {
+        let (epoch, highest) = (self.homes.epoch, self.promised.max(self.campaign.highest));
+        // The low bits tell the homes apart, and the disks that one home had.
+        let round = if highest.epoch == epoch { highest.number >> 32 } else { 0 } + 1;
+        let home = self.homes.all.iter().filter(|home| **home < node.me()).count() as u64;
+        let ballot = Ballot { epoch, number: round << 32 | node.settings.nonce & 0xffff_fff0 | home };
+        self.promise(ballot, node);
+        self.trusted = None;
+        let election = self.enter(Phase::OwnPromise, Nodes::new(), node);
+        node.submit(self.partition, TableOp::Promise(ballot), Waiter::Election { election });
+    }
+
+    pub(super) fn on_election_stored(&mut self, id: u64, done: bool, node: &mut Node) {
+        match self.campaign.election.as_ref().filter(|election| election.id == id).map(|election| election.phase) {
+            None => {}
+            Some(_) if !done => self.campaign.fail(node),
+            Some(Phase::Lead) => {
+                self.campaign.start_over();
+                self.caught_up = true;
+                self.role = Role::Leader(Box::new(Leader::new(self.partition, self.promised, &self.homes, node)));
+                node.observe(self.partition, Event::Elected(self.promised));
+                self.lead(node);
+            }
+            Some(_) => self.ask_homes(Phase::Prepare, self.homes.present().collect(), node),
+        }
+    }
+
+    pub(super) fn on_vote(&mut self, id: u64, from: NodeId, status: Option<Status>, node: &mut Node) {
+        let Some(election) = self.campaign.election.as_mut().filter(|election| election.id == id) else { return };
+        election.waits_for.retain(|home| *home != from);
+        match (election.phase, status) {
+            (Phase::Poll, Some(status)) if status.leader == Some(from) => {
+                self.trusted = Some((from, node.now + CANDIDATE_US));
+                return self.campaign.fail(node);
+            }
+            (Phase::Poll, Some(status)) if status.leader.is_none() => election.votes.push((from, status)),
+            (Phase::Prepare | Phase::Recheck, Some(status)) if status.promised == self.promised => {
+                election.votes.push((from, status));
+            }
+            _ => {}
+        }
+        self.count_votes(node);
+    }
+
+    fn count_votes(&mut self, node: &mut Node) {
+        let Some(election) = &self.campaign.election else { return };
+        let own = self.durable.0.complete;
+        let vote = |home| election.status(home).filter(|its| its.complete <= own).map(|its| its.blank.is_none());
+        if !self.homes.is_quorum(vote) {
+            if election.waits_for.is_empty() {
+                self.give_up(node);
+            }
+            return;
+        }
+        match election.phase {
+            Phase::Poll => self.promise_own_ballot(node),
+            Phase::Prepare if self.homes.all.len() > 3 => {
+                self.ask_homes(Phase::Recheck, election.votes.iter().map(|(home, _)| *home).collect(), node);
+            }
+            _ => {
+                if own != Stamp::default() && !self.homes.is_sound_quorum(vote) {
+                    node.observe(self.partition, Event::Salvaged);
+                }
+                let op = TableOp::Lead { ballot: self.promised, incarnation: node.settings.incarnation };
+                let election = self.enter(Phase::Lead, Nodes::new(), node);
+                node.submit(self.partition, op, Waiter::Election { election });
+            }
+        }
+    }
+
+    /// If the home with the most writes could win with the same votes, it is asked to run.
+    fn give_up(&mut self, node: &mut Node) {
+        let Some(election) = self.campaign.election.take() else { return };
+        self.campaign.fail(node);
+        if let Some((best, status)) = election.votes.iter().max_by_key(|(_, status)| status.complete)
+            && status.complete > self.durable.0.complete
+            && self.homes.is_quorum(|home| election.status(home).map(|its| its.blank.is_none()))
+        {
+            self.ask_to_take_over(*best, node);
+            node.observe(self.partition, Event::Referred);
+        }
+    }
+
+    pub(super) fn ask_to_take_over(&mut self, home: NodeId, node: &mut Node) {
+        self.trusted = Some((home, node.now + CANDIDATE_US));
+        node.ask(home, self.partition, Ask::TakeOver(self.promised.max(self.campaign.highest)), Asked::Nothing);
+    }
+}
+
+impl Election {
+    fn status(&self, home: NodeId) -> Option<&Status> {
+        self.votes.iter().find(|(voter, _)| *voter == home).map(|(_, status)| status)
+    }
+}

@@ -1,0 +1,284 @@
+//! Serves clients' requests at a replica.
+//!
+//! The leader evaluates a write against its newest items, chosen or not. It holds each answer back until everything
+//! that the answer shows is chosen. A consistent read also waits for a round that began after the request came, and so
+//! does a write that changed nothing.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp};
+use dynamo_storage::{
+    StoreError,
+    tables::{Detail, ReplicaState, TableOp, TableOutcome, TableRead},
+};
+
+use super::{Replica, Role, leader::Leader};
+use crate::{
+    Event,
+    message::{Health, Served},
+    node::{Node, Origin, Waiter},
+};
+
+/// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
+const BACKLOG_BUSY: usize = 16 << 20;
+
+/// The requests that a leader has begun.
+#[derive(Default)]
+pub(super) struct Requests {
+    /// The numbers of the writes that the store has neither applied nor refused yet.
+    unapplied: BTreeSet<u64>,
+    /// Consistent reads that wait for the writes before them. The client of such a write may have given up, and the
+    /// write must not appear after the read.
+    queued: VecDeque<QueuedRead>,
+    held: Vec<Held>,
+}
+
+struct QueuedRead {
+    /// The writes with lower numbers have to be applied first.
+    after: u64,
+    request: Request,
+    origin: Origin,
+    round: u64,
+}
+
+/// An answer that waits for a majority.
+struct Held {
+    origin: Origin,
+    result: Result<Response, Error>,
+    /// The last write that the result may show.
+    shows: Stamp,
+    /// 0 if it needs none.
+    round: u64,
+    wrote: bool,
+    since: u64,
+}
+
+impl Held {
+    fn abandon(&self, node: &mut Node) {
+        node.finish(self.origin, if self.wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
+    }
+}
+
+impl Requests {
+    /// Whether a write is under way.
+    pub fn has_writes(&self) -> bool {
+        !self.unapplied.is_empty() || self.held.iter().any(|held| held.wrote)
+    }
+
+    pub fn answer(&mut self, chosen: Stamp, confirmed: u64, node: &mut Node) {
+        for Held { origin, result, .. } in
+            self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
+        {
+            node.finish(origin, Served::Done { result, chosen });
+        }
+    }
+
+    /// Drops the answers for which no client waits any more. Their writes stay, and are chosen later.
+    pub fn expire(&mut self, node: &mut Node) {
+        let (now, deadline_us) = (node.now, node.settings.deadline_us);
+        self.held.extract_if(.., |held| now >= held.since + deadline_us).for_each(|held| held.abandon(node));
+    }
+}
+
+/// The last write that a result may show.
+fn shown_by(result: &Result<Response, Error>, state: &ReplicaState) -> Stamp {
+    match result {
+        Ok(Response::Item(Some(item))) => item.version,
+        _ => state.applied,
+    }
+}
+
+/// Why a read or an unapplied write has no result.
+fn refusal(result: Result<&TableOutcome, &StoreError>) -> Served {
+    let why = match result {
+        Ok(TableOutcome { detail: Detail::Damaged(_), .. }) => Error::Damaged,
+        Err(StoreError::InDoubt(_)) => return Served::failed(Error::MayBeWritten),
+        Err(StoreError::Overloaded) => Error::Overloaded,
+        Err(StoreError::DiskFull | StoreError::DiskFailing(_)) => Error::DiskFull,
+        _ => Error::NoMajority,
+    };
+    Served::Retry { leader: None, why }
+}
+
+impl Leader {
+    /// A request that could not be finished is not begun, so that its client knows that nothing was written.
+    fn admit(&self, request: &Request, node: &Node) -> Result<(), Served> {
+        let later = |why| Err(Served::Retry { leader: Some(node.me()), why });
+        if self.ending.is_some() || self.chosen.is_none() || node.is_absent(node.me()) {
+            return later(Error::NoMajority);
+        }
+        if !request.is_write() {
+            let confirms = request.is_eventual() || self.has_majority(|other| other.vote(self.ballot) == Some(true));
+            return if confirms { Ok(()) } else { later(Error::NoMajority) };
+        }
+        let takes = |home| request.action == Action::Purge || node.health(home) != Health::ReadOnly;
+        if self.homes.all.iter().filter(|home| takes(**home)).count() < self.homes.majority() {
+            Err(Served::failed(Error::DiskFull))
+        } else if !self.has_majority(|other| other.in_sync && !node.is_absent(other.node) && takes(other.node)) {
+            later(Error::NoMajority)
+        } else if !self.has_majority(|other| other.in_sync && node.peers.backlog(other.node) < BACKLOG_BUSY) {
+            later(Error::Overloaded)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn begin(&mut self, request: Request, origin: Origin, node: &mut Node) {
+        let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
+        let op = match request.action {
+            Action::Write { key, mutation } => TableOp::Write { ballot, table, key, mutation, evaluate },
+            Action::Purge => TableOp::Purge { ballot, table },
+            _ if request.consistent => {
+                self.round += 1;
+                let (after, round) = (node.fresh(), self.round);
+                self.requests.queued.push_back(QueuedRead { after, request, origin, round });
+                return self.start_reads(node);
+            }
+            _ => {
+                return node.read(
+                    self.partition,
+                    TableRead::Serve(request),
+                    Waiter::LeaderRead { ballot, origin, round: 0 },
+                );
+            }
+        };
+        let number = node.fresh();
+        self.requests.unapplied.insert(number);
+        node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, origin)) });
+    }
+
+    fn start_reads(&mut self, node: &mut Node) {
+        let (ballot, first) = (self.ballot, self.requests.unapplied.first().copied().unwrap_or(u64::MAX));
+        while let Some(read) = self.requests.queued.pop_front_if(|read| read.after < first) {
+            let QueuedRead { request, origin, round, .. } = read;
+            node.read(self.partition, TableRead::Serve(request), Waiter::LeaderRead { ballot, origin, round });
+        }
+    }
+
+    /// Answers all requests of a leader that steps down.
+    pub fn end(&self, node: &mut Node) {
+        self.requests.held.iter().for_each(|held| held.abandon(node));
+        self.requests.queued.iter().for_each(|read| node.finish(read.origin, Served::retry(None)));
+    }
+}
+
+impl Replica {
+    /// Begins a request at once, or refuses it.
+    pub fn serve(&mut self, request: Request, at_least: Stamp, origin: Origin, node: &mut Node) {
+        let refused = match &mut self.role {
+            Role::Leader(leader) if leader.ballot >= at_least.ballot => match leader.admit(&request, node) {
+                Ok(()) => {
+                    leader.begin(request, origin, node);
+                    return self.lead(node);
+                }
+                Err(refused) => refused,
+            },
+            _ => Served::retry(self.leader(node)),
+        };
+        if request.is_eventual() && self.readable >= Some(at_least) && !node.is_absent(node.me()) {
+            node.read(
+                self.partition,
+                TableRead::Serve(request),
+                Waiter::FollowerRead { session: self.session, origin },
+            );
+        } else {
+            node.finish(origin, refused);
+        }
+    }
+
+    /// The store has evaluated a write, and the operating system has the result.
+    pub fn on_written(
+        &mut self,
+        ballot: Ballot,
+        (number, origin): (u64, Origin),
+        outcome: &TableOutcome,
+        node: &mut Node,
+    ) {
+        let wrote = matches!(&outcome.detail, Detail::Served { changes, .. } if !changes.is_empty());
+        let Some(leader) = self.leading(ballot) else {
+            return node.finish(origin, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
+        };
+        leader.requests.unapplied.remove(&number);
+        leader.start_reads(node);
+        if let Detail::Served { result, changes } = &outcome.detail {
+            if wrote {
+                leader.replicate(changes, node);
+            } else {
+                leader.round += 1;
+            }
+            let (shows, round) = (outcome.state.applied, if wrote { 0 } else { leader.round });
+            leader.requests.held.push(Held { origin, result: result.clone(), shows, round, wrote, since: node.now });
+        } else {
+            node.finish(origin, refusal(Ok(outcome)));
+        }
+        if outcome.state.leading { self.lead(node) } else { self.resign(node) }
+    }
+
+    /// `unapplied` is set if the store never applied the write.
+    pub(super) fn on_write_stored(
+        &mut self,
+        ballot: Ballot,
+        unapplied: Option<(u64, Origin)>,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        if let Some((_, origin)) = unapplied {
+            node.finish(origin, refusal(result.as_ref()));
+        }
+        let Some(leader) = self.leading(ballot) else { return };
+        match (result, unapplied) {
+            (Ok(TableOutcome { state, .. }), _) if state.applied.ballot == ballot => {
+                leader.durable = leader.durable.max(state.applied.sequence);
+            }
+            (Err(StoreError::Overloaded | StoreError::DiskFull), Some((number, _))) => {
+                leader.requests.unapplied.remove(&number);
+                leader.start_reads(node);
+            }
+            // The store may have a write that was not sent, or may lose one that was.
+            _ => return self.resign(node),
+        }
+        self.lead(node);
+    }
+
+    pub(super) fn on_leader_read(
+        &mut self,
+        ballot: Ballot,
+        origin: Origin,
+        round: u64,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        match (self.leading(ballot), result) {
+            (Some(_), Ok(outcome)) if !outcome.state.leading => {
+                node.finish(origin, Served::retry(None));
+                self.resign(node);
+            }
+            (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) => {
+                let shows = shown_by(&result, &state);
+                leader.requests.held.push(Held { origin, result, shows, round, wrote: false, since: node.now });
+                self.lead(node);
+            }
+            (_, result) => node.finish(origin, refusal(result.as_ref())),
+        }
+    }
+
+    /// A home answers an eventually consistent read only if it knows that everything in the answer is chosen.
+    pub(super) fn on_follower_read(
+        &mut self,
+        session: u64,
+        origin: Origin,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        let served = match (self.readable.filter(|_| session == self.session), result) {
+            (Some(chosen), Ok(TableOutcome { state, detail: Detail::Served { result, .. } }))
+                if shown_by(&result, &state) <= chosen =>
+            {
+                node.observe(self.partition, Event::ReadAsFollower);
+                Served::Done { result, chosen }
+            }
+            _ => Served::retry(self.leader(node)),
+        };
+        node.finish(origin, served);
+    }
+}

@@ -1,0 +1,315 @@
+//! [`Tables`] takes the driver's events, and passes each to the coordinator or to a partition's replica.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dynamo_item::{Error, Request};
+use dynamo_maintenance::{Maintenance, TableReport};
+use dynamo_request::{Class, Lost};
+use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
+use dynamo_storage::{
+    StoreError,
+    tables::{Detail, ReplicaState, TableOutcome},
+};
+
+use crate::{
+    Effect, Event, Fitness, Settings,
+    background::Scrubber,
+    coordinator::Coordinator,
+    homes::Homes,
+    message::{Answer, Health, Question, Served},
+    node::{Asked, Call, Node, Origin, Ticket, Waiter},
+    peers::SILENCE_US,
+    replica::Replica,
+};
+
+/// How often all replicas are visited, and how often requests that wait for a leader.
+const TICK_US: u64 = 50_000;
+const TICK_WAITING_US: u64 = 5_000;
+/// A call ends after this time, even if its peer answers others.
+const CALL_US: u64 = 10_000_000;
+
+/// The tables of one node. After each call, the driver carries out [`Tables::next_effect`] until there is none.
+///
+/// `now` is a monotonic clock in microseconds.
+pub struct Tables {
+    node: Node,
+    /// `None` while the cluster does not use tables.
+    config: Option<Arc<RingConfig>>,
+    replicas: BTreeMap<u16, Replica>,
+    coordinator: Coordinator,
+    scrubber: Scrubber,
+    visited_at: u64,
+}
+
+/// A node's part in the tables, in partitions.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// Those that it leads.
+    pub led: Vec<u16>,
+    /// Those that it leads, and that another home could take over. A node that stops waits until there are none.
+    pub transferable: usize,
+    /// Those of which it is a home, and has not caught up since its start or since it missed writes.
+    pub behind: usize,
+    /// Those of which it is a home, and knows no leader.
+    pub leaderless: usize,
+}
+
+impl Tables {
+    /// Tables with what the disk has. They do nothing before [`Tables::exchange`].
+    pub fn new(settings: Settings, on_disk: Vec<(u16, ReplicaState)>, now: u64) -> Tables {
+        let replicas =
+            on_disk.into_iter().map(|(partition, state)| (partition, Replica::new(partition, state))).collect();
+        let (config, coordinator, scrubber) = Default::default();
+        Tables { node: Node::new(settings, now), config, replicas, coordinator, scrubber, visited_at: now }
+    }
+
+    /// The next thing to do.
+    pub fn next_effect(&mut self) -> Option<Effect> {
+        let Tables { node, config, replicas, coordinator, .. } = self;
+        while node.effects.is_empty() {
+            if let Some((request, served)) = node.served.pop_front() {
+                coordinator.on_served(request, node.me(), served, node);
+            } else if !coordinator.resume(config.as_ref()?.ring(), replicas, node) {
+                replicas.get_mut(&node.copies.pop()?)?.compare_next_chunk(node);
+            }
+        }
+        node.effects.pop_front()
+    }
+
+    /// Takes the ring configuration and the verdict on the disk from maintenance, and tells it how far a ring change
+    /// is. Call this after each [`Maintenance::on_time`], and when maintenance has adopted a configuration.
+    pub fn exchange(&mut self, maintenance: &mut Maintenance, fitness: Fitness, now: u64) {
+        let config = maintenance.ring_config().clone();
+        if !config.has_tables() {
+            return;
+        }
+        self.set_time(now);
+        let node = &mut self.node;
+        node.verified =
+            maintenance.is_verified() && maintenance.superseded().is_none() && !maintenance.is_to_be_emptied();
+        let sealing = maintenance.is_sealing();
+        let changed = (node.fitness, node.sealing) != (fitness, sealing);
+        (node.fitness, node.sealing) = (fitness, sealing);
+        node.copies.pace(maintenance, node.now);
+        if self.adopt(&config) || changed {
+            self.visit_replicas();
+        }
+        if config.change().is_some() {
+            let mut report = TableReport::default();
+            self.replicas.values().for_each(|replica| replica.report(&mut report, &self.node));
+            maintenance.on_tables(report);
+        }
+    }
+
+    /// Returns whether the configuration is a new one.
+    fn adopt(&mut self, config: &Arc<RingConfig>) -> bool {
+        if self.config.replace(config.clone()).is_some_and(|before| Arc::ptr_eq(&before, config)) {
+            return false;
+        }
+        let (me, next_ring) = (self.node.me(), config.next_ring());
+        let mut neighbours = BTreeSet::new();
+        for partition in config.ring().partitions().iter() {
+            let homes = Homes::new(config, next_ring.as_ref(), partition);
+            if homes.keeps(me) {
+                neighbours.extend(homes.replicas().filter(|node| *node != me));
+                self.replicas.entry(partition.0).or_insert_with(|| Replica::new(partition.0, ReplicaState::default()));
+            }
+            if let Some(replica) = self.replicas.get_mut(&partition.0) {
+                replica.adopt(homes, &mut self.node);
+            }
+        }
+        self.node.peers.set_neighbours(neighbours, self.node.now);
+        true
+    }
+
+    /// A client's request. [`Effect::Reply`] returns `caller`.
+    pub fn begin(&mut self, caller: u64, request: Request, now: u64) {
+        self.set_time(now);
+        let exists = |config: &RingConfig| config.ring().partitions().contains(Partition(request.partition));
+        let error = match &self.config {
+            None => Error::NotReady,
+            Some(config) if !exists(config) || !request.is_valid() => Error::Invalid,
+            Some(_) if self.in_flight() >= self.node.settings.in_flight => Error::Overloaded,
+            Some(_) => return self.coordinator.begin(caller, request, &mut self.node),
+        };
+        self.node.effects.push_back(Effect::Reply { caller, result: Err(error) });
+    }
+
+    /// A peer's question. [`Effect::Answer`] returns `place`.
+    pub fn on_question(&mut self, from: NodeId, place: u64, question: Question, now: u64) {
+        self.set_time(now);
+        let node = &mut self.node;
+        node.peers.on_question(from, node.now);
+        let answer = match question {
+            Question::Ping => Answer::Pong { clock: node.clock(), health: node.health(node.me()) },
+            Question::Forward { request, at_least, before } => {
+                let in_time = before.is_some_and(|before| before.nonce == node.settings.nonce && node.now < before.us);
+                Answer::Served(match self.replicas.get_mut(&request.partition) {
+                    None => Served::retry(None),
+                    Some(_) if !request.is_valid() => Served::failed(Error::Invalid),
+                    Some(_) if request.is_write() && !in_time => {
+                        node.observe(request.partition, Event::RefusedLate);
+                        Served::Late(node.clock())
+                    }
+                    Some(replica) => return replica.serve(request, at_least, Origin::Peer(place), node),
+                })
+            }
+            Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {
+                Some(replica) if node.verified => return replica.on_ask(from, place, ask, node),
+                _ => Answer::Refused,
+            },
+        };
+        node.answer(place, answer);
+    }
+
+    /// The answer to an [`Effect::Ask`]. `None` if it can't be read.
+    pub fn on_answer(&mut self, call: u64, answer: Option<Answer>, now: u64) {
+        self.set_time(now);
+        let Some(call) = self.node.close_call(call) else { return };
+        if call.class == Class::Foreground {
+            self.node.peers.on_heard(call.to, self.node.now);
+        }
+        self.answered(&call, answer, true);
+    }
+
+    /// The question of an [`Effect::Ask`] was not sent, because the stream is closed or its queue is full.
+    pub fn on_unsent(&mut self, call: u64, now: u64) {
+        self.set_time(now);
+        let Some(call) = self.node.close_call(call) else { return };
+        if call.class == Class::Foreground {
+            self.node.peers.set_down(call.to);
+        }
+        self.answered(&call, None, false);
+    }
+
+    /// A stream to a peer has ended. No answer will come to what was sent on it.
+    pub fn on_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost, now: u64) {
+        self.set_time(now);
+        let was_up = class == Class::Foreground && !self.node.peers.is_down(peer);
+        if was_up {
+            self.node.peers.set_down(peer);
+        }
+        self.end_calls(|call| call.to == peer && call.class == class, lost != Lost::Ended);
+        if was_up {
+            self.visit_replicas();
+        }
+    }
+
+    fn end_calls(&mut self, which: impl Fn(&Call) -> bool, maybe_begun: bool) {
+        let ended: Vec<u64> = self.node.calls.iter().filter(|(_, call)| which(call)).map(|(id, _)| *id).collect();
+        for id in ended {
+            if let Some(call) = self.node.close_call(id) {
+                self.answered(&call, None, maybe_begun);
+            }
+        }
+    }
+
+    fn answered(&mut self, call: &Call, answer: Option<Answer>, maybe_begun: bool) {
+        let (node, replica) = (&mut self.node, self.replicas.get_mut(&call.partition));
+        match (call.asked, answer) {
+            (Asked::Ping, Some(Answer::Pong { clock, health })) => {
+                node.peers.on_clock(call.to, clock, node.now);
+                node.peers.on_ping_ended(call.to, health);
+            }
+            (Asked::Ping, _) => node.peers.on_ping_ended(call.to, Health::Absent),
+            (Asked::Forward { request }, Some(Answer::Served(served))) => {
+                if let (Some(replica), Served::Done { chosen, .. }) = (replica, &served) {
+                    replica.learn_chosen(*chosen);
+                }
+                self.coordinator.on_served(request, call.to, served, node);
+            }
+            (Asked::Forward { request }, _) => self.coordinator.on_lost(request, maybe_begun, node),
+            (asked, answer) => {
+                if let Some(replica) = replica {
+                    replica.on_answer(call.to, asked, answer, node);
+                }
+            }
+        }
+    }
+
+    /// The operating system has an [`Effect::Submit`]. The calls must come in the order of the operations.
+    pub fn on_applied(&mut self, ticket: u64, outcome: &TableOutcome, now: u64) {
+        self.set_time(now);
+        if let Some(Ticket { partition, waiter: Waiter::Write { ballot, unapplied }, .. }) =
+            self.node.tickets.get_mut(&ticket)
+            && let (Some(replica), Some(write)) = (self.replicas.get_mut(partition), unapplied.take())
+        {
+            replica.on_written(*ballot, write, outcome, &mut self.node);
+        }
+    }
+
+    /// An [`Effect::Submit`] or an [`Effect::Read`] is over.
+    pub fn on_stored(&mut self, number: u64, result: Result<TableOutcome, StoreError>, now: u64) {
+        self.set_time(now);
+        let Some(ticket) = self.node.close_ticket(number) else { return };
+        if let Waiter::Scrub = ticket.waiter {
+            let go_on = match &result {
+                Ok(TableOutcome { detail: Detail::Scrubbed { go_on, .. }, .. }) => go_on.clone(),
+                _ => None,
+            };
+            self.scrubber.on_page(go_on, self.node.now);
+        }
+        let Some(replica) = self.replicas.get_mut(&ticket.partition) else { return };
+        if let (Ok(outcome), Some(_)) = (&result, ticket.submitted) {
+            replica.on_durable(number, outcome.state);
+        }
+        replica.on_stored(ticket.waiter, result, &mut self.node);
+    }
+
+    /// Time has passed. Call this every [`Tables::tick_us`].
+    pub fn on_time(&mut self, now: u64) {
+        self.set_time(now);
+        let now = self.node.now;
+        self.coordinator.expire(&mut self.node);
+        if self.config.is_none() || now < self.visited_at + TICK_US - TICK_WAITING_US {
+            return;
+        }
+        if now - std::mem::replace(&mut self.visited_at, now) > SILENCE_US / 2 {
+            self.node.peers.forgive(now);
+        }
+        for peer in self.node.peers.silent(now) {
+            self.node.peers.set_down(peer);
+            self.end_calls(|call| call.to == peer, true);
+        }
+        let patience = CALL_US.max(self.node.settings.deadline_us);
+        self.end_calls(|call| now >= call.since + patience, true);
+        for peer in self.node.peers.due(now) {
+            self.node.call(peer, 0, Question::Ping, Asked::Ping);
+        }
+        self.node.watch_disk();
+        self.visit_replicas();
+        self.scrubber.on_time(&self.replicas, &mut self.node);
+        // One partition at a time, because a deletion holds up the writes behind it.
+        if let Some(replica) = self.replicas.values_mut().find(|replica| replica.is_surrendered(&self.node)) {
+            replica.forget_some(&mut self.node);
+        }
+    }
+
+    /// The time until the next [`Tables::on_time`].
+    pub fn tick_us(&self) -> u64 {
+        if self.coordinator.is_waiting() { TICK_WAITING_US } else { TICK_US }
+    }
+
+    /// The number of unfinished requests of clients.
+    pub fn in_flight(&self) -> usize {
+        self.coordinator.in_flight()
+    }
+
+    /// This node's part in the tables.
+    pub fn summary(&self) -> Summary {
+        let mut summary = Summary::default();
+        self.replicas.values().for_each(|replica| replica.summarize(&mut summary, &self.node));
+        summary
+    }
+
+    fn visit_replicas(&mut self) {
+        self.replicas.values_mut().for_each(|replica| replica.on_time(&mut self.node));
+    }
+
+    fn set_time(&mut self, now: u64) {
+        self.node.now = self.node.now.max(now);
+    }
+}

@@ -1,0 +1,220 @@
+//! Plans the operations on tables. An item, its index entries, its leaf, its table's count and the replica's stamp all
+//! change in one batch.
+
+use bytes::Bytes;
+use dynamo_item::{Ballot, Decision, Error, Evaluate, IndexKey, Item, Key, Mutation, Response, Stamp, TableId};
+use dynamo_version::SiblingSet;
+
+use super::Planner;
+use crate::{
+    Outcome, StoreError,
+    engine::Space,
+    key::{ENCODED_BYTES_MAX, tree_hash},
+    record::Record,
+    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, layout, state},
+};
+
+/// Items that one operation deletes. Other writes wait meanwhile.
+const DELETIONS_MAX: usize = 256;
+
+fn require(fits: bool) -> Result<(), Failure> {
+    if fits { Ok(()) } else { Err(Failure::OutOfOrder) }
+}
+
+fn promise(state: &mut ReplicaState, ballot: Ballot) -> Result<(), Failure> {
+    require(ballot >= state.promised)?;
+    state.leading &= ballot == state.promised;
+    state.promised = ballot;
+    Ok(())
+}
+
+/// Counts the next write. A replica that was complete stays so.
+fn advance(state: &mut ReplicaState) {
+    if state.complete == state.applied {
+        state.complete = state.applied.next();
+    }
+    state.applied = state.applied.next();
+}
+
+impl Planner<'_> {
+    pub(super) fn table_op(&mut self, partition: u16, op: TableOp) -> Result<Outcome, StoreError> {
+        let before = self.live.tables.state(partition);
+        let mut state = before;
+        let result = self.plan_table_op(partition, op, &mut state);
+        if result.is_ok() && state != before {
+            self.live.tables.lock(partition).state = state;
+            let (key, value) = state::state_entry(partition, &state);
+            self.overlay.insert((Space::Meta, key), value);
+        }
+        tables::outcome(self.live, partition, result).map(|outcome| Outcome::Table(Box::new(outcome)))
+    }
+
+    fn plan_table_op(&mut self, partition: u16, op: TableOp, state: &mut ReplicaState) -> Result<Detail, Failure> {
+        match op {
+            TableOp::Promise(ballot) => promise(state, ballot)?,
+            TableOp::Lead { ballot, incarnation } => {
+                require(state.promised == ballot && state.applied.ballot < ballot)?;
+                (state.complete, state.applied) = (ballot.at(0), ballot.at(0));
+                (state.incarnation, state.leading) = (Some(incarnation), true);
+            }
+            TableOp::Write { ballot, table, key, mutation, evaluate } => {
+                require(state.leading && state.promised == ballot)?;
+                self.live.tables.check_not_dropped(partition, table)?;
+                return self.mutate(partition, layout::slot(partition, table, &key), &mutation, evaluate, state);
+            }
+            TableOp::Purge { ballot, table } => {
+                require(state.leading && state.promised == ballot)?;
+                let (changes, left) = self.delete_some(partition, &layout::table_prefix(partition, table))?;
+                if !changes.is_empty() {
+                    advance(state);
+                }
+                return Ok(Detail::Served { result: Ok(Response::Purged { left }), changes });
+            }
+            TableOp::Follow(from) => {
+                promise(state, from.ballot)?;
+                require(from >= state.applied)?;
+                state.applied = from;
+            }
+            TableOp::Append { stamp, changes } => {
+                require(state.promised == stamp.ballot && stamp == state.applied.next())?;
+                self.take_changes(partition, &changes)?;
+                advance(state);
+            }
+            TableOp::Copy { ballot, changes } => {
+                require(state.promised == ballot && state.applied.ballot == ballot)?;
+                self.take_changes(partition, &changes)?;
+            }
+            TableOp::Complete { received, incarnation } => {
+                require(state.promised == received.ballot && state.applied == received)?;
+                (state.complete, state.incarnation) = (received, Some(incarnation));
+            }
+            TableOp::Forget => {
+                let (_, left) = self.delete_some(partition, &layout::partition_prefix(partition))?;
+                // Until the last item is gone, `applied` shows after a restart that there is something to delete.
+                let applied = if left { state.applied } else { Stamp::default() };
+                *state = ReplicaState { promised: state.promised, applied, ..ReplicaState::default() };
+                return Ok(Detail::Forgot { left });
+            }
+        }
+        Ok(Detail::Done)
+    }
+
+    fn mutate(
+        &mut self,
+        partition: u16,
+        slot: Bytes,
+        mutation: &Mutation,
+        evaluate: Evaluate,
+        state: &mut ReplicaState,
+    ) -> Result<Detail, Failure> {
+        let stored = self.raw(Space::Data, &slot)?;
+        let record = stored.clone().map(|stored| tables::checked(&slot, stored)).transpose()?;
+        let item = record.map(|record| Item::from_record(record.set)).transpose()?;
+        let evaluated = mutation.evaluate(item.as_ref(), evaluate);
+        let applied = evaluated.decision != Decision::Keep;
+        let (version, change) = match evaluated.decision {
+            Decision::Keep => (item.map(|item| item.version), None),
+            Decision::Delete => (None, item.map(|_| Change { slot, record: None })),
+            Decision::Put { index_keys, .. } if index_keys.iter().any(|key| key.order.len() > Key::BYTES_MAX) => {
+                return Err(Error::Invalid.into());
+            }
+            Decision::Put { value, index_keys } => {
+                let version = state.applied.next();
+                let record = Item { version, value, index_keys }.to_record();
+                let digest = SiblingSet::digest(&record);
+                (Some(version), Some(Change { slot, record: Some((record, digest)) }))
+            }
+        };
+        if let Some(change) = &change {
+            self.replace(partition, stored, change);
+            advance(state);
+        }
+        let result = Ok(Response::Written { applied, version, answer: evaluated.answer });
+        Ok(Detail::Served { result, changes: change.into_iter().collect() })
+    }
+
+    /// Applies changes from the leader, all or none.
+    fn take_changes(&mut self, partition: u16, changes: &[Change]) -> Result<(), Failure> {
+        let is_valid = |Change { slot, record }: &Change| {
+            slot.starts_with(&layout::partition_prefix(partition))
+                && slot.len() <= ENCODED_BYTES_MAX
+                && layout::sort_key_at(slot).is_some()
+                && record.as_ref().is_none_or(|(record, digest)| SiblingSet::digest(record) == *digest)
+        };
+        if !changes.iter().all(is_valid) || !changes.is_sorted_by(|one, next| one.slot < next.slot) {
+            return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
+        }
+        let stored: Result<Vec<_>, _> = changes.iter().map(|change| self.raw(Space::Data, &change.slot)).collect();
+        stored?.into_iter().zip(changes).for_each(|(stored, change)| self.replace(partition, stored, change));
+        Ok(())
+    }
+
+    /// Returns the deletions, and whether items with this prefix are left.
+    fn delete_some(&mut self, partition: u16, prefix: &[u8]) -> Result<(Vec<Change>, bool), Failure> {
+        let (found, end) = self.some_records(prefix, DELETIONS_MAX)?;
+        let delete = |(slot, stored)| {
+            let change = Change { slot, record: None };
+            self.replace(partition, Some(stored), &change);
+            change
+        };
+        Ok((found.into_iter().map(delete).collect(), !end))
+    }
+
+    /// Replaces what is stored for an item, even if that is damaged.
+    fn replace(&mut self, partition: u16, stored: Option<Bytes>, Change { slot, record }: &Change) {
+        let bytes_before = stored.as_ref().map(|stored| slot.len() + stored.len());
+        let old = stored.and_then(|stored| Record::decode_checked(slot, stored).ok());
+        let new = record.clone().map(|(set, digest)| Record { own_epoch: None, digest, set });
+        self.reindex(slot, old.as_ref(), new.as_ref());
+
+        // Both copy the slot, which may be a part of a large network buffer.
+        let (own_slot, value) = match new.as_ref().map(|record| record.encode_with_key(slot)) {
+            Some((slot, value)) => (slot, Some(value)),
+            None => (Bytes::copy_from_slice(slot), None),
+        };
+        let bytes = value.as_ref().map(|value| slot.len() + value.len());
+        let place = (Space::Data, own_slot);
+        self.overlay.remove(&place);
+        self.overlay.insert(place, value);
+
+        if let Some(table) = layout::table_of(slot).filter(|_| bytes != bytes_before) {
+            self.recount(partition, table, bytes_before, bytes);
+        }
+        let (tree, digest) =
+            (layout::stored_as(partition), |record: Option<Record>| record.map(|record| record.digest));
+        let head_was_damaged = bytes_before.is_some() && old.is_none();
+        self.leaves.entry_changed(&self.live.trees, tree, tree_hash(slot), digest(old), digest(new));
+        // A leaf with a wrong sum only causes needless comparisons, so the write does not fail because of it.
+        if head_was_damaged && let Err(error) = self.rebuild(tree) {
+            tracing::warn!(partition, %error, "the hash tree of the partition's items could not be rebuilt");
+        }
+    }
+
+    fn reindex(&mut self, slot: &[u8], old: Option<&Record>, new: Option<&Record>) {
+        let keys = |record: &Record| IndexKey::in_record(record.set.clone()).collect::<Vec<_>>();
+        let (mut old_keys, new_keys) = (old.map(keys).unwrap_or_default(), new.map(keys).unwrap_or_default());
+        // The keys in a damaged record might be those of other items.
+        if !old_keys.is_empty() && old.is_some_and(|old| SiblingSet::digest(&old.set) != old.digest) {
+            old_keys.clear();
+        }
+        for (these, others, present) in [(&old_keys, &new_keys, false), (&new_keys, &old_keys, true)] {
+            let changed = these.iter().filter(|key| !others.contains(key));
+            for (entry, sort_key) in changed.filter_map(|key| layout::index_entry(slot, key)) {
+                self.overlay.insert((Space::Indexes, entry), present.then_some(sort_key));
+            }
+        }
+    }
+
+    fn recount(&mut self, partition: u16, table: TableId, before: Option<usize>, after: Option<usize>) {
+        self.totals.record_changed(before.map(|bytes| (false, bytes)), after.map(|bytes| (false, bytes)));
+        let mut tables = self.live.tables.lock(partition);
+        let count = tables.counts.entry(table).or_default();
+        count.items = (count.items + u64::from(after.is_some())).saturating_sub(before.is_some().into());
+        count.bytes = (count.bytes + after.unwrap_or(0) as u64).saturating_sub(before.unwrap_or(0) as u64);
+        let (key, value) = state::count_entry(partition, table, *count);
+        if value.is_none() {
+            tables.counts.remove(&table);
+        }
+        self.overlay.insert((Space::Meta, key), value);
+    }
+}

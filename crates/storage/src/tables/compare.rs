@@ -1,0 +1,121 @@
+//! Finds the items in which a follower differs from its leader, and those that are damaged.
+//!
+//! All items of a partition key share a leaf of the hash tree. So the leaves that differ are compared in chunks of
+//! bounded size. An item that is equal costs 8 bytes on the network, but both sides read it.
+
+use std::{collections::BTreeSet, sync::atomic::Ordering};
+
+use bytes::Bytes;
+use dynamo_item::TableId;
+use dynamo_merkle::entry_sum;
+
+use super::{Change, Chunk, Detail, Difference, Failure, checked, layout};
+use crate::{
+    engine::{Page, Reading, Scan, Space},
+    key::tree_hash,
+    live::Live,
+    record::{Head, Record},
+};
+
+const CHUNK_ITEMS: usize = 2048;
+const CHUNK_BYTES: usize = 1 << 20;
+/// Items to read after a jump to another leaf. The number doubles while the items are wanted.
+const FIRST_PAGE: usize = 4;
+const PAGE_BYTES: usize = 256 << 10;
+
+pub(super) struct Reader<'a> {
+    pub engine: &'a dyn Reading,
+    pub live: &'a Live,
+    pub partition: u16,
+}
+
+/// Counts a damaged record, and returns its leaf.
+pub(super) fn found_damage(live: &Live, slot: &[u8]) -> u32 {
+    live.counters.corrupt.fetch_add(1, Ordering::Relaxed);
+    live.trees.shape().leaf_of(tree_hash(slot))
+}
+
+impl Reader<'_> {
+    pub fn leaves(&self) -> Detail {
+        let partition = layout::stored_as(self.partition);
+        self.live.trees.with(partition, |tree| Detail::Leaves { root: tree.root(), leaves: tree.leaves().collect() })
+    }
+
+    pub fn list(&self, leaves: &[u32], after: Option<Bytes>) -> Result<Detail, Failure> {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        let end = self.walk(leaves, after, None, |slot, stored| {
+            bytes += slot.len() + stored.len();
+            let sum = Record::decode(slot, stored).map_or(0, |record| entry_sum(tree_hash(slot), record.digest));
+            items.push((Bytes::copy_from_slice(slot), sum));
+            Ok(items.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
+        })?;
+        Ok(Detail::Listed { items, end })
+    }
+
+    pub fn compare(&self, chunk: &Chunk) -> Result<Difference, Failure> {
+        let mut unmatched: BTreeSet<u64> = chunk.sums.iter().copied().collect();
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let end = self.walk(&chunk.leaves, chunk.after.clone(), chunk.last.as_ref(), |slot, stored| {
+            // Only the head counts here. So a follower that has the record is not held up by damage to its body.
+            let head = Head::decode(slot, &stored).map_err(|_| Failure::Damaged(slot.clone()))?;
+            if !unmatched.remove(&entry_sum(tree_hash(slot), head.digest)) {
+                bytes += slot.len() + stored.len();
+                let Record { set, digest, .. } = checked(slot, stored)?;
+                changes.push(Change { slot: slot.clone(), record: Some((set, digest)) });
+            }
+            Ok(changes.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
+        })?;
+        let reached = if end { chunk.last.clone() } else { changes.last().map(|change| change.slot.clone()) };
+        Ok(Difference { changes, unmatched: unmatched.into_iter().collect(), reached })
+    }
+
+    pub fn scrub(&self, after: Option<&[u8]>) -> Result<Detail, Failure> {
+        let Page { entries, end } = self.page(after, CHUNK_ITEMS)?;
+        let go_on = entries.last().filter(|_| !end).map(|(slot, _)| Bytes::copy_from_slice(slot));
+        let damaged = entries.into_iter().filter(|(slot, stored)| checked(slot, stored.clone()).is_err());
+        Ok(Detail::Scrubbed { damaged: damaged.map(|(slot, _)| found_damage(self.live, &slot)).collect(), go_on })
+    }
+
+    fn page(&self, after: Option<&[u8]>, limit: usize) -> Result<Page, Failure> {
+        let prefix = &layout::partition_prefix(self.partition);
+        Ok(self.engine.scan(Scan { space: Space::Data, prefix, after, until: None, limit, bytes_max: PAGE_BYTES })?)
+    }
+
+    /// Visits the items of the leaves in key order, up to `last`, while `visit` returns true. Returns whether it
+    /// visited all.
+    fn walk(
+        &self,
+        leaves: &[u32],
+        mut after: Option<Bytes>,
+        last: Option<&Bytes>,
+        mut visit: impl FnMut(&Bytes, Bytes) -> Result<bool, Failure>,
+    ) -> Result<bool, Failure> {
+        let shape = self.live.trees.shape();
+        let find = |slot: &[u8]| leaves.binary_search(&shape.leaf_of(tree_hash(slot)));
+        let mut limit = FIRST_PAGE;
+        loop {
+            let page = self.page(after.as_deref(), limit)?;
+            for (slot, stored) in &page.entries {
+                if last.is_some_and(|last| slot > last) {
+                    return Ok(true);
+                }
+                if find(slot).is_ok() && !visit(slot, stored.clone())? {
+                    return Ok(false);
+                }
+            }
+            let Some((slot, _)) = page.entries.last().filter(|_| !page.end) else { return Ok(true) };
+            (after, limit) = match (find(slot), layout::table_of(slot)) {
+                (Err(next), Some(table)) => {
+                    let start = match leaves.get(next) {
+                        Some(leaf) => {
+                            layout::hash_start(self.partition, table, (leaf << (16 - shape.leaf_bits())) as u16)
+                        }
+                        None => layout::hash_start(self.partition, TableId(table.0.saturating_add(1)), 0),
+                    };
+                    (Some(start.max(slot.clone())), FIRST_PAGE)
+                }
+                _ => (Some(slot.clone()), (2 * limit).min(CHUNK_ITEMS)),
+            };
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The keys of items and of local indexes in the engine.
+//!
+//! ```text
+//! collection   partition + 32768 (u16) | 00 00 00 | table (u64) | hash (u16) | partition key, escaped | 00 01
+//! item         collection | sort key                  in Space::Data; the value is a record
+//! index entry  collection | index (u8) | order        in Space::Indexes; the value is the item's sort key
+//! ```
+//!
+//! A table is one range of each partition, and so are the items of a partition key. A leaf of the hash tree is one
+//! range of each table.
+//!
+//! Items share checksums, cache, counters and the code of the hash trees with the records of buckets. They have trees
+//! of their own, because they are stored under partition numbers that a ring with tables does not have. The zeroes tell
+//! an item's key from a bucket's, whose name is never empty.
+
+use bytes::Bytes;
+use dynamo_item::{IndexKey, Key, TableId};
+use dynamo_ring::{Partition, ring_config::TABLE_PARTITIONS_MAX};
+use xxhash_rust::xxh3::xxh3_64;
+
+const TABLE_AT: usize = 5;
+pub(crate) const HASH_AT: usize = TABLE_AT + 8;
+const KEY_AT: usize = HASH_AT + 2;
+
+/// The number under which a partition's items and their tree are stored.
+pub(crate) fn stored_as(partition: u16) -> Partition {
+    Partition(partition | TABLE_PARTITIONS_MAX as u16)
+}
+
+pub(crate) fn is_item(slot: &[u8]) -> bool {
+    matches!(slot, [0x80.., _, 0, 0, 0, ..])
+}
+
+pub(crate) fn partition_prefix(partition: u16) -> [u8; TABLE_AT] {
+    let [high, low] = stored_as(partition).0.to_be_bytes();
+    [high, low, 0, 0, 0]
+}
+
+pub(crate) fn table_prefix(partition: u16, table: TableId) -> [u8; HASH_AT] {
+    let mut prefix = [0; HASH_AT];
+    prefix[..TABLE_AT].copy_from_slice(&partition_prefix(partition));
+    prefix[TABLE_AT..].copy_from_slice(&table.0.to_be_bytes());
+    prefix
+}
+
+/// A key just before the table's items with this hash.
+pub(crate) fn hash_start(partition: u16, table: TableId, hash: u16) -> Bytes {
+    [&table_prefix(partition, table)[..], &hash.to_be_bytes()].concat().into()
+}
+
+/// The prefix of a partition key's items, followed by `rest`.
+pub(crate) fn in_collection(partition: u16, table: TableId, partition_key: &[u8], rest: &[u8]) -> Bytes {
+    let mut slot = Vec::with_capacity(KEY_AT + partition_key.len() + 2 + rest.len());
+    slot.extend_from_slice(&table_prefix(partition, table));
+    slot.extend_from_slice(&xxh3_64(partition_key).to_be_bytes()[..2]);
+    for part in partition_key.split_inclusive(|byte| *byte == 0) {
+        slot.extend_from_slice(part);
+        if part.last() == Some(&0) {
+            slot.push(0xFF);
+        }
+    }
+    slot.extend_from_slice(&[0, 1]);
+    slot.extend_from_slice(rest);
+    slot.into()
+}
+
+pub(crate) fn slot(partition: u16, table: TableId, key: &Key) -> Bytes {
+    in_collection(partition, table, &key.partition_key, &key.sort_key)
+}
+
+pub(crate) fn table_of(slot: &[u8]) -> Option<TableId> {
+    Some(TableId(u64::from_be_bytes(*slot.get(TABLE_AT..)?.first_chunk()?)))
+}
+
+/// Where the sort key begins. `None` if the bytes are no item's key.
+pub(crate) fn sort_key_at(slot: &[u8]) -> Option<usize> {
+    slot.get(KEY_AT..)?.windows(2).position(|pair| pair == [0, 1]).map(|length| KEY_AT + length + 2)
+}
+
+pub(crate) fn key_of(slot: &Bytes) -> Option<Key> {
+    let sort_key_at = sort_key_at(slot)?;
+    let mut partition_key = slot.slice(KEY_AT..sort_key_at - 2);
+    if partition_key.contains(&0) {
+        let mut before = 1;
+        partition_key =
+            partition_key.iter().copied().filter(|byte| std::mem::replace(&mut before, *byte) != 0).collect();
+    }
+    Some(Key { partition_key, sort_key: slot.slice(sort_key_at..) })
+}
+
+/// The key and the value of an item's entry in an index.
+pub(crate) fn index_entry(slot: &[u8], key: &IndexKey) -> Option<(Bytes, Bytes)> {
+    let (collection, sort_key) = slot.split_at(sort_key_at(slot)?);
+    Some(([collection, &[key.index], &key.order].concat().into(), Bytes::copy_from_slice(sort_key)))
+}

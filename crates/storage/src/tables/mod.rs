@@ -1,0 +1,307 @@
+//! The items of tables on this node's disk: the operations and questions of the replication protocol (`dynamo_table`).
+//!
+//! The store applies a partition's writes strictly in the order of their stamps, and refuses an operation that does not
+//! fit its [`ReplicaState`]. The protocol can't check that alone, because an earlier operation in the queue may fail.
+//! Every operation is done only when it is durable, whatever the store's durability is.
+//!
+//! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
+//! The operations are planned in `plan::tables`.
+
+mod compare;
+pub(crate) mod layout;
+mod query;
+pub(crate) mod state;
+
+use bytes::Bytes;
+use dynamo_item::{Action, Ballot, Error, Evaluate, Key, Mutation, Request, Response, Stamp, TableId, struct_codec};
+pub use state::ReplicaState;
+
+use crate::{
+    StoreError,
+    engine::{EngineError, Reading, Space},
+    live::Live,
+    record::Record,
+};
+
+/// A change of one partition's tables.
+#[derive(Clone, Debug)]
+pub enum TableOp {
+    /// Refuses lower ballots from now on.
+    Promise(Ballot),
+    /// Begins to lead under the promised ballot, with the items that are here. This makes the disk a voter.
+    Lead {
+        /// The ballot.
+        ballot: Ballot,
+        /// The disk's incarnation.
+        incarnation: u64,
+    },
+    /// As the leader, evaluates a mutation, and gives its result the next stamp.
+    Write {
+        /// The ballot under which this node leads.
+        ballot: Ballot,
+        /// The table.
+        table: TableId,
+        /// The item.
+        key: Key,
+        /// The change.
+        mutation: Mutation,
+        /// Runs programs.
+        evaluate: Evaluate,
+    },
+    /// As the leader, deletes some items of a table under the next stamp.
+    Purge {
+        /// The ballot under which this node leads.
+        ballot: Ballot,
+        /// The table.
+        table: TableId,
+    },
+    /// Promises the stamp's ballot, and takes the leader's writes behind the stamp from now on.
+    Follow(Stamp),
+    /// Applies the leader's next write.
+    Append {
+        /// Its stamp.
+        stamp: Stamp,
+        /// What it changed.
+        changes: Vec<Change>,
+    },
+    /// Takes records in which this node differs from the leader.
+    Copy {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The leader's records.
+        changes: Vec<Change>,
+    },
+    /// Notes that this node has all of the leader's items. This makes the disk a voter.
+    Complete {
+        /// The last write that was given to the store. The operation fails if that write did.
+        received: Stamp,
+        /// The disk's incarnation.
+        incarnation: u64,
+    },
+    /// Gives up the vote, and deletes some items. The promise stays.
+    Forget,
+}
+
+/// The new state of an item.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The item's key in the engine.
+    pub slot: Bytes,
+    /// Its record with the record's digest. `None` deletes it.
+    pub record: Option<(Bytes, u64)>,
+}
+
+/// A question about one partition's tables.
+#[derive(Clone, Debug)]
+pub enum TableRead {
+    /// A client's read: [`Detail::Served`].
+    Serve(Request),
+    /// The hash tree: [`Detail::Leaves`].
+    Leaves,
+    /// The first items in some leaves: [`Detail::Listed`].
+    List {
+        /// The leaves, in ascending order.
+        leaves: Vec<u32>,
+        /// Begins behind this slot.
+        after: Option<Bytes>,
+    },
+    /// How a follower's items differ from those here: [`Detail::Difference`].
+    Compare(Chunk),
+    /// Checks the items behind this slot for damage: [`Detail::Scrubbed`].
+    Scrub(Option<Bytes>),
+}
+
+/// All items that a follower has in some leaves, within a range of slots.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chunk {
+    /// The leaves, in ascending order.
+    pub leaves: Vec<u32>,
+    /// The range begins behind this slot.
+    pub after: Option<Bytes>,
+    /// The range's last slot. `None` is the partition's end.
+    pub last: Option<Bytes>,
+    /// For each item, a hash of its key and record.
+    pub sums: Vec<u64>,
+}
+
+/// What a follower has to change in a [`Chunk`], or in its first part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The leader's records that the follower lacks.
+    pub changes: Vec<Change>,
+    /// The follower's sums that the leader did not find.
+    pub unmatched: Vec<u64>,
+    /// The last slot that was compared. `None` is the partition's end.
+    pub reached: Option<Bytes>,
+}
+
+struct_codec!(Change { slot, record });
+struct_codec!(Chunk { leaves, after, last, sums });
+struct_codec!(Difference { changes, unmatched, reached });
+
+/// The result of a [`TableOp`] or a [`TableRead`].
+#[derive(Clone, Debug)]
+pub struct TableOutcome {
+    /// The state after an operation. After a read, a state that is at least as new as everything that was read.
+    pub state: ReplicaState,
+    /// What else there is to say.
+    pub detail: Detail,
+}
+
+/// The part of a [`TableOutcome`] that depends on what was asked.
+#[derive(Clone, Debug)]
+pub enum Detail {
+    /// The operation is done.
+    Done,
+    /// The operation does not fit the partition's state. Nothing was changed.
+    OutOfOrder,
+    /// A record in this leaf is damaged. Nothing was changed.
+    Damaged(u32),
+    /// A client's request was served.
+    Served {
+        /// Its result.
+        result: Result<Response, Error>,
+        /// What a write has changed. If there is nothing, it took no stamp.
+        changes: Vec<Change>,
+    },
+    /// The hash tree.
+    Leaves {
+        /// Its root.
+        root: u64,
+        /// The leaves that are not empty, with their sums.
+        leaves: Vec<(u32, u64)>,
+    },
+    /// Items of some leaves.
+    Listed {
+        /// Their slots and sums, in order. A damaged record has the sum 0.
+        items: Vec<(Bytes, u64)>,
+        /// Whether the leaves have no more items.
+        end: bool,
+    },
+    /// The result of a comparison.
+    Difference(Difference),
+    /// Items were checked.
+    Scrubbed {
+        /// The leaves of the damaged ones.
+        damaged: Vec<u32>,
+        /// The last slot, if there are more.
+        go_on: Option<Bytes>,
+    },
+    /// Items were deleted.
+    Forgot {
+        /// Whether there are more.
+        left: bool,
+    },
+}
+
+impl Change {
+    /// The bytes of its key and record.
+    pub fn bytes(&self) -> usize {
+        self.slot.len() + self.record.as_ref().map_or(0, |(record, _)| record.len())
+    }
+}
+
+impl TableOp {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            TableOp::Write { key, mutation, .. } => key.partition_key.len() + key.sort_key.len() + mutation.bytes(),
+            TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } => changes.iter().map(Change::bytes).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Whether a full disk refuses the operation. Elections go on there, so that reads do.
+    pub fn takes_space(&self) -> bool {
+        match self {
+            TableOp::Write { .. } => true,
+            TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } => {
+                changes.iter().any(|change| change.record.is_some())
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Why an operation or a read ends early.
+pub(crate) enum Failure {
+    Store(StoreError),
+    OutOfOrder,
+    Damaged(Bytes),
+    Refused(Error),
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Failure {
+        Failure::Store(error)
+    }
+}
+
+impl From<EngineError> for Failure {
+    fn from(error: EngineError) -> Failure {
+        Failure::Store(StoreError::running(&error))
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Refused(error)
+    }
+}
+
+pub(crate) fn checked(slot: &Bytes, stored: Bytes) -> Result<Record, Failure> {
+    Record::decode(slot, stored).map_err(|_| Failure::Damaged(slot.clone()))
+}
+
+/// Adds the partition's present state to a result.
+pub(crate) fn outcome(
+    live: &Live,
+    partition: u16,
+    result: Result<Detail, Failure>,
+) -> Result<TableOutcome, StoreError> {
+    let detail = match result {
+        Ok(detail) => detail,
+        Err(Failure::Store(error)) => return Err(error),
+        Err(Failure::OutOfOrder) => Detail::OutOfOrder,
+        Err(Failure::Damaged(slot)) => Detail::Damaged(compare::found_damage(live, &slot)),
+        Err(Failure::Refused(error)) => Detail::Served { result: Err(error), changes: Vec::new() },
+    };
+    Ok(TableOutcome { state: live.tables.state(partition), detail })
+}
+
+pub(crate) fn answer(
+    engine: &dyn Reading,
+    live: &Live,
+    partition: u16,
+    read: &TableRead,
+) -> Result<TableOutcome, StoreError> {
+    let reader = compare::Reader { engine, live, partition };
+    let result = match read {
+        TableRead::Serve(request) => served(live, request, query::serve(engine, live, request)),
+        TableRead::Leaves => Ok(reader.leaves()),
+        TableRead::List { leaves, after } => reader.list(leaves, after.clone()),
+        TableRead::Compare(chunk) => reader.compare(chunk).map(Detail::Difference),
+        TableRead::Scrub(after) => reader.scrub(after.as_deref()),
+    };
+    outcome(live, partition, result)
+}
+
+/// Answers without waiting, if the answer is in memory.
+pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<Result<TableOutcome, StoreError>> {
+    let TableRead::Serve(request) = read else { return None };
+    let response = match &request.action {
+        Action::Get(key) => {
+            let slot = layout::slot(partition, request.table, key);
+            let record = Record::decode_checked(&slot, live.engine.at_hand(Space::Data, &slot)?).ok()?;
+            Ok(Response::Item(Some(dynamo_item::Item::from_record(record.set).ok()?)))
+        }
+        Action::Count | Action::CountAll => query::serve(&*live.engine, live, request),
+        _ => return None,
+    };
+    Some(outcome(live, partition, served(live, request, response)))
+}
+
+/// The drop marker is checked after the read, because a purge may have begun meanwhile.
+fn served(live: &Live, request: &Request, response: Result<Response, Failure>) -> Result<Detail, Failure> {
+    live.tables.check_not_dropped(request.partition, request.table)?;
+    Ok(Detail::Served { result: Ok(response?), changes: Vec::new() })
+}

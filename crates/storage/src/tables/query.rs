@@ -1,0 +1,117 @@
+//! Reads items for clients: one item, a range of a partition key or of a local index, or a page of a table.
+
+use bytes::Bytes;
+use dynamo_item::{Action, Error, Item, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response};
+
+use super::{Failure, checked, layout};
+use crate::{
+    engine::{Page, Reading, Scan, Space},
+    live::Live,
+};
+
+/// Entries of an index to read at a time.
+const INDEX_PAGE: usize = 128;
+
+pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
+    let Request { partition, table, .. } = *request;
+    match &request.action {
+        Action::Get(key) => get(engine, &layout::slot(partition, table, key)).map(Response::Item),
+        Action::Query(query) => {
+            let collection = layout::in_collection(partition, table, &query.partition_key, &[]);
+            match query.index {
+                // From a snapshot, so that an item whose index key changes meanwhile is found exactly once.
+                Some(index) => by_index(&*live.engine.snapshot()?, &collection, index, query),
+                None => {
+                    let (limit, bytes_max) = bounds(query.size);
+                    items_of(Range::new(Space::Data, collection, query).next(engine, limit, bytes_max)?)
+                }
+            }
+        }
+        Action::Scan { after, size } => {
+            let prefix = &layout::table_prefix(partition, table);
+            let after = after.as_ref().map(|key| layout::slot(partition, table, key));
+            let (after, (limit, bytes_max)) = (after.as_deref(), bounds(*size));
+            items_of(engine.scan(Scan { space: Space::Data, prefix, after, until: None, limit, bytes_max })?)
+        }
+        Action::Count => {
+            let count = live.tables.lock(partition).counts.get(&table).copied();
+            Ok(Response::Counts(count.map(|count| (table, count)).into_iter().collect()))
+        }
+        Action::CountAll => Ok(Response::Counts(live.tables.lock(partition).counts.clone().into_iter().collect())),
+        Action::Write { .. } | Action::Purge => Err(Error::Invalid.into()),
+    }
+}
+
+fn bounds(size: PageSize) -> (usize, usize) {
+    (size.items.max(1) as usize, size.bytes.clamp(1, PAGE_BYTES_MAX) as usize)
+}
+
+fn get(engine: &dyn Reading, slot: &Bytes) -> Result<Option<Item>, Failure> {
+    engine.get(Space::Data, slot)?.map(|stored| item_of(slot, stored)).transpose()
+}
+
+fn item_of(slot: &Bytes, stored: Bytes) -> Result<Item, Failure> {
+    Ok(Item::from_record(checked(slot, stored)?.set)?)
+}
+
+fn items_of(page: Page) -> Result<Response, Failure> {
+    let mut items = Vec::with_capacity(page.entries.len());
+    for (slot, stored) in page.entries {
+        let item = item_of(&slot, stored)?;
+        items.push((layout::key_of(&slot).ok_or(Failure::Damaged(slot))?, item));
+    }
+    Ok(Response::Page { items, end: page.end })
+}
+
+fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> Result<Response, Failure> {
+    let (limit, bytes_max) = bounds(query.size);
+    let mut range = Range::new(Space::Indexes, [collection, &[index]].concat().into(), query);
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    loop {
+        let page = range.next(view, INDEX_PAGE.min(limit + 1), usize::MAX)?;
+        for (entry, sort_key) in page.entries {
+            if items.len() >= limit || bytes >= bytes_max {
+                return Ok(Response::Page { items, end: false });
+            }
+            let (slot, order) = (Bytes::from([collection, &sort_key].concat()), &entry[collection.len() + 1..]);
+            // The entries of a damaged record stay behind when it is replaced.
+            let listed = |item: &Item| item.index_keys.iter().any(|key| key.index == index && key.order == order);
+            if let Some(item) = get(view, &slot)?.filter(listed) {
+                bytes += slot.len() + item.value.len();
+                items.push((Key { partition_key: query.partition_key.clone(), sort_key }, item));
+            }
+        }
+        if page.end {
+            return Ok(Response::Page { items, end: true });
+        }
+    }
+}
+
+/// What is left of a query's range of keys.
+struct Range {
+    space: Space,
+    prefix: Bytes,
+    from: Bytes,
+    until: Option<Bytes>,
+    backward: bool,
+}
+
+impl Range {
+    fn new(space: Space, prefix: Bytes, query: &Query) -> Range {
+        let key = |bound: &Bytes| Bytes::from([&prefix[..], bound].concat());
+        let (from, until) = (key(&query.from), query.until.as_ref().map(key));
+        Range { space, prefix, from, until, backward: query.backward }
+    }
+
+    fn next(&mut self, engine: &dyn Reading, limit: usize, bytes_max: usize) -> Result<Page, Failure> {
+        let (space, until) = (self.space, self.until.as_deref());
+        let scan = Scan { space, prefix: &self.prefix, after: None, until, limit, bytes_max };
+        let page = engine.range(scan, &self.from, self.backward)?;
+        match page.entries.last().filter(|_| !page.end) {
+            Some((last, _)) if self.backward => self.until = Some(last.clone()),
+            Some((last, _)) => self.from = [last, &[0][..]].concat().into(),
+            None => {}
+        }
+        Ok(page)
+    }
+}

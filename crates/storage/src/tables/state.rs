@@ -1,0 +1,122 @@
+//! The book-keeping of each partition's tables: how far this replica is, and the size of each table.
+//!
+//! The planner changes it in memory *before* its batch is committed. So a reader that looks at it after reading items
+//! learns a stamp that covers them all. If the commit fails, the engine is reopened, and the state is loaded again.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_item::{Ballot, Count, Error, Stamp, TableId, codec::Codec};
+use dynamo_ring::Partition;
+use parking_lot::{Mutex, MutexGuard};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::{
+    engine::{EngineError, Reading, Scan, Space},
+    per_partition::PerPartition,
+};
+
+/// Followed by the partition for its state, and also by a table for that table's count.
+const PREFIX: &[u8] = b"tables/";
+
+/// What a disk has of one partition's tables.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaState {
+    /// The highest ballot that the replica has promised.
+    pub promised: Ballot,
+    /// Each item is at least as new here as it was at the leader after this write.
+    pub complete: Stamp,
+    /// The last write that was applied. It is ahead of `complete` while the replica catches up.
+    pub applied: Stamp,
+    /// The incarnation of the disk when it last became complete. A disk with another incarnation may have forgotten
+    /// promises and writes.
+    pub incarnation: Option<u64>,
+    /// Whether this node leads under `promised`. It is not stored: a reopened engine may have lost writes that
+    /// followers have, and their stamps must not be used again.
+    pub leading: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct PartitionTables {
+    pub state: ReplicaState,
+    /// Only tables with items.
+    pub counts: BTreeMap<TableId, Count>,
+}
+
+pub(crate) struct TableStates(PerPartition<Mutex<PartitionTables>>);
+
+impl TableStates {
+    pub fn new() -> TableStates {
+        TableStates(PerPartition::new())
+    }
+
+    /// Never hold the lock during I/O.
+    pub fn lock(&self, partition: u16) -> MutexGuard<'_, PartitionTables> {
+        self.0.get_or(Partition(partition), Mutex::default).lock()
+    }
+
+    pub fn state(&self, partition: u16) -> ReplicaState {
+        self.lock(partition).state
+    }
+
+    /// The partitions that have any state.
+    pub fn all(&self) -> Vec<(u16, ReplicaState)> {
+        let states = self.0.iter().map(|(partition, tables)| (partition.0, tables.lock().state));
+        states.filter(|(_, state)| *state != ReplicaState::default()).collect()
+    }
+
+    pub fn check_not_dropped(&self, partition: u16, table: TableId) -> Result<(), Error> {
+        let dropped = table.marks().is_none() && self.lock(partition).counts.contains_key(&table.drop_marker());
+        if dropped { Err(Error::Dropped) } else { Ok(()) }
+    }
+
+    pub fn stop_leading(&self) {
+        self.0.iter().for_each(|(_, tables)| tables.lock().state.leading = false);
+    }
+
+    /// Replaces everything by what the engine has.
+    pub fn load(&self, engine: &dyn Reading) -> Result<(), EngineError> {
+        let (limit, bytes_max) = (usize::MAX, usize::MAX);
+        let all = Scan { space: Space::Meta, prefix: PREFIX, after: None, until: None, limit, bytes_max };
+        let mut found: BTreeMap<u16, PartitionTables> =
+            self.0.iter().map(|(partition, _)| (partition.0, PartitionTables::default())).collect();
+        for (key, value) in engine.scan(all)?.entries {
+            read_entry(key.slice(PREFIX.len()..), value, &mut found)
+                .ok_or_else(|| EngineError::Damaged("the stored state of the tables is damaged".into()))?;
+        }
+        found.into_iter().for_each(|(partition, tables)| *self.lock(partition) = tables);
+        Ok(())
+    }
+}
+
+fn read_entry(mut key: Bytes, mut value: Bytes, found: &mut BTreeMap<u16, PartitionTables>) -> Option<()> {
+    let tables = found.entry(u16::take(&mut key)?).or_default();
+    let check = value.split_off(value.len().checked_sub(8)?);
+    if u64::decode(check)? != xxh3_64(&value) {
+        return None;
+    }
+    if key.is_empty() {
+        let ((promised, incarnation), (complete, applied)) = Codec::decode(value)?;
+        tables.state = ReplicaState { promised, complete, applied, incarnation, leading: false };
+    } else {
+        tables.counts.insert(TableId::decode(key)?, Count::decode(value)?);
+    }
+    Some(())
+}
+
+pub(crate) fn state_entry(partition: u16, state: &ReplicaState) -> (Bytes, Option<Bytes>) {
+    let value = with_check(&((state.promised, state.incarnation), (state.complete, state.applied)));
+    ([PREFIX, &partition.to_be_bytes()].concat().into(), Some(value))
+}
+
+pub(crate) fn count_entry(partition: u16, table: TableId, count: Count) -> (Bytes, Option<Bytes>) {
+    let key = [PREFIX, &partition.to_be_bytes(), &table.0.to_be_bytes()].concat();
+    (key.into(), (count.items > 0).then(|| with_check(&count)))
+}
+
+fn with_check(value: &impl Codec) -> Bytes {
+    let mut out = Vec::with_capacity(81);
+    value.put(&mut out);
+    xxh3_64(&out).put(&mut out);
+    out.into()
+}

@@ -81,15 +81,13 @@ impl RecordKey {
             return Err(KeyError::TooLong(length));
         }
         let mut encoded = Vec::with_capacity(length);
-        encoded.extend_from_slice(&partition.0.to_be_bytes());
-        encoded.extend_from_slice(&[0; 2]);
-        encoded.push(bucket.len() as u8);
+        let [high, low] = partition.0.to_be_bytes();
+        encoded.extend_from_slice(&[high, low, 0, 0, bucket.len() as u8]);
         encoded.extend_from_slice(bucket);
-        for part in key.split_inclusive(|byte| *byte == 0) {
-            encoded.extend_from_slice(part);
-            if part.last() == Some(&0) {
-                encoded.push(0xFF);
-            }
+        if zeroes == 0 {
+            encoded.extend_from_slice(key)
+        } else {
+            escape(key, &mut encoded)
         }
         let hash = placing_hash(&encoded[HEAD_BYTES..]);
         encoded[2..HEAD_BYTES].copy_from_slice(&hash);
@@ -152,6 +150,16 @@ impl fmt::Debug for RecordKey {
         let parts = self.parts();
         write!(f, "{}/{:?}/{:?}", parts.partition.0, parts.bucket, parts.key)?;
         if parts.sort.is_empty() { Ok(()) } else { write!(f, "/{:?}", parts.sort) }
+    }
+}
+
+/// Appends a partition key, with `FF` behind each zero byte.
+pub(crate) fn escape(key: &[u8], out: &mut Vec<u8>) {
+    for part in key.split_inclusive(|byte| *byte == 0) {
+        out.extend_from_slice(part);
+        if part.last() == Some(&0) {
+            out.push(0xFF);
+        }
     }
 }
 

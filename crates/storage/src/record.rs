@@ -10,7 +10,7 @@
 
 use bytes::Bytes;
 use dynamo_version::SiblingSet;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// The record format that this program writes.
 pub const RECORD_FORMAT: u8 = 1;
@@ -55,11 +55,12 @@ impl Record {
     pub fn encode_with_key(&self, key: &[u8]) -> (Bytes, Bytes) {
         let mut bytes = Vec::with_capacity(key.len() + HEAD_BYTES + self.set.len());
         bytes.extend_from_slice(key);
-        bytes.push(RECORD_FORMAT);
-        bytes.extend_from_slice(&self.own_epoch.unwrap_or(0).to_le_bytes());
-        bytes.extend_from_slice(&self.digest.to_le_bytes());
-        let check = head_check(&bytes[key.len()..], key);
-        bytes.extend_from_slice(&check.to_le_bytes());
+        let mut head = [RECORD_FORMAT; HEAD_BYTES];
+        head[1..9].copy_from_slice(&self.own_epoch.unwrap_or(0).to_le_bytes());
+        head[9..17].copy_from_slice(&self.digest.to_le_bytes());
+        let check = head_check(&head[..17], key);
+        head[17..].copy_from_slice(&check.to_le_bytes());
+        bytes.extend_from_slice(&head);
         bytes.extend_from_slice(&self.set);
         let mut key_first = Bytes::from(bytes);
         let record = key_first.split_off(key.len());
@@ -113,6 +114,12 @@ impl Head {
 }
 
 fn head_check(head: &[u8], key: &[u8]) -> u32 {
+    // Most keys are short, and a hasher has 576 bytes to set up.
+    if let Some(both) = [0; 128].get_mut(..head.len() + key.len()) {
+        both[..head.len()].copy_from_slice(head);
+        both[head.len()..].copy_from_slice(key);
+        return xxh3_64(both) as u32;
+    }
     let mut hash = Xxh3::new();
     hash.update(head);
     hash.update(key);

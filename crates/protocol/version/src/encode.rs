@@ -115,9 +115,10 @@ impl SiblingSet {
             0 => return Err(DecodeError::NotCanonical("format 0")),
             found => return Err(DecodeError::NewerFormat { found }),
         }
-        let causality = Causality::decode_from(&mut input)?;
+        // Filled in place, because a set is some hundred bytes to move.
+        let mut set = SiblingSet::new();
+        set.causality.fill_from(&mut input)?;
         let count = input.count(SIBLING_BYTES_MIN)?;
-        let mut set = SiblingSet { causality, siblings: smallvec::SmallVec::with_capacity(count) };
         for _ in 0..count {
             let sibling = set.get_sibling(&mut input, &encoded)?;
             if set.siblings.last().is_some_and(|last| last.dot >= sibling.dot) {
@@ -142,6 +143,7 @@ impl SiblingSet {
         xxh3_64(encoded).max(1)
     }
 
+    #[inline]
     fn get_sibling(&self, input: &mut Input<'_>, encoded: &Bytes) -> Result<Sibling, DecodeError> {
         let dot = self.causality.get_dot(input)?;
         if !self.causality.covers(&dot) {
@@ -194,24 +196,30 @@ impl Causality {
 
     pub(crate) fn decode_from(input: &mut Input<'_>) -> Result<Self, DecodeError> {
         let mut causality = Causality::default();
+        causality.fill_from(input)?;
+        Ok(causality)
+    }
+
+    /// Decodes into an empty history.
+    fn fill_from(&mut self, input: &mut Input<'_>) -> Result<(), DecodeError> {
         for _ in 0..input.count(ENTRY_BYTES_MIN)? {
             let actor = input.actor()?;
-            causality.vector.push((actor, input.counter()?));
+            self.vector.push((actor, input.counter()?));
         }
         // The vector is looked up by index and by binary search below, so its order is checked first.
-        if !causality.is_normal() {
+        if !self.is_normal() {
             return Err(DecodeError::NotCanonical("a version vector out of order"));
         }
         let detached = input.count(DOT_BYTES_MIN)?;
         if detached == 0 {
-            return Ok(causality);
+            return Ok(());
         }
         let mut cloud = smallvec::SmallVec::new();
         for _ in 0..detached {
-            cloud.push(causality.get_dot(input)?);
+            cloud.push(self.get_dot(input)?);
         }
-        causality.cloud = cloud;
-        if causality.is_normal() { Ok(causality) } else { Err(DecodeError::NotCanonical("detached dots out of order")) }
+        self.cloud = cloud;
+        if self.is_normal() { Ok(()) } else { Err(DecodeError::NotCanonical("detached dots out of order")) }
     }
 
     /// Writes the actor's index in the vector plus one, or `0` and the actor. Then writes the counter.
@@ -226,6 +234,7 @@ impl Causality {
         put_varint(out, dot.counter);
     }
 
+    #[inline]
     fn get_dot(&self, input: &mut Input<'_>) -> Result<Dot, DecodeError> {
         let actor = match input.varint()? {
             0 => {
@@ -289,11 +298,13 @@ impl<'a> Input<'a> {
         Ok(*taken)
     }
 
+    #[inline]
     fn actor(&mut self) -> Result<Actor, DecodeError> {
         let node = u128::from_be_bytes(self.array()?);
         Ok(Actor { node, incarnation: self.varint()?, key_epoch: self.varint()? })
     }
 
+    #[inline]
     fn counter(&mut self) -> Result<u64, DecodeError> {
         match self.varint()? {
             0 => Err(DecodeError::NotCanonical("a counter of 0")),
@@ -303,6 +314,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads how many items follow. Each has at least `item_bytes_min` bytes, so a false count allocates nothing.
+    #[inline]
     fn count(&mut self, item_bytes_min: usize) -> Result<usize, DecodeError> {
         let count = self.varint()?;
         if count > (self.0.len() / item_bytes_min) as u64 {
@@ -311,6 +323,7 @@ impl<'a> Input<'a> {
         Ok(count as usize)
     }
 
+    #[inline]
     fn varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0;
         for shift in (0..u64::BITS).step_by(7) {

@@ -75,6 +75,11 @@ impl Batch {
         Batch::default()
     }
 
+    /// An empty batch with room for so many changes.
+    pub fn with_capacity(changes: usize) -> Batch {
+        Batch { changes: Vec::with_capacity(changes), bytes: 0 }
+    }
+
     /// Sets `key` to `value`.
     pub fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
         self.bytes += key.len() + value.len();

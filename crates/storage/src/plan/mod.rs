@@ -114,7 +114,8 @@ impl<'a> Planner<'a> {
 
     /// Ends the batch. `before` are the totals at its beginning, and `notes` those of earlier batches.
     pub fn finish(mut self, before: &Totals, notes: &Notes) -> Planned {
-        let (mut batch, mut hinted) = (Batch::new(), BTreeSet::new());
+        // With room for the note of the leaves, and for the totals.
+        let (mut batch, mut hinted) = (Batch::with_capacity(self.overlay.len() + 2), BTreeSet::new());
         for ((space, key), value) in self.overlay {
             match value {
                 Some(value) => {

@@ -53,12 +53,7 @@ pub(crate) fn in_collection(partition: u16, table: TableId, partition_key: &[u8]
     let mut slot = Vec::with_capacity(KEY_AT + partition_key.len() + 2 + rest.len());
     slot.extend_from_slice(&table_prefix(partition, table));
     slot.extend_from_slice(&xxh3_64(partition_key).to_be_bytes()[..2]);
-    for part in partition_key.split_inclusive(|byte| *byte == 0) {
-        slot.extend_from_slice(part);
-        if part.last() == Some(&0) {
-            slot.push(0xFF);
-        }
-    }
+    crate::key::escape(partition_key, &mut slot);
     slot.extend_from_slice(&[0, 1]);
     slot.extend_from_slice(rest);
     slot.into()

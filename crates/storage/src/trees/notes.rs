@@ -143,12 +143,11 @@ fn note_key(place: u16) -> Bytes {
 /// `check u32 | number u64 | (partition u16 | leaf u32 | sum u64)*`, big-endian.
 fn encode_note(number: u64, leaves: &PlannedLeaves) -> Bytes {
     let mut bytes = Vec::with_capacity(CHECK_BYTES + 8 + 14 * leaves.changed().count());
-    bytes.resize(CHECK_BYTES, 0);
-    bytes.extend(number.to_be_bytes());
+    bytes.extend_from_slice(&[0; CHECK_BYTES]);
+    bytes.extend_from_slice(&number.to_be_bytes());
     for change in leaves.changed() {
-        bytes.extend(change.partition.0.to_be_bytes());
-        bytes.extend(change.leaf.to_be_bytes());
-        bytes.extend(change.after.to_be_bytes());
+        let fields = u128::from(change.partition.0) << 96 | u128::from(change.leaf) << 64 | u128::from(change.after);
+        bytes.extend_from_slice(&fields.to_be_bytes()[2..]);
     }
     sealed(bytes, 0)
 }

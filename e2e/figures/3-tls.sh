@@ -1,9 +1,9 @@
 # shellcheck shell=bash disable=SC2154
-# Requests a second with TLS everywhere, and in plaintext: two clusters of three nodes, asked in turn.
+# Requests a second with TLS and in plaintext: two clusters of three nodes, measured alternately.
 rounds=3
 ca=(--tls-ca /etc/dynamo/trust/ca.crt)
 
-# asks CLUSTER ARGUMENT...: its own program, from one of its pods, so that neither a forwarded port nor a proxy is measured.
+# asks CLUSTER ARGUMENT...: runs the load from a pod of the cluster, so that no forwarded port or proxy is measured.
 asks() { k exec "$1-a-0" -c node -- dynamo bench --keys 20000 -o json "${@:2}" | jq '.all.ops_per_s | floor'; }
 middle() { sort -n <<<"$1" | sed -n "$((rounds / 2 + 1))p"; }
 

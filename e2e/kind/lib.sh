@@ -5,8 +5,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$here/versions"
 cache=${DYNAMO_KIND_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/dynamo-kind}
 
-# Which Kubernetes is used. The oldest one's programs are in the folder of the tools that every version uses, the newest
-# one's in a folder of their own, with links to those tools. `bin` is the folder that has all of the chosen version.
+# Chooses the version of Kubernetes. The oldest version's programs are in the folder of the shared tools. The newest
+# version has its own folder, with links to those tools. `bin` is the folder of the chosen version.
 tools=$cache/bin
 case ${DYNAMO_KUBERNETES:-oldest} in
   oldest) KUBERNETES=$OLDEST_KUBERNETES of_version='' modules=$here/go/kube ;;
@@ -19,8 +19,8 @@ bin=${bin%/}
 say() { printf '%s  %s\n' "$(date +%T)" "$*" >&2; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
 
-# step NAME VERSION COMMAND...: runs it with its output in a log, unless it was done for this version already. What was
-# begun and not finished has no stamp, so that it begins anew.
+# step NAME VERSION COMMAND...: runs the command and logs its output, unless a stamp says that it has run for this
+# version. An unfinished step leaves no stamp, so it starts again.
 step() {
   local name=$1 version=$2 rc=0 log=$cache/log/$1.log stamp=$cache/stamps/$1
   shift 2
@@ -29,7 +29,7 @@ step() {
   rm -f "$stamp"
   say "$name"
   local began=$SECONDS
-  # A subshell of its own kind: `set -e` holds in it, whatever this function was called from.
+  # `set -e` holds in this subshell, wherever the function was called from.
   set +e; (set -e; "$@") >"$log" 2>&1 </dev/null; rc=$?; set -e
   if [ $rc -ne 0 ]; then
     tail -n 15 "$log" >&2
@@ -39,7 +39,7 @@ step() {
   say "$name: done in $((SECONDS - began)) s"
 }
 
-# Only one build at a time: others wait, and then find it done.
+# Only one build runs at a time. Others wait, and then use its result.
 lock() {
   mkdir -p "$cache"
   exec 9>"$cache/lock"
@@ -57,7 +57,7 @@ fits() { # TOOL
       version=$(kubectl version --client 2>/dev/null | sed -n 's/^Client Version: //p')
       local difference=$(($(minor "${version:-v0.0.0}") - $(minor "v$KUBERNETES")))
       [ "${difference#-}" -le 1 ] ;;
-    # A node image is made for one kind; a given image is the giver's matter.
+    # A node image fits one version of kind. If you supply the image, you have to make sure of that.
     kind)
       version=$(kind version 2>/dev/null | grep -o 'v[0-9.]*' | head -1)
       [ -n "$version" ] && { [ -n "${DYNAMO_KIND_IMAGE:-}" ] || [ "$(minor "$version")" = "$(minor "$KIND")" ]; } ;;

@@ -1,22 +1,21 @@
 # shellcheck shell=bash
-# An authority that is neither the operator's nor the nodes': openssl, by hand, as somebody with tools of their own would. Sourced
-# by lib/scenario.
+# An external certificate authority, run with openssl as a user with their own tools would. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 
-# In the folder `papers`, which goes with the scenario.
+# The files are in the folder `papers`, which is deleted when the scenario ends.
 papers_are_made() {
   papers=$(mktemp -d)
   undoes "rm -rf $papers"
 }
 
-# authority_made NAME: NAME.crt and NAME.key in `papers`.
+# authority_made NAME: creates NAME.crt and NAME.key in `papers`.
 authority_made() {
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj "/CN=$1" -keyout "$papers/$1.key" \
     -out "$papers/$1.crt" -addext "basicConstraints=critical,CA:TRUE" -addext "keyUsage=critical,keyCertSign" 2>/dev/null ||
     fails "openssl makes no authority"
 }
 
-# signed AUTHORITY NAME URI [HOST...]: NAME.crt and NAME.key, for whom the URI says, and for those hosts.
+# signed AUTHORITY NAME URI [HOST...]: creates NAME.crt and NAME.key for the identity in URI and for those hosts.
 signed() {
   local host authority=$1 name=$2 names="URI:$3"
   for host in "${@:4}"; do names+=",DNS:$host"; done
@@ -28,10 +27,11 @@ signed() {
         "extendedKeyUsage=serverAuth,clientAuth") || fails "openssl signs nothing"
 }
 
-# SHA-256 of a certificate, as nodes tell it.
+# The SHA-256 of a certificate, in the form that nodes report.
 fingerprint_of() { openssl x509 -in "$papers/$1.crt" -noout -fingerprint -sha256 | sed 's/.*=//; s/://g' | tr 'A-F' 'a-f'; }
 
-# kubelet_looks CLUSTER: it brings changed Secrets and ConfigMaps to pods within two minutes, and at once to a pod that was edited.
+# kubelet_looks CLUSTER: edits the pods, so that the kubelet refreshes their Secrets and ConfigMaps at once. Otherwise
+# that takes up to two minutes.
 kubelet_looks() {
   k annotate pods -l "dynamo-k8s.io/cluster=$1" --overwrite "e2e/looks=$SECONDS" >/dev/null
 }

@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# The test client: a client that writes and reads all through a scenario, and whose history is judged by the simulator's
-# checkers. It runs on the control plane's machine, which no scenario hurts. Sourced by lib/scenario.
+# The test client writes and reads throughout a scenario, and the simulator's checkers judge its history. It runs on the
+# control plane's machine, which no scenario disrupts. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 
-# client_begins SERVICE [ARGUMENT...]: it writes from now on; in TLS, where the cluster has a bundle, and showing a token where
-# client_token=SECRET/KEY says which.
+# client_begins SERVICE [ARGUMENT...]: starts the client. It uses TLS if the cluster has a trust bundle, and a token if
+# client_token=SECRET/KEY names one.
 client_begins() {
   local endpoint=$1:7400 arguments='' argument trust='' mount='' volume=''
   if k get configmap "$1-trust" >/dev/null 2>&1; then
@@ -42,10 +42,10 @@ Y
   client_writes 50
 }
 
-# Acknowledged writes so far, as its log says every two seconds.
+# The number of acknowledged writes so far. The client logs it every two seconds.
 client_wrote() { (k logs e2e-client --tail=200 2>/dev/null || true) | sed -n 's/^\([0-9]*\) writes, .*/\1/p' | tail -n 1; }
 
-# client_writes MORE: the cluster takes so many more writes, whatever goes on.
+# client_writes MORE: waits until the cluster has acknowledged MORE further writes.
 client_writes() {
   local before
   before=$(client_wrote)
@@ -58,7 +58,7 @@ client_has() {
   [ "${now:-0}" -ge "$1" ] || { echo "${now:-0} of $1 writes are acknowledged"; return 1; }
 }
 
-# client_ends: it stops, reads all keys through all nodes, and is judged. Sets `report` (JSON) for who wants more.
+# client_ends: stops the client, reads all keys through all nodes, and checks the history. Sets `report` (JSON).
 client_ends() {
   local code=0
   begins "the test client reads everything back, through every node"
@@ -78,17 +78,17 @@ client_ends() {
   [ $code -eq 0 ] || fails "the test client saw what must not be"
 }
 
-# writes_failed BUCKET [KIND]: how many, of `report`: of one kind of error, or of all.
+# writes_failed BUCKET [KIND]: the number of failed writes in `report`, for one kind of error or for all.
 writes_failed() { jq --arg bucket "$1" --arg kind "${2:-}" '[.buckets[$bucket].failed | to_entries[] | select($kind == "" or .key == $kind) | .value] | add // 0' <<<"$report"; }
 
-# refusals_of BUCKET: the first of each kind, in the client's words.
+# refusals_of BUCKET: the client's message for the first refusal of each kind.
 refusals_of() {
   jq -r --arg bucket "$1" '[.buckets[$bucket].errors | to_entries[] |
     select(.key != "CoordinatorLost" and .key != "Timeout") | "\(.key): \(.value)"] | join("; ")' <<<"$report"
 }
 
-# sloppy_holds WRITERS KILLS: a sloppy bucket refuses nothing. What a coordinator was at when it was killed, or when it stopped
-# to answer, may have an unknown end, and that is one write of each writer at most.
+# sloppy_holds WRITERS KILLS: checks that the sloppy bucket refused no write. Each time a coordinator is killed or stops
+# answering, at most one write of each writer may have an unknown outcome.
 sloppy_holds() {
   local all lost
   all=$(writes_failed e2e-sloppy)

@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# Kubernetes, as scenarios use it. Sourced by lib/scenario, which has the cache and the namespace.
+# Kubernetes helpers for scenarios. Sourced by lib/scenario, which sets the cache and the namespace.
 # shellcheck disable=SC2154
 kubectl=$(tool kubectl)
 
 # kubectl in the scenario's namespace.
 k() { "$kubectl" --namespace "$namespace" "$@"; }
 
-# The documents on standard input, with NAMESPACE, IMAGE_TAG and the like as they are in the environment.
+# Applies the documents on standard input.
 applies() { k apply -f - >/dev/null || fails "kubectl apply"; }
 
 namespace_comes() {
@@ -26,7 +26,7 @@ ready() {
   [ "${found:-0}" = "$2" ] || { echo "$1: ${found:-0} of $2 pods are ready; $(first_trouble)"; return 1; }
 }
 
-# Why the first pod that is not ready is not.
+# Finds the first pod that is not ready, and prints the reason.
 first_trouble() {
   k get pods -o json | jq -r '[.items[] | select(all(.status.containerStatuses[]?; .ready) | not)
     | .metadata.name + ": " + ([.status.containerStatuses[]?.state | to_entries[] | .value.reason // .key]
@@ -34,7 +34,7 @@ first_trouble() {
     | first // "the pods are not made yet"'
 }
 
-# What can be known of a failure: objects, events, logs of this life and the one before, what each node says of itself.
+# Saves the evidence of a failure: objects, events, current and previous logs, and each node's status.
 keep_artefacts() {
   local pod to=$1
   mkdir -p "$to"

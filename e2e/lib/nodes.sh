@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# The machines of the kind cluster, which are docker's containers: what happens to them. Sourced by lib/scenario. What is
-# not mended by the scenario itself is mended by `heal`.
+# Faults for the machines of the kind cluster, which are Docker containers. `heal` undoes every fault that the scenario
+# leaves behind. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 hurt=() cuts=() undo=()
 
@@ -9,7 +9,7 @@ worker_of() { "$kubectl" get nodes -l "topology.kubernetes.io/zone=$1" -o jsonpa
 
 machine_dies() { hurt+=("$1"); docker kill "$1" >/dev/null; told "killed $1"; }
 machine_returns() { docker start "$1" >/dev/null; told "started $1"; }
-# A control group with processes that come and go all the time is not always frozen at the first try (control groups, version 1).
+# With cgroup v1, freezing may take several tries if processes in the group keep starting and ending.
 machine_pauses() {
   hurt+=("$1")
   for _ in $(seq 20); do
@@ -30,7 +30,7 @@ machine_is_not_ready() {
 process_stands_still() { undoes "process_goes_on $1 $2"; docker exec "$1" pkill -STOP -x "$2"; told "stopped $2 on $1"; }
 process_goes_on() { docker exec "$1" pkill -CONT -x "$2"; told "$2 on $1 goes on"; }
 
-# The control plane's machine takes the part of one more worker.
+# Makes the control plane's machine act as one more worker.
 machine_is_of_zone() { # MACHINE ZONE
   "$kubectl" label node "$1" "topology.kubernetes.io/zone=$2" >/dev/null
   "$kubectl" taint node "$1" node-role.kubernetes.io/control-plane- >/dev/null
@@ -41,12 +41,12 @@ machine_is_no_zone() {
   "$kubectl" taint node "$1" node-role.kubernetes.io/control-plane:NoSchedule --overwrite >/dev/null
 }
 
-# undoes COMMAND: what `heal` does beside the rest.
+# undoes COMMAND: registers a command for `heal` to run.
 undoes() { undo+=("$1"); }
 
 pods_cidr_of() { "$kubectl" get node "$1" -o jsonpath='{.spec.podCIDR}'; }
 
-# Pods on one machine and pods on another exchange nothing from now on.
+# Drops all traffic between the pods of two machines.
 machines_are_cut() {
   local one other
   one=$(pods_cidr_of "$1") other=$(pods_cidr_of "$2")
@@ -61,13 +61,14 @@ cut_heals() { # MACHINE ITS-PODS THE-OTHERS
   docker exec "$1" iptables -D FORWARD -s "$3" -d "$2" -j DROP
 }
 
-# A machine that was taken out of Kubernetes comes back with other addresses for its pods, and its network plugin knows the former:
-# pods there would be reached by those machines alone that have not restarted since. What is away is written anew (kind/manifests).
+# A machine that was deleted from Kubernetes returns with new pod addresses, but its network plugin still has the old
+# ones. Only machines that have not restarted since could reach its pods. So this deletes the plugin's configuration,
+# which is then written again (kind/manifests).
 addresses_are_its_own() { # MACHINE
   docker exec "$1" sh -c "grep -qF '$(pods_cidr_of "$1")' /etc/cni/net.d/10-ptp.conflist || rm -f /etc/cni/net.d/10-ptp.conflist"
 }
 
-# Everything that was done to machines is undone, and they are ready.
+# Undoes all faults, and waits until the machines are ready.
 heal() {
   local cut machine command
   for command in "${undo[@]}"; do
@@ -80,12 +81,12 @@ heal() {
     cut_heals $cut 2>/dev/null || told "the cut ($cut) is not there any more"
   done
   for machine in "${hurt[@]}"; do
-    # Of which one is wrong: it is down, or it stands still, or neither.
+    # The machine may be stopped, frozen or neither, so failures are expected here.
     docker unpause "$machine" >/dev/null 2>&1 || true
     docker start "$machine" >/dev/null 2>&1 || true
   done
   cuts=()
-  # One that was taken out of Kubernetes comes back by itself.
+  # A machine that was deleted from Kubernetes registers again by itself.
   for machine in "${hurt[@]}"; do
     for _ in $(seq 60); do "$kubectl" get node "$machine" >/dev/null 2>&1 && break; sleep 2; done
   done

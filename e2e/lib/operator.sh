@@ -1,17 +1,17 @@
 # shellcheck shell=bash
-# The operator, by its chart, and clusters that it tends. Sourced by lib/scenario.
+# Helpers that install the operator from its chart, and create and check its clusters. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 system=dynamo-system
 helm=$(tool helm)
 chart=$e2e/../charts/dynamo-operator
 
-# In the operator's namespace.
+# kubectl in the operator's namespace.
 ks() { "$kubectl" --namespace "$system" "$@"; }
 
 # kubectl with the plugin, in the scenario's namespace, as a person calls it.
 kd() { PATH=$(tools):$(dirname "$kubectl"):$PATH "$kubectl" dynamo --namespace "$namespace" "$@"; }
 
-# For wait_for: a person asks again, too, where the machine was too busy to forward a port.
+# For wait_for, because port forwarding can fail on a busy machine. A user would try again, too.
 reads() { # VALUE KEY [FLAG OF THE CLUSTER...]
   local value=$1 key=$2 got
   shift 2
@@ -22,8 +22,8 @@ reads() { # VALUE KEY [FLAG OF THE CLUSTER...]
 # Where `kubectl-dynamo` and `dynamo` are, as e2e/images/build left them.
 tools() { echo "${DYNAMO_BINARIES:-${CARGO_TARGET_DIR:-$e2e/../target}/release}"; }
 
-# The chart, with the images that were built; installed, or upgraded to what it says now. It stands on the control plane's
-# machine, which no scenario hurts.
+# Installs or upgrades the chart, with the images that were built. The operator runs on the control plane's machine,
+# which no scenario disrupts.
 # shellcheck disable=SC2120  # scenarios give more arguments
 operator_is_there() { # [HELM'S ARGUMENT...]
   "$kubectl" get namespace "$system" >/dev/null 2>&1 || {
@@ -39,13 +39,13 @@ operator_is_there() { # [HELM'S ARGUMENT...]
     "$@" 2>&1) || fails "helm: $said"
 }
 
-# An image gets another name on every machine.
+# Tags an image with another name on every machine.
 image_also_called() { # IMAGE NAME
   docker tag "$1" "$2"
   "$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" "$2" >/dev/null 2>&1 || fails "$2 can't be loaded"
 }
 
-# cluster_applied NAME: a DynamoCluster with what standard input says of its spec, and what a small machine can bear.
+# cluster_applied NAME: applies a DynamoCluster with the spec on standard input, sized for a small machine.
 cluster_applied() {
   applies <<Y
 apiVersion: dynamo-k8s.io/v1alpha1
@@ -61,8 +61,8 @@ $(sed 's/^/  /')
 Y
 }
 
-# cluster_begins NAME NODES: the operator is there, and a cluster with what standard input says of its spec; it serves, is
-# settled, and a test client writes from now on.
+# cluster_begins NAME NODES: installs the operator, and applies a cluster with the spec on standard input. Waits until
+# the cluster serves and is settled, then starts the test client.
 cluster_begins() {
   # shellcheck disable=SC2119
   operator_is_there
@@ -71,10 +71,10 @@ cluster_begins() {
   client_begins "$1"
 }
 
-# cluster_edited NAME JSON: its spec is merged with that.
+# cluster_edited NAME JSON: merges JSON into the cluster's spec.
 cluster_edited() { k patch dynamocluster "$1" --type merge -p "{\"spec\": $2}" >/dev/null || fails "the edit was refused: $2"; }
 
-# has_condition NAME CONDITION True|False: of the spec as it is now. For wait_for.
+# has_condition NAME CONDITION True|False: whether the condition has that value for the current spec. For wait_for.
 has_condition() {
   k get dynamocluster "$1" -o json | jq -r --arg type "$2" --arg wanted "$3" '
     .status as $status | ([.status.conditions[]? | select(.type == $type)] | first) as $found
@@ -83,7 +83,7 @@ has_condition() {
       else "\($type) is \($found.status // "not told"): \($found.message // ""); \($status.summary // "no summary")", halt_error(1) end'
 }
 
-# Nothing is under way, and all is well: for wait_for.
+# Whether the cluster is healthy and no work is under way. For wait_for.
 is_settled() { # NAME
   local condition
   for condition in Available=True DataSafe=True RingSettled=True Progressing=False Degraded=False; do
@@ -91,7 +91,7 @@ is_settled() { # NAME
   done
 }
 
-# has_nodes NAME NUMBER: so many serve, no other pod is there, and it is settled. For wait_for.
+# has_nodes NAME NUMBER: whether NUMBER nodes serve, no other pod exists, and the cluster is settled. For wait_for.
 has_nodes() {
   local serving pods
   is_settled "$1" || return
@@ -100,7 +100,7 @@ has_nodes() {
   [ "${serving:-0} $pods" = "$2 $2" ] || { echo "${serving:-0} nodes serve, there are $pods pods, and $2 are wanted"; return 1; }
 }
 
-# degraded_for NAME REASON [WORDS]: a person is wanted, for that reason, and told so in words that have these. For wait_for.
+# degraded_for NAME REASON [WORDS]: whether the cluster is Degraded for REASON, with WORDS in the message. For wait_for.
 degraded_for() {
   k get dynamocluster "$1" -o json | jq -r --arg reason "$2" --arg words "${3:-}" '
     ([.status.conditions[]? | select(.type == "Degraded")] | first) as $found
@@ -108,7 +108,7 @@ degraded_for() {
       else "Degraded is \($found.status // "not told"), \($found.reason // ""): \($found.message // "")", halt_error(1) end'
 }
 
-# event_told NAME REASON [WORDS]: there is an event of the cluster, in words that have these. For wait_for.
+# event_told NAME REASON [WORDS]: whether the cluster has an event with REASON that contains WORDS. For wait_for.
 event_told() {
   local words
   words=$(k get events --field-selector "involvedObject.kind=DynamoCluster,involvedObject.name=$1,reason=$2" -o json |
@@ -116,7 +116,7 @@ event_told() {
   [[ -n $words && $words == *"${3:-}"* ]] || { echo "no event $2 with '${3:-}'; what there is: $(tr '\n' ';' <<<"$words")"; return 1; }
 }
 
-# tells WORDS COMMAND...: what it prints has these words, however it ends. For wait_for.
+# tells WORDS COMMAND...: whether the command prints WORDS, whatever its exit code. For wait_for.
 tells() {
   local said words=$1
   shift
@@ -124,7 +124,7 @@ tells() {
   [[ $said == *"$words"* ]] || { echo "nothing of '$words', but: $(tail -n 3 <<<"$said" | tr '\n' ' ')"; return 1; }
 }
 
-# refused CODE WORDS COMMAND...: it ends with that code, or any but 0, and a sentence that has these words.
+# refused CODE WORDS COMMAND...: checks that the command prints WORDS and exits with CODE (`any`: any code but 0).
 refused() {
   local code=0 said wanted=$1 words=$2
   shift 2
@@ -134,19 +134,19 @@ refused() {
   [[ $said == *"$words"* ]] || fails "'$*' said '$said', and nothing of '$words'"
 }
 
-# The claim of a node, and the pods of a cluster: which they are, not what they are called.
+# The UIDs of a node's claim and of a cluster's pods. Unlike names, they change when an object is recreated.
 claim_of() { k get pvc "data-$1" -o jsonpath='{.metadata.uid}'; }
 life_of() { k get pod "$1" -o jsonpath='{.metadata.uid}'; }
 lives_of() { k get pods -l "dynamo-k8s.io/cluster=$1" -o jsonpath='{.items[*].metadata.uid}'; }
 
-# What a node says of the cluster. Its pod has the bundle.
+# Asks a node about the cluster, from its own pod, which has the trust bundle.
 asked() { # POD COMMAND...
   local pod=$1
   shift
   k exec "$pod" -c node -- dynamo "$@" --tls-ca /etc/dynamo/trust/ca.crt
 }
 
-# What can be known of the operator when a scenario fails.
+# Saves the evidence about the operator when a scenario fails.
 keep_operator() {
   local pod to=$1
   k get dynamoclusters,statefulsets,pods,pvc,pdb,services,configmaps,networkpolicies,controllerrevisions -o yaml >"$to/dynamo.yaml" 2>&1

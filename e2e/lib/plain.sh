@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Nodes without an operator: a StatefulSet per zone, as a person would write them. For what concerns the image and the
-# machines, not the operator. Sourced by lib/scenario.
+# Nodes without an operator: one StatefulSet for each zone, as a user would write it. Scenarios use them to test only
+# the image and the machines. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 
 # plain_cluster NAME: a node in each of the zones a, b and c.
@@ -59,7 +59,7 @@ spec:
       nodeSelector: {topology.kubernetes.io/zone: $2}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
-      # A machine that is gone is noticed by who waits for its pods: sooner than by default, in tests.
+      # Kubernetes evicts the pods of a lost machine sooner than by default, to keep tests short.
       tolerations:
       - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       securityContext:
@@ -88,10 +88,10 @@ spec:
 Y
 }
 
-# All of its nodes are ready: for wait_for.
+# Whether all nodes of the cluster are ready. For wait_for.
 plain_ready() { ready "statefulset/$1-a" 1 && ready "statefulset/$1-b" 1 && ready "statefulset/$1-c" 1; }
 
-# Each node sees each other one up, and nobody holds hints: for wait_for.
+# Whether each node sees all others as up, and no node holds hints. For wait_for.
 plain_settled() { # NAME
   local zone said
   for zone in a b c; do

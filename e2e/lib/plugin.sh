@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# The plugin, seen from outside: what it connects to. Sourced by lib/scenario.
+# Observes which addresses the plugin connects to. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 
-# plugin_is_watched: from now on `kdw` runs the plugin where pods can be reached and their names are known (the control plane's
-# network, and a container of the node's image), and `strays` is how many packets went from there straight to clients' ports.
-# Where neither is so, as on most people's machines, who tries in vain looks like who does not try.
+# plugin_is_watched: sets up `kdw` and `strays`. `kdw` runs the plugin in a container of the node's image on the control
+# plane's network, where it can resolve and reach pods. `strays` counts the packets that go from there directly to the
+# nodes' client ports. Most users' machines cannot resolve or reach pods, so such attempts would go unnoticed there.
 plugin_is_watched() { # CLUSTER
   watched=$DYNAMO_E2E_CLUSTER-control-plane
   watched_files=$(mktemp -d)
@@ -19,7 +19,7 @@ plugin_is_watched() { # CLUSTER
   docker exec "$watched" iptables -I OUTPUT -p tcp --dport 7400 ! -o lo -m comment --comment strays
 }
 
-# in_watched PROGRAM [--detached] ARGUMENT...: one of the image, or the plugin.
+# in_watched PROGRAM [--detached] ARGUMENT...: runs the plugin, or a program of the image, in that container.
 in_watched() {
   local program=$1 how=--rm
   shift
@@ -34,7 +34,8 @@ in_watched() {
 kdw() { in_watched kubectl-dynamo --namespace "$namespace" "$@"; }
 strays() { docker exec "$watched" iptables -L OUTPUT -nvx | awk '/strays/ { print $1 }'; }
 
-# watched_directly CLUSTER KEY: reads it there through a forwarded port, as a client that may go elsewhere too.
+# watched_directly CLUSTER KEY: reads the key there through a forwarded port, with a client that may also connect to
+# nodes directly.
 watched_directly() {
   local port=17400
   k get configmap "$1-trust" -o jsonpath='{.data.ca\.crt}' >"$watched_files/ca.crt"
@@ -43,7 +44,7 @@ watched_directly() {
   DYNAMO_ENDPOINT=127.0.0.1:$port DYNAMO_TLS_CA=/files/ca.crt DYNAMO_TLS_SERVER_NAME=$1.$namespace.svc in_watched dynamo get "$2"
 }
 
-# kd_forwards FILE [ARGUMENT...]: a port is forwarded from now on, and FILE says how it is used. Sets `forward`, the process.
+# kd_forwards FILE [ARGUMENT...]: starts forwarding a port, and writes how to use it to FILE. Sets `forward` to the PID.
 kd_forwards() {
   local file=$1
   shift

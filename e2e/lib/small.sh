@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# Small file systems as volumes: a tmpfs on a worker, offered as a static local volume. So that a disk can be full, and can
-# grow: by this, which is what an external resizer would be. (ext4 on a loop grows only with CAP_SYS_RESOURCE, which not every
-# host gives.) Sourced by lib/scenario.
+# Small volumes that a scenario can fill and grow. Each is a tmpfs on a worker, offered as a static local volume. This
+# file acts as the external resizer. (Growing ext4 on a loop device needs CAP_SYS_RESOURCE, which some hosts do not
+# grant.) Sourced by lib/scenario.
 # shellcheck disable=SC2154
 small=/var/local/e2e-small
 
-# The class of such volumes, and one of MIB on the worker of each zone.
+# Creates the storage class, and a volume of MIB mebibytes on the worker of each zone.
 small_volumes() { # MIB
   local zone machine
   undoes "$kubectl delete storageclass e2e-small"
@@ -38,14 +38,14 @@ Y
   done
 }
 
-# Fills it but for so many MiB.
+# Fills a volume until only the given number of MiB is free.
 small_is_filled() { # ZONE MIB
   docker exec "$(worker_of "$1")" sh -euc "free=\$(df --output=avail -m $small/mount | tail -n 1)
     fallocate -l \$((free - $2))M $small/mount/filler"
   told "the volume of zone $1 has $2 MiB left"
 }
 
-# What a resizer does: the file system, and what the volume says of itself. Kubelet tells the claim.
+# Grows the file system and the volume's stated capacity, as a resizer does. The kubelet updates the claim.
 small_grows() { # ZONE MIB
   docker exec "$(worker_of "$1")" sh -euc "mount -o remount,size=$2m $small/mount" || fails "zone $1 does not grow"
   "$kubectl" patch pv "e2e-small-$1" -p "{\"spec\": {\"capacity\": {\"storage\": \"$2Mi\"}}}" >/dev/null

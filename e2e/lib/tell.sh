@@ -1,16 +1,16 @@
 # shellcheck shell=bash
-# What a stranger reads while a scenario runs, and how it waits and fails. Sourced by lib/scenario.
+# Progress messages, waits and assertions for scenarios. Sourced by lib/scenario.
 # shellcheck disable=SC2154
 
 told() { printf '%s    %s\n' "$(date +%T)" "$*" >&2; }
 
-# begins WHAT: the next part of a scenario.
+# begins WHAT: announces the next part of a scenario.
 begins() { printf '%s  - %s\n' "$(date +%T)" "$*" >&2; }
 
 fails() { printf '%s    FAILED: %s\n' "$(date +%T)" "$*" >&2; exit 1; }
 
-# wait_for SECONDS WHAT COMMAND...: until the command succeeds. Its last line says why it does not yet: it is told when it
-# changes, and when time is up.
+# wait_for SECONDS WHAT COMMAND...: repeats the command until it succeeds. The command's last line of output says why it
+# still fails. That line is printed when it changes, and when time is up.
 wait_for() {
   local seconds=$1 what=$2 until=$((SECONDS + $1)) why='' before='' began=$SECONDS
   shift 2
@@ -23,7 +23,7 @@ wait_for() {
   told "$what (after $((SECONDS - began)) s)"
 }
 
-# figure NAME VALUE: what docs/BENCHMARKS.md may want to know.
+# figure NAME VALUE: records a measurement for docs/BENCHMARKS.md.
 figure() { printf 'figure %s.%s %s\n' "${namespace#e2e-}" "$1" "$2"; }
 
 # is ACTUAL EXPECTED WHAT

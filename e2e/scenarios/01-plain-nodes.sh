@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# The node's image alone: three nodes find each other, keep their data and their manners.
+# The node's image without an operator: three nodes find each other, keep their data, and behave well as pods.
 
 begins "a node in each of three zones, with a volume each, under Pod Security restricted"
 plain_cluster shop

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# Three nodes become six and then four while a test client writes; then edits that overtake each other.
+# Three nodes become six and then four while a test client writes. Then the spec changes again during a resize.
 claims() { k get pvc -l dynamo-k8s.io/cluster=shop -o name | wc -l; }
 
 begins "three nodes, and a test client"

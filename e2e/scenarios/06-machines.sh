@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154
-# A machine is killed and comes back; then one is killed that never does, and its disk is given up.
+# A machine is killed and comes back. Then a machine is killed for good, and its disk is given up.
 
 begins "three nodes, and a test client"
-# A machine that is gone is noticed by who waits for its pods: sooner than by default, in tests.
+# Kubernetes evicts the pods of a lost machine sooner than by default, to keep tests short.
 cluster_begins shop 3 <<'Y'
 storage: {size: 1Gi}
 replaceAfterSeconds: 20
@@ -18,7 +18,7 @@ begins "the machine of zone b is killed, and comes back after a while"
 machine_dies "$b"
 client_writes 300
 wait_for 120 "it is told that data is not safe" has_condition shop DataSafe False
-# It is only not ready: its disk is waited for, and nobody else gets its name or its disk.
+# While the machine is merely not ready, the operator waits for it. No other pod gets the node's name or disk.
 wait_for 180 "Kubernetes wants its pod to go" is_going
 sleep 40
 is "$(held)" "$before" "the pod shop-b-0, its claim and its machine"

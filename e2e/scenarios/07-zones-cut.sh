@@ -10,7 +10,7 @@ machines_are_cut "$a" "$b"
 client_writes 600
 wait_for 120 "each side keeps hints for the other" has_condition shop DataSafe False
 client_writes 200
-# The test client reaches both sides; these do not.
+# The test client reaches both sides of the cut. The following requests do not.
 written_at() { asked "$1" put "$2" "$3" --via-endpoint >/dev/null || fails "$1 takes no write while the zones are cut off"; }
 written_at shop-a-0 of-a here
 written_at shop-b-0 of-b there

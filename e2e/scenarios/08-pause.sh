@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# A node's process stands still and goes on; then a whole machine does.
+# A node's process is frozen and resumed, and then a whole machine.
 
 begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'
@@ -24,5 +24,5 @@ wait_for 240 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure machine-on-to-settled-s $((SECONDS - began))
 
 client_ends
-# Who stands still can't say what became of what it was at: its clients wait for so long as a request may take, and are in doubt.
+# A frozen node cannot answer the requests that it had begun. They time out, and their outcome is unknown.
 sloppy_holds 8 2

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
-# Another image, a node after the other, while a test client writes.
-# All pods run an image, and it is told so: for wait_for.
+# A rolling upgrade to another image, one node at a time, while a test client writes.
+# Whether all pods run the image, and the status says so. For wait_for.
 all_run() { # IMAGE NODES
   local running
   running=$(k get pods -l dynamo-k8s.io/cluster=shop -o json | jq --arg image "$1" '[.items[] | select(.spec.containers[0].image == $image)] | length')

@@ -1,6 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# New certificates, then another authority, without a restart and without a write that fails; and nodes restart without the
-# operator.
+# Certificates and their authority rotate with no restart or failed write. Nodes also restart without the operator.
 fingerprints() { k get dynamocluster shop -o jsonpath='{.status.tls.authorities[*].fingerprint}'; }
 certificates() { asked shop-a-0 status -o json | jq -r '[.nodes[].certificate] | sort | join(" ")'; }
 other_certificates() { # BEFORE

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# An image that is not there stops at the first pod, says so, and the reverted spec gets through.
+# The rollout of a missing image stops at the first pod and reports why. Reverting the spec repairs the cluster.
 not_ready() { k get pods -l dynamo-k8s.io/cluster=shop -o json | jq '[.items[] | select(all(.status.containerStatuses[]?; .ready) | not)] | length'; }
 is_ready() { # POD IMAGE
   local said
@@ -17,7 +17,7 @@ wait_for 240 "it is told that the image can't be pulled" degraded_for shop Image
 wait_for 60 "an event says that it began" event_told shop Restarting
 wait_for 60 "an event says that it can't be pulled" event_told shop Degraded dynamo-k8s/node:not-there
 figure bad-image-to-degraded-s $((SECONDS - began))
-# Time for whoever would go on all the same, and for pods of other zones that restart on their own.
+# Leaves time for the rollout to continue wrongly, and for pods of other zones to restart on their own.
 for pod in shop-a-0 shop-b-0; do
   k delete pod $pod >/dev/null
   wait_for 120 "$pod came back as it was" is_ready $pod dynamo-k8s/node:dev

@@ -26,5 +26,5 @@ ks scale deployment dynamo-operator --replicas=1 >/dev/null
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 
 client_ends
-# While all are away there is nobody to write to: what was under way at each kill has an unknown end.
+# No node takes writes while all are down. Writes in flight at each kill have an unknown outcome.
 is "$(jq '.lost | length' <<<"$report")" 0 "acknowledged writes that were lost"

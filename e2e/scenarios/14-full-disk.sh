@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
-# A disk runs full: that is told, and the others go on; a larger size in the spec mends it, while the nodes serve.
-# Each claim's size at a path of it, in bytes, once each: they are written in this unit and that.
+# A disk fills up and is reported, while the other nodes go on. A larger size in the spec repairs it online.
+# The distinct sizes that the claims have at a JSON path. They are converted to bytes, because their units differ.
 sizes() { k get pvc -l dynamo-k8s.io/cluster=shop -o jsonpath="{range .items[*]}{$1}{'\n'}{end}" | numfmt --from=auto | sort -u | tr '\n' ' '; }
 claims_have() { # SIZE
   local have

@@ -11,7 +11,7 @@ undoes "$kubectl uncordon $b $c"
 began=$SECONDS
 "$kubectl" drain "$b" "$c" --ignore-daemonsets --delete-emptydir-data --pod-selector=dynamo-k8s.io/cluster --timeout=60s >"$DYNAMO_E2E_ARTEFACTS/drain" 2>&1 &
 drain=$!
-# Whoever was evicted has nowhere to go: no more than one zone's nodes may be away, so that every range has its quorum.
+# An evicted pod has no machine to go to. At most one zone's nodes may be down, so that every range keeps its quorum.
 zones_away() {
   k get pods -l dynamo-k8s.io/cluster=shop -o json | jq -r '[.items[]
     | select(.metadata.deletionTimestamp or all(.status.containerStatuses[]?; .ready | not) or .status.phase != "Running")

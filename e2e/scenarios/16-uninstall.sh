@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# A cluster that keeps its data and is taken up again; one that leaves nothing; an operator and a definition that are uninstalled.
+# A deleted cluster returns from its volumes, another leaves nothing behind, and the operator and CRD are uninstalled.
 definition=dynamoclusters.dynamo-k8s.io
 kinds=statefulsets,pods,services,configmaps,secrets,pdb,networkpolicies,serviceaccounts,pvc,servicemonitors,controllerrevisions
 left() { k get $kinds -l dynamo-k8s.io/cluster=shop -o name; }
@@ -9,7 +9,7 @@ nothing_left() {
   all=$(left; volumes_left)
   [ -z "$all" ] || { echo "there are still: $(tr '\n' ' ' <<<"$all")"; return 1; }
 }
-# Volumes, who founded them, and the keys that go with them.
+# The volumes, the record of the founding members, and the keys that belong to them.
 kept='^persistentvolumeclaim/|^configmap/shop-(founders|trust)$|^secret/shop-(ca|secret)$'
 only_data_left() {
   local others
@@ -17,7 +17,7 @@ only_data_left() {
   [ -z "$others" ] || { echo "there are still: $others"; return 1; }
 }
 is_there() { k get "$1" -o name >/dev/null 2>&1 || { echo "there is no $1"; return 1; }; }
-# What the Prometheus operator brings, as far as it concerns who makes such objects.
+# A stand-in for the Prometheus operator's CRDs: just enough to create such objects.
 monitors_are_served() {
   undoes "$kubectl delete crd servicemonitors.monitoring.coreos.com"
   applies <<'Y'
@@ -50,7 +50,7 @@ begins "the operator is uninstalled: the nodes go on"
 k get dynamocluster shop >/dev/null || fails "the cluster went with the operator"
 wait_for 60 "what was written is read" reads hello greeting
 client_writes 100
-# As docs/operating/INSTALL.md says: what it made itself, and nothing else.
+# As docs/operating/INSTALL.md says: only the objects that the operator created itself.
 is "$(ks get secrets,leases -o name | grep -v sh.helm | sort | tr '\n' ' ')" "lease.coordination.k8s.io/dynamo-operator secret/dynamo-operator-signer " "what the operator left"
 ks delete secret/dynamo-operator-signer lease/dynamo-operator >/dev/null
 is "$(ks get all,serviceaccounts,roles,rolebindings -o name | grep -v serviceaccount/default || true)" "" "what else there is of it"
@@ -75,7 +75,7 @@ wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure taken-up-again-s $((SECONDS - began))
 wait_for 60 "what was written is read" reads hello greeting
 client_writes 100
-# Between the two there was nobody to write to: what was under way has an unknown end.
+# No node took writes between the two clusters. Writes in flight have an unknown outcome.
 client_ends
 is "$(jq '.lost | length' <<<"$report")" 0 "acknowledged writes that were lost"
 k delete pod e2e-client --grace-period=0 --force >/dev/null 2>&1
@@ -96,5 +96,5 @@ is "$(kd get greeting 2>/dev/null || echo nothing)" nothing "what there is of th
 k delete dynamocluster shop >/dev/null
 wait_for 180 "nothing is left" nothing_left
 
-# Whether ServiceMonitors are served an operator looks every ten minutes; this one would miss them.
+# An operator checks only every ten minutes whether ServiceMonitors are served, so this one would still expect them.
 "$helm" uninstall dynamo-operator --namespace "$system" --wait >/dev/null

@@ -1,19 +1,19 @@
 # shellcheck shell=bash disable=SC2154
-# What a person on call asks for with kubectl dynamo, and what comes of it in the cluster.
+# The commands of kubectl dynamo that a person on call uses, and their effects on the cluster.
 members() { k get dynamocluster shop -o jsonpath='{.status.ring.members}'; }
 maintenance() { k get dynamocluster shop -o json | jq -r ".spec.maintenance.$1 // \"none\""; }
-# Another claim than before, and all is well: for wait_for.
+# Whether the node has a new claim and the cluster is healthy. For wait_for.
 has_another_disk() { # NODE CLAIM
   [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
   has_nodes shop 3
 }
-# None of the pods that there were, and all is well: for wait_for.
+# Whether all pods were replaced and the cluster is healthy. For wait_for.
 all_are_others() { # PODS
   local life
   for life in $1; do [[ " $(lives_of shop) " != *" $life "* ]] || { echo "not all were restarted; $(kd why | tr '\n' ' ')"; return 1; }; done
   has_nodes shop 3
 }
-# Under load a node is suspected for a moment by another one: for wait_for.
+# For wait_for, because under load one node may briefly suspect another.
 all_serve() {
   local nodes seen
   nodes=$(kd status -o json | jq -r '[.status.nodes[] | .name + " " + .state] | sort | join(", ")') &&
@@ -43,7 +43,7 @@ plugin_is_watched shop
 is "$(kdw get greeting)" hello "what the plugin says where pods can be reached"
 kdw put greeting hello --context "$(kdw get greeting -o json | jq -r .context)" >/dev/null
 is "$(strays)" 0 "packets of the plugin that went straight to nodes"
-# And without what it is told they would: so that this check can fail.
+# A client that may connect to nodes directly does so. This shows that the check can fail.
 is "$(watched_directly shop greeting)" hello "what is read where pods can be reached"
 [ "$(strays)" -gt 0 ] || fails "a client that may go straight to nodes does not: the check above shows nothing"
 

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
-# Clients that show a token, clients that show a certificate, and nodes whose certificates somebody else keeps and rotates by hand.
+# Clients authenticate by token or certificate. Nodes use external certificates, which are rotated by hand.
 lives() { k get pods -l "dynamo-k8s.io/cluster=$1" -o json | jq -c '[.items[] | [.metadata.uid, .status.containerStatuses[].restartCount]] | sort'; }
-# kd, with what somebody shows.
+# kd, with a user's credentials.
 with_token() { DYNAMO_TOKEN_FILE=$papers/$1.token kd -c vault "${@:2}"; }
 with_certificate() { DYNAMO_TLS_CERT=$papers/$1.crt DYNAMO_TLS_KEY=$papers/$1.key kd -c shop "${@:2}"; }
 token_made() { openssl rand -hex 24 >"$papers/$1.token"; }
@@ -10,7 +10,7 @@ tokens_applied() { # KEY=FILE...
   for each in "$@"; do arguments+=("--from-file=${each%=*}=$papers/${each#*=}.token"); done
   k create secret generic vault-tokens --dry-run=client -o yaml "${arguments[@]}" | applies
 }
-# For wait_for: of each node of the cluster vault, by its own mouth. A Service or a forwarded port would ask one of them.
+# Asks each node of the cluster `vault` directly. A Service or a forwarded port would reach only one. For wait_for.
 each_answers() { # TOKEN
   local pod said
   for pod in vault-a-0 vault-b-0 vault-c-0; do
@@ -78,7 +78,7 @@ is "$(with_certificate client get greeting)" hello "what is read with a certific
 refused 2 "administrator" with_certificate client bucket create another
 with_certificate admin bucket create another >/dev/null
 
-# What each node says that it has: `one line a node`. Certificates are the same for all.
+# What each node reports to have loaded, one line for each node. All nodes have the same certificates.
 administrator=admin trusted='.trusted | sort | join(",")'
 loaded() { with_certificate "$administrator" nodes -o json | jq -r ".nodes[] | $1"; }
 all_loaded() { # WHAT EXPECTED: for wait_for
@@ -91,7 +91,7 @@ trusting() { for one in "$@"; do fingerprint_of "$one"; done | sort | paste -sd,
 begins "a client writes all along, one key after the other"
 forwarded=$papers/forwarded
 kd_forwards "$forwarded" -c shop
-# As the person whose certificate `who` names; it trusts what `trusted` has.
+# Runs with the certificate that `who` names, and trusts the authorities in `trusted`.
 person() {
   local who # read once: it changes meanwhile
   who=$(cat "$papers/who")

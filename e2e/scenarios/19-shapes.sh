@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# One node, weights, zones that come and go; and specs that can't be done: each says why, and the spec put right gets through.
+# One node, weights, and zones that come and go. Each impossible spec is explained, and works once it is corrected.
 tokens_of() { k get dynamocluster mixed -o jsonpath="{.status.nodes[?(@.name=='$1')].tokens}"; }
 nothing_of() { # CLUSTER: for wait_for
   local left

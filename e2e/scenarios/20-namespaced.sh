@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
-# An operator that has rights in one namespace alone: what it can't see it asks for, and a right that is taken away it names.
+# An operator with rights in only one namespace asks the user for what it cannot see, and names a revoked right.
 may() { "$kubectl" auth can-i "$@" --as="system:serviceaccount:$system:dynamo-operator" 2>/dev/null || true; }
-# role_has RESOURCE VERB...: what the operator's Role gives on those from now on.
+# role_has RESOURCE VERB...: sets the verbs that the operator's Role grants on the resource.
 role_has() {
   local resource=$1
   shift
@@ -43,7 +43,7 @@ role_has statefulsets get list watch
 k scale dynamocluster shop --replicas=5 >/dev/null
 wait_for 120 "it names verb, kind and object" degraded_for shop Forbidden 'statefulsets.apps "shop-b" is forbidden'
 told "$(k get dynamocluster shop -o jsonpath='{.status.summary}')"
-# Status is as old as the last look that succeeded.
+# The status dates from the operator's last successful observation.
 is "$(k get dynamocluster shop -o jsonpath='{.status.conditions[?(@.type=="Available")].status}')" True "Available"
 is "$(k get pods -l dynamo-k8s.io/cluster=shop -o name | wc -l)" 4 "pods"
 client_writes 100

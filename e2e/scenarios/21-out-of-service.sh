@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# A machine is dead, and a taint says that it will not return: its disk is given up; and it returns all the same.
+# A dead machine is tainted as out of service, so its disk is given up. Then the machine returns after all.
 is_there_anew() { # NODE CLAIM: for wait_for
   [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
   has_nodes shop 3

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# A machine is off, so a restart waits; somebody insists, and it goes on though ranges lose their quorum by it.
+# A restart waits because a machine is off. A user forces the restart, although ranges lose their quorum.
 restarted() { # LIFE...: none of these is there any more. For wait_for.
   local life
   for life in "$@"; do [[ " $(lives_of shop) " != *" $life "* ]] || { echo "not all were restarted; $(kd why | tr '\n' ' ')"; return 1; }; done
@@ -32,5 +32,5 @@ wait_for 60 "what was written is read" reads insisting before
 client_writes 100
 
 client_ends
-# With one node away and another restarting there are ranges that nobody can write to.
+# With one node down and another restarting, some ranges take no writes.
 is "$(jq '.lost | length' <<<"$report")" 0 "acknowledged writes that were lost"

@@ -1,4 +1,4 @@
-//! More than a node accepts: connections, bytes in a message, and requests in a session.
+//! Exceeds a node's limits on connections, bytes in a message, and requests in a session.
 
 use std::{net::TcpStream, time::Duration};
 

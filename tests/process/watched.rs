@@ -1,4 +1,4 @@
-//! What a node tells to those that watch it: Prometheus, load balancers, and the terminal in which it was started.
+//! What a node reports to Prometheus, to load balancers, and to the terminal in which it was started.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -121,7 +121,7 @@ fn health(nodes: &Nodes, name: &str) -> Vec<i32> {
         let endpoint = Endpoint::from_shared(format!("http://{}", nodes.endpoint(name))).unwrap();
         let mut client = HealthClient::new(endpoint.connect().await.unwrap());
         let mut told = Vec::new();
-        for service in ["", "dynamo.v1.Kv", "dynamo.v1.Admin", "dynamo.v1.RingAdmin"] {
+        for service in ["", "dynamo.v1.Kv", "dynamo.v1.Admin", "dynamo.v1.RingAdmin", "dynamo.v1.Tables"] {
             let request = HealthCheckRequest { service: service.to_owned() };
             told.push(client.check(request).await.unwrap().into_inner().status);
         }

@@ -136,7 +136,7 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .name
-                    message: 'every cluster has the bucket default, with siblings, majorities and sloppy quorums, and it cannot be another: leave it out, and give your bucket another name'
+                    message: 'the bucket named default is built in, and its settings (siblings, majorities, sloppy quorums) cannot change: give your bucket another name'
                     rule: self.name != 'default'
                 maxItems: 64
                 type: array
@@ -158,7 +158,7 @@ spec:
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: 'each node has an address of its own: write it as host:port with {pod} in it, such as {pod}.dynamo.example.com:7400'
+                    - message: 'each node needs an address of its own: write it as host:port with {pod} in it, such as {pod}.dynamo.example.com:7400'
                       rule: self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')
                   serviceAnnotations:
                     additionalProperties:
@@ -2683,19 +2683,19 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .labels
-                  message: 'labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are the operator''s: choose other names'
+                  message: 'labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are reserved for the operator: choose other names'
                   rule: '!has(self.labels) || self.labels.all(k, !k.startsWith(''dynamo-k8s.io/'') && !k.startsWith(''app.kubernetes.io/''))'
                 - fieldPath: .annotations
-                  message: 'annotations that begin with dynamo-k8s.io/ are the operator''s: choose other names'
+                  message: 'annotations that begin with dynamo-k8s.io/ are reserved for the operator: choose other names'
                   rule: '!has(self.annotations) || self.annotations.all(k, !k.startsWith(''dynamo-k8s.io/''))'
                 - fieldPath: .env
-                  message: 'POD_NAME and variables that begin with DYNAMO_NODE_ are the operator''s: write the node''s settings into spec.config'
+                  message: 'POD_NAME and variables that begin with DYNAMO_NODE_ are reserved for the operator: write the node''s settings into spec.config'
                   rule: '!has(self.env) || self.env.all(e, e.name != ''POD_NAME'' && !e.name.startsWith(''DYNAMO_NODE_''))'
                 - fieldPath: .containers
-                  message: 'the container called node is the operator''s: give yours another name'
+                  message: 'the container called node is reserved for the operator: give yours another name'
                   rule: '!has(self.containers) || self.containers.all(c, c.name != ''node'')'
                 - fieldPath: .volumes
-                  message: 'the volumes data, config, trust, signer, tls and tokens are the operator''s: give yours another name'
+                  message: 'the volumes data, config, trust, signer, tls and tokens are reserved for the operator: give yours another name'
                   rule: '!has(self.volumes) || self.volumes.all(v, !(v.name in [''data'', ''config'', ''trust'', ''signer'', ''tls'', ''tokens'']))'
               replaceAfterSeconds:
                 default: 600
@@ -2861,7 +2861,7 @@ spec:
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: 'a volume''s size is a number with a unit, 512Mi or more: write it like 20Gi'
+                    - message: 'a volume''s size must be a number with a unit, 512Mi or more: write it like 20Gi'
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                   storageClassName:
                     description: |-
@@ -2969,16 +2969,16 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .secretName
-                  message: 'tls.mode Secret takes certificates from a Secret: say which in tls.secretName'
+                  message: 'tls.mode Secret takes certificates from a Secret: name it in tls.secretName'
                   rule: self.mode != 'Secret' || has(self.secretName)
                 - fieldPath: .secretName
                   message: 'tls.secretName is used with tls.mode Secret only: set the mode, or leave tls.secretName out'
                   rule: self.mode == 'Secret' || !has(self.secretName)
                 - fieldPath: .clientAuth
-                  message: 'in plaintext there are no certificates, and anyone on the way can read a token: take another tls.mode, or leave tls.clientAuth out'
+                  message: 'tls.clientAuth needs TLS, because plaintext has no certificates and exposes tokens: choose another tls.mode, or leave tls.clientAuth out'
                   rule: self.mode != 'Plaintext' || self.clientAuth == 'None'
                 - fieldPath: .tokensSecretName
-                  message: 'tls.clientAuth Token takes tokens from a Secret: say which in tls.tokensSecretName'
+                  message: 'tls.clientAuth Token takes tokens from a Secret: name it in tls.tokensSecretName'
                   rule: self.clientAuth != 'Token' || has(self.tokensSecretName)
                 - fieldPath: .tokensSecretName
                   message: 'tls.tokensSecretName is used with tls.clientAuth Token only: set that, or leave tls.tokensSecretName out'
@@ -2987,7 +2987,7 @@ spec:
                   message: 'the certificate authority has to outlive what it signs: set tls.caDays to at least twice tls.certificateDays'
                   rule: self.caDays >= 2 * self.certificateDays
                 - fieldPath: .clients
-                  message: 'the operator signs certificates of clients with tls.mode OperatorCA only: leave tls.clients out, and let who signs for your nodes sign for your clients, too'
+                  message: 'the operator signs client certificates with tls.mode OperatorCA only: leave tls.clients out, and get client certificates from the authority that signs for your nodes'
                   rule: '!has(self.clients) || self.mode == ''OperatorCA'''
               version:
                 description: |-
@@ -3030,7 +3030,7 @@ spec:
                           minLength: 1
                           type: string
                           x-kubernetes-validations:
-                          - message: 'a volume''s size is a number with a unit, 512Mi or more: write it like 20Gi'
+                          - message: 'a volume''s size must be a number with a unit, 512Mi or more: write it like 20Gi'
                             rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                         storageClassName:
                           description: 'The storage class of the volumes in this zone; default: storage.storageClassName. Fixed once the zone is there.'
@@ -3051,7 +3051,7 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .name
-                    message: 'a zone''s name is part of its pods'' names: choose characters a-z, 0-9 and -, with no - at either end; what the label of the Kubernetes nodes says goes into nodeLabelValue'
+                    message: 'a zone''s name is part of its pods'' names: use the characters a-z, 0-9 and -, with no - at either end. Put the zone label of the Kubernetes nodes into nodeLabelValue'
                     rule: self.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                 maxItems: 16
                 minItems: 1
@@ -3062,48 +3062,48 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
-              message: 'each key has replication.factor replicas on as many nodes, and replicas is less: set replicas to replication.factor or more (a new cluster of one node needs replication.factor: 1)'
+              message: 'replicas is less than replication.factor, but each copy of a key needs its own node: set replicas to replication.factor or more (a new cluster of one node needs replication.factor: 1)'
               rule: self.replication.factor <= self.replicas
             - fieldPath: .replicas
-              message: 'each node needs a partition, and replicas is more than partitions: lower replicas; if it has to grow that far, create a cluster with more partitions, since they are fixed'
+              message: 'replicas is more than partitions, but each node needs a partition: lower replicas, or create a cluster with more partitions, because their number cannot change'
               rule: self.replicas <= self.partitions
             - fieldPath: .zones
-              message: 'each zone gets a node, and there are more zones than replicas: raise replicas, or list fewer zones'
+              message: 'there are more zones than replicas, but each zone needs a node: raise replicas, or list fewer zones'
               rule: '!has(self.zones) || size(self.zones) <= self.replicas'
             - fieldPath: .zones
-              message: 'two zones are the same Kubernetes nodes, so a key''s replicas would fail together: give each zone a nodeLabelValue of its own'
+              message: 'two zones select the same Kubernetes nodes, so a key''s replicas would fail together: give each zone a nodeLabelValue of its own'
               rule: '!has(self.zones) || self.zones.all(z, has(z.nodeLabelValue) && z.nodeLabelValue == '''' || self.zones.exists_one(o, (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name) == (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name)))'
             - fieldPath: .zones
-              message: 'a zone''s volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back; to move, list a zone with another name and the new nodeLabelValue, and take this one out'
+              message: 'a zone''s volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back. To move the data, add a zone with another name and the new nodeLabelValue, and remove this zone'
               reason: FieldValueForbidden
               rule: '!has(self.zones) || !has(oldSelf.zones) || self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name) == (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name)))'
             - fieldPath: .replication.factor
-              message: 'replication.factor is fixed when the cluster is created: set it back; for another number of replicas create another cluster and copy the data'
+              message: 'replication.factor is fixed when the cluster is created: set it back. For another factor, create another cluster and copy the data'
               reason: FieldValueForbidden
               rule: self.replication.factor == oldSelf.replication.factor
             - fieldPath: .partitions
-              message: 'partitions is a power of two: take 256, or for a cluster meant to grow past 64 nodes 1024'
+              message: 'partitions must be a power of two: use 256, or 1024 if the cluster may grow past 64 nodes'
               rule: self.partitions in [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096, 8192, 16384, 32768, 65536]
             - fieldPath: .partitions
-              message: 'partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy the data'
+              message: 'partitions is fixed when the cluster is created: set it back. For more partitions, create another cluster and copy the data'
               reason: FieldValueForbidden
               rule: self.partitions == oldSelf.partitions
             - fieldPath: .image
-              message: 'image names a whole image, version only its release: give one of them'
+              message: 'image and version are both set: use either image to name a whole image, or version to choose only its release'
               rule: '!has(self.image) || !has(self.version)'
             - fieldPath: .config
-              message: 'config has a key that the operator sets: leave out cluster.*, node.*, tls.* and storage.engine, and say in tls, durability and slo.p99Ms what tls.*, storage.durability and background.p99_target_ms would'
+              message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, and spec.slo.p99Ms instead of background.p99_target_ms'
               rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'']))'
             - fieldPath: .storage.storageClassName
-              message: 'volumes keep their storage class: set storage.storageClassName back (or leave it out, if it was); for another class list a new zone with a storage.storageClassName of its own and take the old zone out'
+              message: 'volumes keep their storage class: set storage.storageClassName back, or remove it if it was not set. For another class, add a zone with a storage.storageClassName of its own, and remove the old zone'
               reason: FieldValueForbidden
               rule: '(has(self.storage.storageClassName) ? self.storage.storageClassName : '''') == (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '''')'
             - fieldPath: .zones
-              message: 'the volumes of a zone keep their storage class: set its storage.storageClassName back (or leave it out, if it was); for another class list a zone with another name, and when the zones were not listed before, list those that there are first, in an edit of its own'
+              message: 'the volumes of a zone keep their storage class: set its storage.storageClassName back, or remove it if it was not set. For another class, add a zone with another name. If spec.zones was not set before, first list the existing zones in a separate edit'
               reason: FieldValueForbidden
               rule: 'has(self.zones) ? (has(oldSelf.zones) ? self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || (has(z.storage) && has(z.storage.storageClassName) ? z.storage.storageClassName : '''') == (has(o.storage) && has(o.storage.storageClassName) ? o.storage.storageClassName : ''''))) : self.zones.all(z, !has(z.storage) || !has(z.storage.storageClassName))) : (!has(oldSelf.zones) || oldSelf.zones.all(o, !has(o.storage) || !has(o.storage.storageClassName)))'
             - fieldPath: .tls.mode
-              message: 'nodes with certificates and nodes without cannot talk to each other while they restart one by one: set tls.mode back, or create another cluster with the mode that you want and copy the data'
+              message: 'tls.mode cannot change to or from Plaintext, because nodes with and without TLS cannot talk to each other during a rolling restart: set tls.mode back, or create another cluster with the mode that you want and copy the data'
               reason: FieldValueForbidden
               rule: (self.tls.mode == 'Plaintext') == (oldSelf.tls.mode == 'Plaintext')
             - fieldPath: .buckets
@@ -3113,7 +3113,7 @@ spec:
               message: 'a bucket''s w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 to replication.factor'
               rule: '!has(self.buckets) || self.buckets.all(b, !has(b.w) || b.w <= self.replication.factor)'
             - fieldPath: .buckets
-              message: 'what a bucket is cannot change: set its mode, r, w and sloppy back, or create a bucket with another name; to change replication.r, w or sloppy for new buckets, write the present values into the buckets that there are'
+              message: 'a bucket''s settings cannot change: set its mode, r, w and sloppy back, or create a bucket with another name. To change replication.r, w or sloppy for new buckets, write the current values into each existing bucket'
               reason: FieldValueForbidden
               rule: '!has(self.buckets) || !has(oldSelf.buckets) || self.buckets.all(b, oldSelf.buckets.all(o, b.name != o.name || (b.mode == o.mode && (has(b.r) ? b.r : has(self.replication.r) ? self.replication.r : self.replication.factor / 2 + 1) == (has(o.r) ? o.r : has(oldSelf.replication.r) ? oldSelf.replication.r : oldSelf.replication.factor / 2 + 1) && (has(b.w) ? b.w : has(self.replication.w) ? self.replication.w : self.replication.factor / 2 + 1) == (has(o.w) ? o.w : has(oldSelf.replication.w) ? oldSelf.replication.w : oldSelf.replication.factor / 2 + 1) && (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : oldSelf.replication.sloppy))))'
           status:
@@ -3477,16 +3477,16 @@ spec:
             type: object
         type: object
         x-kubernetes-validations:
-        - message: 'metadata.name is part of the names of Services and pods: choose one of up to 28 characters a-z, 0-9 and -, that begins with a letter and does not end with -'
+        - message: 'metadata.name is part of the names of Services and pods: use up to 28 characters a-z, 0-9 and -, begin with a letter, and do not end with -'
           rule: size(self.metadata.name) <= 28 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: 'metadata.name ends with -nodes, and so does the Service under which another cluster''s nodes find each other: choose another name'
+        - message: 'metadata.name ends with -nodes, so it could clash with the headless Service of another cluster: choose another name'
           rule: '!self.metadata.name.endsWith(''-nodes'')'
         - fieldPath: .spec.storage.size
-          message: 'a volume cannot shrink: set storage.size back to status.volumeSize, which all volumes have, or higher; for smaller volumes list a new zone with a smaller storage.size of its own and take the old zone out'
+          message: 'a volume cannot shrink: set storage.size to at least status.volumeSize, the size that all volumes have. For smaller volumes, add a zone with a smaller storage.size of its own, and remove the old zone'
           reason: FieldValueForbidden
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)
         - fieldPath: .spec.zones
-          message: 'the volumes of a zone cannot shrink: set its storage.size back to status.volumeSize, which all volumes have, or higher; for smaller volumes list a zone with another name, and when the zones were not listed before, list those that there are first, in an edit of its own'
+          message: 'the volumes of a zone cannot shrink: set its storage.size to at least status.volumeSize, the size that all volumes have. For smaller volumes, add a zone with another name. If spec.zones was not set before, first list the existing zones in a separate edit'
           reason: FieldValueForbidden
           rule: '(has(self.spec.zones) ? (has(oldSelf.spec.zones) ? self.spec.zones.all(z, oldSelf.spec.zones.all(o, o.name != z.name || quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0)) : self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0)) : (!has(oldSelf.spec.zones) || oldSelf.spec.zones.all(o, quantity(self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0))) || (has(self.status) && has(self.status.volumeSize) && (has(self.spec.zones) ? self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))'
     served: true

@@ -91,9 +91,8 @@ pub const CLUSTER_NAME: Check = always(
     "cluster name",
     "",
     "size(self.metadata.name) <= 28 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    "metadata.name is part of the names of Services and pods: choose one of up to 28 characters a-z, 0-9 and -, that \
-     begins \
-     with a letter and does not end with -",
+    "metadata.name is part of the names of Services and pods: use up to 28 characters a-z, 0-9 and -, begin with a \
+     letter, and do not end with -",
 );
 
 /// The clusters `a` and `a-nodes` would need the same Service.
@@ -101,9 +100,8 @@ pub const CLUSTER_NAME_OF_NODES: Check = always(
     "cluster name of nodes",
     "",
     "!self.metadata.name.endsWith('-nodes')",
-    "metadata.name ends with -nodes, and so does the Service under which another cluster's nodes find each other: \
-     choose \
-     another name",
+    "metadata.name ends with -nodes, so it could clash with the headless Service of another cluster: choose another \
+     name",
 );
 
 // At the spec: numbers that have to fit each other.
@@ -113,9 +111,8 @@ pub const N_NEEDS_REPLICAS: Check = always(
     "n needs replicas",
     ".replicas",
     "self.replication.factor <= self.replicas",
-    "each key has replication.factor replicas on as many nodes, and replicas is less: set replicas to \
-     replication.factor or more (a \
-     new cluster of one node needs replication.factor: 1)",
+    "replicas is less than replication.factor, but each copy of a key needs its own node: set replicas to \
+     replication.factor or more (a new cluster of one node needs replication.factor: 1)",
 );
 
 /// Each member needs at least one token.
@@ -123,9 +120,8 @@ pub const REPLICAS_NEED_PARTITIONS: Check = always(
     "replicas need partitions",
     ".replicas",
     "self.replicas <= self.partitions",
-    "each node needs a partition, and replicas is more than partitions: lower replicas; if it has to grow that far, \
-     create a \
-     cluster with more partitions, since they are fixed",
+    "replicas is more than partitions, but each node needs a partition: lower replicas, or create a cluster with more \
+     partitions, because their number cannot change",
 );
 
 /// An empty zone is a mistake.
@@ -133,7 +129,7 @@ pub const ZONES_NEED_REPLICAS: Check = always(
     "zones need replicas",
     ".zones",
     "!has(self.zones) || size(self.zones) <= self.replicas",
-    "each zone gets a node, and there are more zones than replicas: raise replicas, or list fewer zones",
+    "there are more zones than replicas, but each zone needs a node: raise replicas, or list fewer zones",
 );
 
 /// Two zones with the same label value do not spread replicas. Zones with an empty value are exempt.
@@ -143,9 +139,8 @@ pub const ZONES_DIFFER: Check = always(
     "!has(self.zones) || self.zones.all(z, has(z.nodeLabelValue) && z.nodeLabelValue == '' || \
      self.zones.exists_one(o, (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name) == \
      (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name)))",
-    "two zones are the same Kubernetes nodes, so a key's replicas would fail together: give each zone a nodeLabelValue \
-     of \
-     its own",
+    "two zones select the same Kubernetes nodes, so a key's replicas would fail together: give each zone a \
+     nodeLabelValue of its own",
 );
 
 /// Volumes do not move between Kubernetes zones.
@@ -154,9 +149,8 @@ pub const ZONE_STAYS_WHERE_IT_IS: Check = on_change(
     ".zones",
     "!has(self.zones) || !has(oldSelf.zones) || self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || \
      (has(z.nodeLabelValue) ? z.nodeLabelValue : z.name) == (has(o.nodeLabelValue) ? o.nodeLabelValue : o.name)))",
-    "a zone's volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back; to move, list a zone with \
-     another \
-     name and the new nodeLabelValue, and take this one out",
+    "a zone's volumes cannot move to other Kubernetes nodes: set its nodeLabelValue back. To move the data, add a zone \
+     with another name and the new nodeLabelValue, and remove this zone",
 );
 
 /// Majorities would not overlap if nodes used different values of N.
@@ -164,8 +158,7 @@ pub const N_IS_FIXED: Check = on_change(
     "n is fixed",
     ".replication.factor",
     "self.replication.factor == oldSelf.replication.factor",
-    "replication.factor is fixed when the cluster is created: set it back; for another number of replicas create \
-     another cluster \
+    "replication.factor is fixed when the cluster is created: set it back. For another factor, create another cluster \
      and copy the data",
 );
 
@@ -174,7 +167,7 @@ pub const PARTITIONS_ARE_A_POWER_OF_TWO: Check = always(
     "partitions are a power of two",
     ".partitions",
     "self.partitions in [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096, 8192, 16384, 32768, 65536]",
-    "partitions is a power of two: take 256, or for a cluster meant to grow past 64 nodes 1024",
+    "partitions must be a power of two: use 256, or 1024 if the cluster may grow past 64 nodes",
 );
 
 /// §6.2, strategy 3: Q is fixed.
@@ -182,8 +175,8 @@ pub const PARTITIONS_ARE_FIXED: Check = on_change(
     "partitions are fixed",
     ".partitions",
     "self.partitions == oldSelf.partitions",
-    "partitions is fixed when the cluster is created: set it back; for more of them create another cluster and copy \
-     the data",
+    "partitions is fixed when the cluster is created: set it back. For more partitions, create another cluster and \
+     copy the data",
 );
 
 /// Only one key may choose the image.
@@ -191,7 +184,7 @@ pub const IMAGE_OR_VERSION: Check = always(
     "image or version",
     ".image",
     "!has(self.image) || !has(self.version)",
-    "image names a whole image, version only its release: give one of them",
+    "image and version are both set: use either image to name a whole image, or version to choose only its release",
 );
 
 /// Users may not set the keys that the operator sets. Unknown keys are left to the operator to find: keys have no
@@ -201,8 +194,8 @@ pub const CONFIG_OF_OTHERS: Check = always(
     ".config",
     "!has(self.config) || self.config.all(k, !k.startsWith('cluster.') && !k.startsWith('node.') && \
      !k.startsWith('tls.') && !(k in ['storage.engine', 'storage.durability', 'background.p99_target_ms']))",
-    "config has a key that the operator sets: leave out cluster.*, node.*, tls.* and storage.engine, and say in tls, \
-     durability and slo.p99Ms what tls.*, storage.durability and background.p99_target_ms would",
+    "config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of \
+     tls.*, spec.durability instead of storage.durability, and spec.slo.p99Ms instead of background.p99_target_ms",
 );
 
 // At the root: changes of volumes. A user may take back a size that not all volumes have yet, and only the status has
@@ -215,9 +208,8 @@ pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
      (has(self.status) && has(self.status.volumeSize) && \
       quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)",
-    "a volume cannot shrink: set storage.size back to status.volumeSize, which all volumes have, or higher; for \
-     smaller \
-     volumes list a new zone with a smaller storage.size of its own and take the old zone out",
+    "a volume cannot shrink: set storage.size to at least status.volumeSize, the size that all volumes have. For \
+     smaller volumes, add a zone with a smaller storage.size of its own, and remove the old zone",
 );
 
 /// The same for the sizes of zones, whether the zones are listed or discovered.
@@ -240,11 +232,9 @@ pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
          quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(\
          quantity(self.status.volumeSize)) >= 0) \
        : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))",
-    "the volumes of a zone cannot shrink: set its storage.size back to status.volumeSize, which all volumes have, or \
-     higher; \
-     for smaller volumes list a zone with another name, and when the zones were not listed before, list those that \
-     there \
-     are first, in an edit of its own",
+    "the volumes of a zone cannot shrink: set its storage.size to at least status.volumeSize, the size that all \
+     volumes have. For smaller volumes, add a zone with another name. If spec.zones was not set before, first list the \
+     existing zones in a separate edit",
 );
 
 // At the spec: storage classes.
@@ -255,9 +245,8 @@ pub const CLASS_IS_FIXED: Check = on_change(
     ".storage.storageClassName",
     "(has(self.storage.storageClassName) ? self.storage.storageClassName : '') == \
      (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '')",
-    "volumes keep their storage class: set storage.storageClassName back (or leave it out, if it was); for another \
-     class list \
-     a new zone with a storage.storageClassName of its own and take the old zone out",
+    "volumes keep their storage class: set storage.storageClassName back, or remove it if it was not set. For another \
+     class, add a zone with a storage.storageClassName of its own, and remove the old zone",
 );
 
 /// The same for the storage classes of zones.
@@ -271,10 +260,9 @@ pub const ZONE_CLASS_IS_FIXED: Check = on_change(
          (has(o.storage) && has(o.storage.storageClassName) ? o.storage.storageClassName : ''))) \
        : self.zones.all(z, !has(z.storage) || !has(z.storage.storageClassName))) \
      : (!has(oldSelf.zones) || oldSelf.zones.all(o, !has(o.storage) || !has(o.storage.storageClassName)))",
-    "the volumes of a zone keep their storage class: set its storage.storageClassName back (or leave it out, if it \
-     was); for \
-     another class list a zone with another name, and when the zones were not listed before, list those that there are \
-     first, in an edit of its own",
+    "the volumes of a zone keep their storage class: set its storage.storageClassName back, or remove it if it was not \
+     set. For another class, add a zone with another name. If spec.zones was not set before, first list the existing \
+     zones in a separate edit",
 );
 
 // At the spec: plaintext and buckets, before and after.
@@ -284,9 +272,8 @@ pub const PLAINTEXT_IS_FIXED: Check = on_change(
     "plaintext is fixed",
     ".tls.mode",
     "(self.tls.mode == 'Plaintext') == (oldSelf.tls.mode == 'Plaintext')",
-    "nodes with certificates and nodes without cannot talk to each other while they restart one by one: set tls.mode \
-     back, \
-     or create another cluster with the mode that you want and copy the data",
+    "tls.mode cannot change to or from Plaintext, because nodes with and without TLS cannot talk to each other during \
+     a rolling restart: set tls.mode back, or create another cluster with the mode that you want and copy the data",
 );
 
 /// Every cluster has the bucket `default`, and nodes never exchange its settings.
@@ -294,9 +281,8 @@ pub const BUCKET_IS_NOT_DEFAULT: Check = always(
     "bucket is not default",
     ".name",
     "self.name != 'default'",
-    "every cluster has the bucket default, with siblings, majorities and sloppy quorums, and it cannot be another: \
-     leave it \
-     out, and give your bucket another name",
+    "the bucket named default is built in, and its settings (siblings, majorities, sloppy quorums) cannot change: give \
+     your bucket another name",
 );
 
 /// §4.5.
@@ -305,8 +291,7 @@ pub const BUCKET_R_WITHIN_N: Check = always(
     ".buckets",
     "!has(self.buckets) || self.buckets.all(b, !has(b.r) || b.r <= self.replication.factor)",
     "a bucket's r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 \
-     to \
-     replication.factor",
+     to replication.factor",
 );
 
 /// §4.5.
@@ -315,8 +300,7 @@ pub const BUCKET_W_WITHIN_N: Check = always(
     ".buckets",
     "!has(self.buckets) || self.buckets.all(b, !has(b.w) || b.w <= self.replication.factor)",
     "a bucket's w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 \
-     to \
-     replication.factor",
+     to replication.factor",
 );
 
 /// The guarantees of acknowledged writes must not change. The rule includes the defaults from `replication`.
@@ -331,9 +315,8 @@ pub const BUCKETS_ARE_FIXED: Check = on_change(
      (has(o.w) ? o.w : has(oldSelf.replication.w) ? oldSelf.replication.w : oldSelf.replication.factor / 2 + 1) && \
      (has(b.sloppy) ? b.sloppy : self.replication.sloppy) == (has(o.sloppy) ? o.sloppy : \
      oldSelf.replication.sloppy))))",
-    "what a bucket is cannot change: set its mode, r, w and sloppy back, or create a bucket with another name; to \
-     change \
-     replication.r, w or sloppy for new buckets, write the present values into the buckets that there are",
+    "a bucket's settings cannot change: set its mode, r, w and sloppy back, or create a bucket with another name. To \
+     change replication.r, w or sloppy for new buckets, write the current values into each existing bucket",
 );
 
 // At parts of the spec.
@@ -344,8 +327,7 @@ pub const R_WITHIN_N: Check = always(
     ".r",
     "!has(self.r) || self.r <= self.factor",
     "replication.r is more than replication.factor, and a read cannot wait for more replicas than there are: choose 1 \
-     to \
-     replication.factor, or leave it out for a majority",
+     to replication.factor, or leave it out for a majority",
 );
 
 /// §4.5.
@@ -354,8 +336,7 @@ pub const W_WITHIN_N: Check = always(
     ".w",
     "!has(self.w) || self.w <= self.factor",
     "replication.w is more than replication.factor, and a write cannot wait for more replicas than there are: choose 1 \
-     to \
-     replication.factor, or leave it out for a majority",
+     to replication.factor, or leave it out for a majority",
 );
 
 /// Part of the names of a StatefulSet and its pods.
@@ -363,9 +344,8 @@ pub const ZONE_NAME: Check = always(
     "zone name",
     ".name",
     "self.name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-    "a zone's name is part of its pods' names: choose characters a-z, 0-9 and -, with no - at either end; what the \
-     label of \
-     the Kubernetes nodes says goes into nodeLabelValue",
+    "a zone's name is part of its pods' names: use the characters a-z, 0-9 and -, with no - at either end. Put the \
+     zone label of the Kubernetes nodes into nodeLabelValue",
 );
 
 /// A quantity of bytes. 256 MiB are kept free, so that a full node can be mended.
@@ -373,7 +353,7 @@ pub const SIZE_IS_A_SIZE: Check = always(
     "size is a size",
     "",
     "isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0",
-    "a volume's size is a number with a unit, 512Mi or more: write it like 20Gi",
+    "a volume's size must be a number with a unit, 512Mi or more: write it like 20Gi",
 );
 
 /// Mode and Secret belong together.
@@ -381,7 +361,7 @@ pub const SECRET_IS_NAMED: Check = always(
     "secret is named",
     ".secretName",
     "self.mode != 'Secret' || has(self.secretName)",
-    "tls.mode Secret takes certificates from a Secret: say which in tls.secretName",
+    "tls.mode Secret takes certificates from a Secret: name it in tls.secretName",
 );
 
 /// Mode and Secret belong together.
@@ -397,8 +377,8 @@ pub const CLIENT_AUTH_NEEDS_TLS: Check = always(
     "client authentication needs tls",
     ".clientAuth",
     "self.mode != 'Plaintext' || self.clientAuth == 'None'",
-    "in plaintext there are no certificates, and anyone on the way can read a token: take another tls.mode, or leave \
-     tls.clientAuth out",
+    "tls.clientAuth needs TLS, because plaintext has no certificates and exposes tokens: choose another tls.mode, or \
+     leave tls.clientAuth out",
 );
 
 /// Without a Secret of tokens, no client could authenticate with one.
@@ -406,7 +386,7 @@ pub const TOKENS_ARE_NAMED: Check = always(
     "tokens are named",
     ".tokensSecretName",
     "self.clientAuth != 'Token' || has(self.tokensSecretName)",
-    "tls.clientAuth Token takes tokens from a Secret: say which in tls.tokensSecretName",
+    "tls.clientAuth Token takes tokens from a Secret: name it in tls.tokensSecretName",
 );
 
 /// Tokens have no effect in the other modes.
@@ -430,9 +410,8 @@ pub const CLIENTS_NEED_THE_OPERATORS_CA: Check = always(
     "clients need the operator's ca",
     ".clients",
     "!has(self.clients) || self.mode == 'OperatorCA'",
-    "the operator signs certificates of clients with tls.mode OperatorCA only: leave tls.clients out, and let who \
-     signs for \
-     your nodes sign for your clients, too",
+    "the operator signs client certificates with tls.mode OperatorCA only: leave tls.clients out, and get client \
+     certificates from the authority that signs for your nodes",
 );
 
 /// Labels that the operator selects by.
@@ -440,7 +419,7 @@ pub const LABELS_OF_OTHERS: Check = always(
     "labels of others",
     ".labels",
     "!has(self.labels) || self.labels.all(k, !k.startsWith('dynamo-k8s.io/') && !k.startsWith('app.kubernetes.io/'))",
-    "labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are the operator's: choose other names",
+    "labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are reserved for the operator: choose other names",
 );
 
 /// Annotations that the operator compares.
@@ -448,7 +427,7 @@ pub const ANNOTATIONS_OF_OTHERS: Check = always(
     "annotations of others",
     ".annotations",
     "!has(self.annotations) || self.annotations.all(k, !k.startsWith('dynamo-k8s.io/'))",
-    "annotations that begin with dynamo-k8s.io/ are the operator's: choose other names",
+    "annotations that begin with dynamo-k8s.io/ are reserved for the operator: choose other names",
 );
 
 /// Variables that the operator sets.
@@ -456,7 +435,7 @@ pub const VARIABLES_OF_OTHERS: Check = always(
     "variables of others",
     ".env",
     "!has(self.env) || self.env.all(e, e.name != 'POD_NAME' && !e.name.startsWith('DYNAMO_NODE_'))",
-    "POD_NAME and variables that begin with DYNAMO_NODE_ are the operator's: write the node's settings into \
+    "POD_NAME and variables that begin with DYNAMO_NODE_ are reserved for the operator: write the node's settings into \
      spec.config",
 );
 
@@ -465,7 +444,7 @@ pub const CONTAINER_OF_OTHERS: Check = always(
     "container of others",
     ".containers",
     "!has(self.containers) || self.containers.all(c, c.name != 'node')",
-    "the container called node is the operator's: give yours another name",
+    "the container called node is reserved for the operator: give yours another name",
 );
 
 /// Volumes that the operator mounts.
@@ -473,7 +452,7 @@ pub const VOLUMES_OF_OTHERS: Check = always(
     "volumes of others",
     ".volumes",
     "!has(self.volumes) || self.volumes.all(v, !(v.name in ['data', 'config', 'trust', 'signer', 'tls', 'tokens']))",
-    "the volumes data, config, trust, signer, tls and tokens are the operator's: give yours another name",
+    "the volumes data, config, trust, signer, tls and tokens are reserved for the operator: give yours another name",
 );
 
 /// Each node needs an address of its own.
@@ -481,7 +460,7 @@ pub const ADVERTISED_NAMES_POD: Check = always(
     "advertised address names the pod",
     "",
     "self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')",
-    "each node has an address of its own: write it as host:port with {pod} in it, such as \
+    "each node needs an address of its own: write it as host:port with {pod} in it, such as \
      {pod}.dynamo.example.com:7400",
 );
 

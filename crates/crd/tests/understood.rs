@@ -1,5 +1,5 @@
-//! What is written down is what our types take, key by key: a slip in `manifests/examples`, and a key that an older
-//! version stored and this one does not know, would be dropped in silence.
+//! Tests that the Rust types know every key in the examples and in stored resources. Otherwise a typo in
+//! `manifests/examples`, or a key that an older version stored, would be dropped silently.
 
 use std::{fs, path::PathBuf};
 

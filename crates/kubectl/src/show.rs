@@ -139,7 +139,7 @@ fn why_text(status: &DynamoClusterStatus, waits: &[PlannedStep]) -> String {
         text += &format!("{} is {}: {}\n", condition.type_, condition.status, condition.message);
     }
     for step in waits {
-        text += &format!("{} waits:\n", step.what);
+        text += &format!("the step \"{}\" waits:\n", step.what);
         text.extend(step.waits_for.iter().map(|why| format!("  - {why}\n")));
     }
     if text.is_empty() { format!("nothing waits: {}\n", status.summary) } else { text }

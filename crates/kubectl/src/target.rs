@@ -1,4 +1,4 @@
-//! Finds the cluster that is meant, and connects to its Kubernetes.
+//! Connects to the API server, and finds the DynamoCluster that a command refers to.
 
 use dynamo_crd::DynamoCluster;
 use kube::{

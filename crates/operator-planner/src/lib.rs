@@ -1,10 +1,10 @@
 //! The operator's decisions, as a pure function.
 //!
-//! [`plan`] gets what the resource asks for ([`Wanted`]), what the operator observed ([`Observed`]), and for how long
-//! something has been so ([`Memory`]). It returns the next safe writes ([`Action`]) and what they wait for ([`Why`]).
-//! It knows no API server, no clock and no node, so tests can run it through any order of events. The crate
-//! `operator` observes, carries the actions out, and decides nothing. [`Plan`], [`Action`] and [`disruption_slot`] say
-//! which rules it has to follow.
+//! [`plan`] gets what the resource asks for ([`Wanted`]), what the operator observed ([`Observed`]), and how long each
+//! state has lasted ([`Memory`]). It returns the next safe writes ([`Action`]) and the reasons why other work waits
+//! ([`Why`]). It uses no API server, clock or node, so tests can run it through any order of events. The crate
+//! `operator` observes, carries the actions out, and decides nothing. [`Plan`], [`Action`] and [`disruption_slot`]
+//! state the rules that it has to follow.
 //!
 //! There is one file for each subject, in the order in which [`plan`] calls them. docs/internals/OPERATOR.md lists the
 //! invariants, and where each is kept.

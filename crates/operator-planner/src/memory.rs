@@ -1,4 +1,4 @@
-//! How long something has been so, as this operator has seen it.
+//! The operator's timers: how long this process has observed each state.
 //!
 //! This memory is lost when the process ends. That is safe: the next operator counts from zero, and so waits longer.
 

@@ -1,4 +1,4 @@
-//! Which nodes can't serve, and which nodes every range can do without (by R and W).
+//! Which nodes can't serve, and which may stop while every key range keeps its read and write quorums.
 
 use std::collections::BTreeSet;
 

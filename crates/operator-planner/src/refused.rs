@@ -1,12 +1,12 @@
-//! Writes that the API server or the nodes refuse for a reason that does not pass by itself: a quota that is used up,
-//! an admission webhook, a missing right.
+//! Handles writes that the API server or the nodes refuse for a lasting reason: an exhausted quota, an admission
+//! webhook, or a missing right.
 //!
 //! The operator reports each refusal and goes on with everything that does not need the refused write:
 //! - [`Action::needs`] says which later actions of a plan are dropped together with a refused one.
-//! - A refused action is not sent again for some seconds, and each time for longer, up to [`RESTS_MAX_S`]. One that
-//!   protects pods (the disruption budget, a parked partition) is sent again after [`RESTS_S`] each time.
-//! - A disruption slot ends when its work is refused. No slot is taken for the same work during that time, so that less
-//!   urgent work gets its turn.
+//! - A refused action is retried with a growing backoff, up to [`RESTS_MAX_S`]. An action that protects pods (the
+//!   disruption budget, or a StatefulSet's `partition` that holds back a rollout) is retried every [`RESTS_S`].
+//! - A disruption slot ends when its work is refused. That work gets no new slot during the backoff, so that less
+//!   urgent work can run.
 //!
 //! Like the rest of [`Memory`] this is lost with the process. The next operator sends the write, and is refused, once
 //! more.

@@ -1,9 +1,9 @@
 //! Rolling restarts: first one pod alone, then the largest set of pods that the ring can do without.
 //!
-//! A StatefulSet controller recreates pods from the highest number down to the partition. A pod below the partition
-//! that restarts by itself comes back from the revision that it had. So the pods that may restart in a zone are
-//! always its highest ones. The controller restarts everything above the partition, one by one and without asking. So
-//! the operator lowers the partition only over pods that may all be away at once.
+//! *Partition* here means a StatefulSet's `rollingUpdate.partition`, not a part of the ring. The StatefulSet controller
+//! recreates pods one by one, from the highest ordinal down to the partition, without asking the operator. A pod below
+//! the partition keeps its revision even if it restarts. So the pods that may restart in a zone are always its highest
+//! ones, and the operator lowers the partition only over pods that may all be down at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Why something does not go on: a name for programs and a sentence for people. Status and `kubectl dynamo why` show
-//! both.
+//! The reasons why work waits. Each has a name for programs and a sentence for people. The status and `kubectl dynamo
+//! why` show both.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! The control loop. It observes each cluster that has changed, plans, acts, and reports in the status. One cluster
-//! is never looked at twice at once.
+//! The control loop. It observes each cluster that has changed, plans, acts, and reports in the status. The code calls
+//! one such reconciliation a *look*. Two looks at the same cluster never overlap.
 
 use std::{
     sync::{Arc, atomic::Ordering},

@@ -145,11 +145,11 @@ fn ring(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Tol
     let ended = former.change.as_ref().filter(|_| now.change.is_none());
     if let Some(change) = ended {
         let note = if change.cancelled { "was taken back" } else { "is done" };
-        return Some(Told::normal("RingSettled", format!("{} {note}: epoch {}", change.what, now.epoch)));
+        return Some(Told::normal("RingSettled", format!("ring change ({}) {note}: epoch {}", change.what, now.epoch)));
     }
     let (change, blocked) = (now.change.as_ref()?, former.change.as_ref().map(|change| !change.waits_for.is_empty()));
     let why = change.waits_for.first().filter(|_| blocked != Some(true))?;
-    Some(Told::warning("RingChangeBlocked", format!("{} does not go on: {why}", change.what)))
+    Some(Told::warning("RingChangeBlocked", format!("ring change ({}) is blocked: {why}", change.what)))
 }
 
 fn of_node(former: &NodeStatus, node: &NodeStatus) -> Vec<Told> {

@@ -10,7 +10,7 @@
 //! - `report`, `status`, `events`: what people see.
 //! - `controller`: the control loop.
 //! - `leader`: ensures that only one replica works.
-//! - `rivals`: which of two installations tends a cluster.
+//! - `rivals`: which of two installations manages a cluster.
 
 #![forbid(unsafe_code)]
 

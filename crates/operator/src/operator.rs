@@ -1,4 +1,4 @@
-//! The operator's process. It starts the log and the ports, waits for the Lease, and then tends the clusters.
+//! The operator's process. It starts the log, opens the ports, waits for the Lease, and then reconciles the clusters.
 
 use std::{process::ExitCode, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Reports on a cluster after each look: in its status, in events and in metrics.
+//! Reports on a cluster after each reconciliation: in its status, in events and in metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 

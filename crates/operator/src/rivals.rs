@@ -1,14 +1,14 @@
-//! Decides which operator tends a cluster if two installations watch one namespace.
+//! Decides which operator manages a cluster if two installations watch one namespace.
 //!
-//! The replicas of one installation share a Lease. Two installations have two Leases, and would undo each other's
-//! writes for ever, because each gives the nodes the address and the authority of its own signer. So the operator
-//! that tends a cluster signs the resource's status (`status.operator`), and the signature decides:
+//! The replicas of one installation share a Lease, but two installations have two Leases. They would undo each other's
+//! writes for ever, because each gives the nodes the address and the authority of its own signer. So the managing
+//! operator writes its name (its *signature*) into `status.operator`, and the signature decides:
 //!
-//! - An operator that finds another one's signature replaces it by its own, and does nothing else. If its signature
-//!   stays for `CLAIM_S`, the other operator is gone, and this one tends the cluster. Otherwise it steps back,
-//!   reports that, and asks again after `RESTS_S`.
-//! - The operator that tends the cluster restores its signature, and reports the other one.
-//! - An operator of a release that does not sign can't step back. So this one does, once its writes have been undone
+//! - An operator that finds another signature replaces it with its own, and does nothing else. If its signature stays
+//!   for `CLAIM_S`, the other operator is gone, and this one takes over. Otherwise it backs off, reports that, and
+//!   tries again after `RESTS_S`.
+//! - The managing operator restores its signature, and reports the other operator.
+//! - An older release that writes no signature never backs off. So this operator does, once its writes have been undone
 //!   `UNDONE_MAX` times within `FIGHT_S`.
 //!
 //! This avoids noise, and is not needed for safety: pods are stopped and disks deleted only in disruption slots, which

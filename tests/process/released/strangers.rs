@@ -1,4 +1,4 @@
-//! Another cluster is at the addresses that a client knows, and its nodes are of the release. They do not refuse the
+//! A client's addresses lead to the wrong cluster, which runs the released version. Those nodes do not refuse the
 //! client, so the client has to notice.
 
 use std::{

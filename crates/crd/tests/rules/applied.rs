@@ -1,4 +1,4 @@
-//! A case as documents.
+//! Turns a test case into the documents to apply.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub fn resource(name: &str, spec: &Value) -> Value {
     })
 }
 
-/// Whether what was said of a case is what should be said: nothing, or the message of the rule that it breaks.
+/// Whether a case got the expected answer: no error, or the message of the rule that it breaks.
 pub fn judge(judge: &str, case: &Case, said: &Result<(), String>) -> Result<(), String> {
     let Case { what, spec, before, .. } = case;
     let about = format!("{what}: {spec} over {before:?}");

@@ -1,4 +1,4 @@
-//! The table: for each rule what it refuses and, next to that, what it does not.
+//! The test cases: for each rule, specs that it refuses and similar ones that it accepts.
 
 use dynamo_crd::rules::{self, Check};
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
-//! The table before an evaluator of CEL in this process. It checks rules alone: what is absent has its default from our
-//! own types, and bounds are not looked at.
+//! Runs the cases through a CEL evaluator in this process. It checks only the rules: defaults come from the Rust types,
+//! and bounds are not checked.
 
 use dynamo_crd::{DynamoCluster, DynamoClusterStatus, definition_yaml_value};
 use kube::core::cel::Validator;

@@ -1,6 +1,7 @@
-//! The rules of the resource, from one table (`cases`), held to by two judges: by an evaluator of CEL in this process
-//! (`evaluated`), and by a real API server (`served`), which also knows defaults, bounds and what a rule may cost. What
-//! else only a server knows: status, scale and columns (`subresources`), and what is stored already (`stored`).
+//! Tests the resource's validation rules. One table (`cases`) runs against a CEL evaluator in this process
+//! (`evaluated`) and against a real API server (`served`). The server also applies defaults, bounds and the rules' cost
+//! limits. Two more modules need the server: `subresources` tests status, scale and columns, and `stored` tests
+//! existing objects.
 
 mod applied;
 mod cases;

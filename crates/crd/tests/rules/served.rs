@@ -1,4 +1,4 @@
-//! The table, and what else only a server knows, before a real kube-apiserver.
+//! Runs the cases, and other checks that need a server, against a real kube-apiserver.
 
 use std::{fs, path::PathBuf};
 

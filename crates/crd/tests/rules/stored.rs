@@ -1,4 +1,4 @@
-//! What is stored already, before a real API server with the present definition.
+//! Tests objects that are already stored, against a real API server with the current definition.
 
 use std::{fs, path::PathBuf};
 

@@ -1,4 +1,4 @@
-//! Status, scale, and what `kubectl get` shows, before a real API server.
+//! Tests status, scale, and the columns of `kubectl get`, against a real API server.
 
 use std::time::{Duration, Instant};
 

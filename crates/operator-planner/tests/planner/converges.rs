@@ -1,7 +1,6 @@
-//! Runs random cases of clusters. Whatever is edited, whatever breaks, and wherever operators die: in the end
-//! everything is as the spec wants it, and stays so without a write. On the way, the operator takes no range's quorum
-//! away, and deletes no pod and no disk that is needed. The judge (`kube-model/src/judge.rs`) checks this at each
-//! write.
+//! Runs clusters through random edits, faults and operator crashes. Each cluster must converge to its spec, and then
+//! need no more writes. On the way, the operator must not break a range's quorum, or delete a pod or disk that is
+//! needed. The judge (`kube-model/src/judge.rs`) checks this at each write.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -1,8 +1,8 @@
 //! Carries out the planner's actions, as writes to Kubernetes and to the nodes.
 //!
-//! Nothing is decided here. Each write has preconditions that name what it was planned on. If a write meets an object
-//! that has changed, the rest of the plan is dropped. If a write is refused, the operator reports that and goes on
-//! with the others.
+//! This module makes no decisions. Each write has preconditions that name the object version which the plan saw. If the
+//! object has changed, the operator drops the rest of the plan. If a write is refused, the operator reports that and
+//! goes on with the others.
 //!
 //! *Invariants:*
 //! - An action of a disruption slot is sent within five seconds of reading the slot from the API server, or not at all.

@@ -1,4 +1,4 @@
-//! The certificate that the operator shows to nodes, and the check that a node is the one that was meant.
+//! The certificate that the operator presents to nodes, and the check of each node's identity.
 //!
 //! The cluster's own authority signs an administrator's certificate for the operator. It is only in memory, is valid
 //! for a day, and is replaced after half of that. If the certificates come from a Secret of the user, the operator

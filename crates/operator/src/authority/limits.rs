@@ -1,4 +1,4 @@
-//! Limits how often each requester may ask, by a token bucket for each. It has no clock of its own.
+//! Rate limits for the signer: one token bucket for each requester. The caller supplies the time.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -5,7 +5,7 @@
 //! decides the next step of a rotation ([`dynamo_operator_planner::certificates`]). Each step is one write, which is
 //! refused if the object has changed since it was read. The operator remembers nothing about a rotation.
 //!
-//! - `state`: what the two objects say, and how a step changes them. It is pure.
+//! - `state`: the contents of the Secret and the ConfigMap, and how a step changes them. It is pure.
 //! - `ca`: keys and certificates.
 //! - `names`: whom a certificate identifies.
 //! - `requester`: the pod that a token belongs to.

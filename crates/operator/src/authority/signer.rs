@@ -1,9 +1,9 @@
 //! The endpoint where nodes get their certificates signed: `POST /sign`, with the pod's token and a certificate
 //! request in PEM.
 //!
-//! The token alone decides what is signed. The certificate gets the names of the pod that the token is bound to, by
-//! the API server's account. Only the public key is taken from the request. Every replica of the operator serves this
-//! port, with or without the Lease. It reads the authority that signs from the API server each time.
+//! The token alone decides what is signed. The API server says which pod the token is bound to, and the certificate
+//! gets that pod's names. Only the public key is taken from the request. Every replica of the operator serves this
+//! port, with or without the Lease. It reads the signing authority from the API server for each request.
 
 use std::{
     convert::Infallible,

@@ -1,5 +1,5 @@
-//! What the two objects of a cluster's authorities say, and how each step of a rotation changes them. It is pure, so
-//! that tests can stop it between any two writes.
+//! The state of a cluster's authorities, as stored in `<cluster>-ca` and `<cluster>-trust`, and how each step of a
+//! rotation changes it. This module is pure, so that tests can stop it between any two writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

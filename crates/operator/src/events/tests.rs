@@ -107,7 +107,7 @@ fn a_change_of_the_ring_is_told_at_its_end_and_when_it_stops_going_on() {
         DynamoClusterStatus { ring: Some(RingStatus { epoch, members: 3, change }), ..DynamoClusterStatus::default() }
     };
     let told = of_status(&ring(Some(&[]), 4), &ring(None, 5));
-    assert_eq!(told, [Told::normal("RingSettled", "shop-a-1 joins is done: epoch 5")]);
+    assert_eq!(told, [Told::normal("RingSettled", "ring change (shop-a-1 joins) is done: epoch 5")]);
     let blocked = of_status(&ring(Some(&[]), 4), &ring(Some(&["shop-b-0 is down"]), 4));
     assert_eq!(reasons(&blocked), ["RingChangeBlocked"]);
     assert_eq!(of_status(&ring(Some(&["shop-b-0 is down"]), 4), &ring(Some(&["shop-b-0 is still down"]), 4)), []);

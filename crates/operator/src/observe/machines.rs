@@ -1,7 +1,7 @@
-//! Decides whether a machine takes the cluster's pods, as the scheduler would.
+//! Decides whether the scheduler could place the cluster's pods on a machine (a Kubernetes node).
 //!
-//! The zones of a new cluster are those of the machines that do, because a founder in another zone would never start.
-//! Conditions that pass by themselves do not count: the machine has just restarted, or is short of memory.
+//! A new cluster uses only the zones of such machines, because a founding member in another zone would never start.
+//! Temporary conditions, such as a recent restart or memory pressure, do not exclude a machine.
 
 use dynamo_crd::PodOverrides;
 use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration};

@@ -1,10 +1,10 @@
-//! The zones of a cluster, and on which machines each of them is.
+//! The zones of a cluster, and the machines that belong to each.
 //!
-//! The zones are those of the spec, or else those that status records, or those that the objects show, or, for a new
-//! cluster, those of the machines. The planner uses the same order.
+//! The zones come from the first source that has any: the spec, the status, the existing objects, and, for a new
+//! cluster, the machines. The planner uses the same order.
 //!
-//! Which label the machines of a zone have is decided once. A resource that is created again learns it from the
-//! objects that were rendered before, or from where its volumes are.
+//! The label that selects a zone's machines is chosen once. If the resource is created again, the operator recovers the
+//! label from the objects that it rendered before, or from the location of the volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,7 @@
-//! The nodes' configuration: `node.yaml` in a ConfigMap, whose name contains the template's.
+//! The nodes' configuration: `node.yaml` in a ConfigMap that is named after the pod template.
 //!
-//! A pod that restarts before its turn comes back from the StatefulSet's earlier revision, which refers to the
-//! earlier ConfigMap. So a ConfigMap is never changed. It is immutable, stays as it was rendered when it was created,
-//! and is deleted once no revision and no pod refers to it.
+//! A pod that restarts before a rollout reaches it uses the StatefulSet's earlier revision, which refers to the earlier
+//! ConfigMap. So each ConfigMap is immutable. The operator deletes it once no revision and no pod refers to it.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Asks each node itself which certificates it has loaded.
 //!
-//! The ring's view has this for all nodes, but in the words of a single one. If the operator withdrew an authority
-//! because of that, one lying node could speak for all. The connection to each node is secured by that node's own
-//! certificate, so its answer is its own.
+//! The view of the ring has this for all nodes, but it comes from a single node. If the operator relied on it, one
+//! lying node could make it withdraw an authority too early. A direct answer can be trusted, because the node's own
+//! certificate authenticates the connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! The conditions in the status: those of the planner, with what hinders the operator, and the time since when each
-//! holds.
+//! The conditions in the status. This module adds the operator's own problems and the transition times to the planner's
+//! conditions.
 
 use dynamo_crd::{DynamoCluster, status::ConditionKind};
 use dynamo_operator_planner::{NODES_ABSENT, conditions as planned};

@@ -1,5 +1,5 @@
-//! Why pods do not start, or end again and again. It collects what the scheduler, the kubelet and the provisioner of
-//! volumes report, for people on call. Nothing is decided by it.
+//! Why pods do not start, or keep crashing. This module collects the reports of the scheduler, the kubelet and the
+//! volume provisioner, for people on call. No decision depends on it.
 //!
 //! Details that change all the time (how often something was tried, how long it waits) are left out, so that the
 //! status does not have to be written again and again.

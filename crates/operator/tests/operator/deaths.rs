@@ -1,4 +1,4 @@
-//! Tests an operator that dies at every write, before and after it in turn, and is started again each time.
+//! Kills the operator at every write, alternately before and after it, and restarts it each time.
 
 use dynamo_crd::{DynamoCluster, status::ConditionKind};
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim, core::v1::Pod};

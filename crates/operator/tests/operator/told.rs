@@ -1,4 +1,4 @@
-//! Tests what the operator reports when people expect it to behave in another way.
+//! Tests how the operator explains behaviour that users may not expect.
 
 use dynamo_crd::{DynamoCluster, names, status::ConditionKind};
 use dynamo_operator::{

@@ -1,40 +1,48 @@
 //! Decides which node owns which token (§6.2, strategy 3): it spreads zones, follows weights, and moves little.
 //!
-//! [`assign`] makes the first ring, [`plan`] plans the way from one ring to another, and [`steps`] cuts that way into
-//! pieces. All are pure: the same members give the same tokens on every node, in whatever order they are named.
+//! [`assign`] makes the first ring, [`plan`] plans the change from one ring to another, and [`steps`] splits that
+//! change into steps. All are pure: the same members give the same tokens on every node, in whatever order they are
+//! named.
 //!
-//! A *walk* finds the nodes of a partition, clockwise from its token. It *skips* a token if the owner does not fit, for
-//! example because the walk has already used that node or its zone.
+//! # Terms
+//! - The ring has Q partitions, and each has one *token*. A token without an owner is *vacant*.
+//! - A *walk* builds a partition's preference list, clockwise from its token. The first N nodes are the *homes*.
+//! - A walk *skips* a token if the owner does not fit, for example because the list already has that node or its zone.
+//! - A *gift* assigns one token to a new owner. A node is *due* the tokens that it still has to gain.
+//! - H is the number of homes: N, or the number of nodes if that is less.
 //!
 //! # Goals
 //! 1. Every preference list has min(N, nodes) nodes in min(N, zones) zones. The walk guarantees this, whichever nodes
 //!    own the tokens.
-//! 2. The owners of N neighbouring tokens are such a list themselves. Then no walk skips a token, and N replicas follow
-//!    each token. Arithmetic may forbid it: with three zones and N = 3 zones have to follow each other in turn, and 256
-//!    tokens leave a seam.
+//! 2. The owners of any N consecutive tokens form such a list. Then no walk skips, and each token brings its owner N
+//!    replicas. This is not always possible. With three zones and N = 3 the zones have to alternate, but 3 does not
+//!    divide 256 tokens, so the pattern breaks in one place (a *seam*).
 //! 3. Every node holds its fair share of replicas, give or take N. [`fair_shares`] says what is fair.
-//! 4. A change moves at most a tenth and two tokens more than the replicas that have to move (four tokens in one of
-//!    some thousand changes). See [`Plan::replicas_least`].
+//! 4. A change moves at most 10 % more replicas than the minimum ([`Plan::replicas_least`]), plus those of two tokens.
+//!    One change in several thousand needs four tokens instead of two.
 //!
 //! # Limits
-//! How well the goals go together depends on how many of its possible places the largest zone has. The possible places
-//! are every N-th token. With fewer zones than N, they are those of the zone's nodes.
-//! - With as many zones as N, and where the largest zone has less than a third of its places, all goals are met. A
-//!   change may leave a few more walks that skip (at most 4·N have been seen), rather than move more.
-//! - Above a third, vacant tokens lie where they do not fit. Either other tokens make way, at twice the cost, or walks
-//!   skip. A plan takes the way that keeps nodes fair, then the one nearest to the tenth, then the one with fewer
-//!   skips. Of random changes two or three in a hundred move more than the tenth, seldom half as much again.
-//! - A zone that has all its possible places is full. Every list has it, and what it gains or loses shifts all others.
-//!   In such a ring a node was seen up to 4.2·N off its share, in one of 250 changes, until later changes mended it. A
-//!   first ring with four tokens a node was not.
-//! - If zones come or go so that there are N of them, all walks would have to be laid out again. The planner does not
-//!   do that. The walks skip, and later changes mend them within what they may move.
+//! A zone can own at most every N-th token without causing skips. These are its possible *places*. With fewer zones
+//! than N, its places are those of its nodes. The more of its places the largest zone fills, the more the goals
+//! conflict.
+//! - All goals are met with exactly N zones, and also if the largest zone fills less than a third of its places. To
+//!   move less, a change may leave a few more walks that skip (at most 4·N have been seen).
+//! - Above a third, vacant tokens may not fit the nodes that need them. Then either other tokens move too, at twice the
+//!   cost, or walks skip. The planner prefers fair shares first, then staying near the 10 %, then fewer skips. Two or
+//!   three in a hundred random changes exceed the 10 %, and they seldom move half as much again.
+//! - A zone that fills all its places is in every preference list, so each token that it gains or loses shifts all
+//!   other zones. In one of 250 changes of such rings, a node was up to 4.2·N replicas off its share, until later
+//!   changes corrected it. This was not seen in a first ring with four tokens for each node.
+//! - If a change brings the number of zones to N, avoiding skips would need a whole new layout. The planner does not
+//!   make one. The walks skip, and later changes repair them as far as goal 4 allows.
 //!
 //! # Method
-//! Fair shares give each node a number of tokens to gain or lose. A node within one token of its share stays as it is.
-//! Tokens then go from nodes that have too many to nodes that have too few, where they fit: tokens of one zone keep N
-//! tokens apart. Walks that skip give some nodes more or fewer replicas than their tokens say. At the end these nodes
-//! are brought within bounds one by one.
+//! 1. Fair shares give each node a number of tokens to gain or lose (`fair`, `targets`). A node within one token of its
+//!    share stays as it is.
+//! 2. Tokens go from nodes with too many to nodes with too few, so that the tokens of one zone stay N apart
+//!    (`transfer`, `gifts`).
+//! 3. Walks that skip leave some nodes with more or fewer than N replicas for each token. The planner brings these
+//!    nodes within bounds one by one (`polish`).
 
 mod board;
 mod change;
@@ -72,7 +80,7 @@ use homes::{Homes, Measure};
 use shape::{Shape, VACANT};
 use targets::Before;
 
-/// How much a plan may move to mend walks, in tenths of the least possible.
+/// How many replicas a plan may move when it repairs walks that skip, in tenths of the minimum.
 const BUDGET_TENTHS: usize = 11;
 
 /// Deals the tokens of a cluster's first ring. Returns the index in `members` of each partition's owner.
@@ -99,15 +107,15 @@ pub fn assign(members: &[Member], partitions: PartitionCount, n: u8) -> Vec<u16>
     homes.owners().to_vec()
 }
 
-/// Plans the way from a ring to the `wanted` members, which may be in any order. Some may join, leave, change their
+/// Plans the change from a ring to the `wanted` members, which may be in any order. Some may join, leave, change their
 /// weight or move to another zone, all at once. N and Q stay the same.
 /// - A node that moves to another zone is planned like one that leaves and one that joins.
 /// - A zone that only gets another name stays where it is.
 /// - A node with weight 0 holds nothing: it leaves the ring, or does not join it.
 ///
 /// # Errors
-/// The members make no ring ([`RingError::NoMembers`] also if all have weight 0). Or a node joins under the name of one
-/// that leaves, because the ring has both while it changes.
+/// If the members do not form a valid ring ([`RingError::NoMembers`] also if all have weight 0). Also if a node joins
+/// under the name of one that leaves, because the ring has both while it changes.
 pub fn plan(current: &Ring, wanted: &[Member]) -> Result<Plan, RingError> {
     let mut members = wanted.to_vec();
     members.sort_by_key(|member| member.id);
@@ -125,7 +133,7 @@ pub fn plan(current: &Ring, wanted: &[Member]) -> Result<Plan, RingError> {
     Ok(Plan::new(current, members, owners, least))
 }
 
-/// By token: its new owner. Also returns how many replicas have to move at least.
+/// Returns the new owner of each token, and the minimum number of replicas that have to move.
 fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usize) {
     let shape = Shape::new(members, current.partitions(), current.n());
     let fair = Fair::of(&shape);
@@ -150,8 +158,8 @@ fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usiz
     let most = budget + usize::from(current.n());
     let rank = |homes: &Homes| (!homes.cost.fair(), homes.cost.gained.max(most), homes.cost.skips);
     let mut best = transferred(&shape, board.clone(), measure, budget);
-    // If tokens find no place unless others make way, the spare tenth is used for that. Or none of it is, and walks
-    // skip.
+    // If that moves too much, tries again with a limit on the tokens that move only to make room for others. The limit
+    // is first the spare 10 %, and then zero, which lets walks skip instead.
     for spare in [(budget - least) / shape.homes, 0] {
         if best.cost.gained <= most {
             break;
@@ -180,7 +188,7 @@ fn transferred<'a>(shape: &'a Shape, mut board: Board<'a>, measure: Measure<'a>,
     homes
 }
 
-/// The tokens as the nodes that stay own them, and the number that each node is due.
+/// The starting board: nodes that stay keep their tokens, and each node has a number of tokens to gain or lose.
 fn board<'a>(
     current: &Ring,
     members: &[Member],
@@ -208,7 +216,7 @@ fn board<'a>(
 /// - A node gets no less than the one token that every node owns, which is worth N replicas. If its zone has more nodes
 ///   than that allows, it gets an equal part of the zone's share.
 ///
-/// The other nodes share by weight what these limits take or leave.
+/// The other nodes share the remaining replicas by weight.
 pub fn fair_shares(members: &[Member], partitions: PartitionCount, n: u8) -> Vec<f64> {
     Fair::of(&Shape::new(members, partitions, n)).nodes
 }

@@ -1,4 +1,4 @@
-//! Reads text files as people save them.
+//! Reads text files in the encodings that common editors and shells produce.
 //!
 //! Editors put a byte order mark in front, Windows ends lines with CRLF, and PowerShell's `>` writes UTF-16. [`decode`]
 //! reads a whole file, and [`lines`] reads a long one line by line in bounded memory. Both give UTF-8 without the mark.

@@ -1,9 +1,8 @@
 //! `dynamo-e2e-client`: a test client that writes and reads while parts of a real cluster fail. It records what it did
 //! and saw in a history file. The simulator's checkers (`crates/testing/history`) then judge that history.
 //!
-//! A client does not see deletes, nor what became of a write without an answer. The simulator knows the truth, but
-//! the test client can only conclude it from outside (`record.rs`). So it may miss a fault, but never reports one that
-//! is none.
+//! A client does not see deletes, nor the outcome of a write that got no answer. The simulator knows both, but the test
+//! client has to infer them (`record.rs`). So it may miss a violation, but never reports a false one.
 
 mod line;
 mod record;

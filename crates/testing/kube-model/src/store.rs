@@ -1,8 +1,8 @@
 //! The interface to the store's nodes: processes that run on disks, a ring that operators can look at and change, and
 //! the true state by which the judge decides.
 //!
-//! The planner's tests implement it with a model, and the simulator with the real protocol. Answers of the nodes take
-//! time, so looks and changes are only begun, and their results are asked for in later seconds.
+//! The planner's tests implement it with a model, and the simulator with the real protocol. Nodes take time to answer,
+//! so the caller starts a read or a change of the ring, and polls for the result in later seconds.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Accidents, and what people do by hand. Never more disks are lost at once than a store with N replicas can bear.
+//! Faults and manual changes. They never destroy more disks at once than a store with N replicas can survive.
 
 use dynamo_operator_planner::{PARKED, PodId, Reclaim};
 

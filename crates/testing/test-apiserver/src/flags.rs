@@ -1,4 +1,4 @@
-//! The flags of the programs.
+//! The command-line flags of the control plane's programs.
 
 use std::{
     ffi::OsString,

@@ -1,4 +1,4 @@
-//! A session of measurements: it has the stores, fills them, and lets each run in its turn.
+//! A session of measurements. It owns the stores, fills them, and runs them one at a time.
 
 use std::{
     sync::Arc,

@@ -5,7 +5,7 @@
 //! - [`course`] causes a fault at the right time.
 //! - [`seconds`] has the results, second by second.
 //!
-//! Each change to a process ends when its value is dropped.
+//! Each fault of a process has a guard, and ends when the guard is dropped.
 
 pub mod course;
 pub mod disk;

@@ -17,7 +17,7 @@ pub struct Board<'a> {
     pub need: Vec<i64>,
     /// By zone: the sum over its nodes.
     pub net: Vec<i64>,
-    /// How many more tokens may be given away that their owners have to get back from others.
+    /// How many more tokens may be taken from owners that have no surplus, and so need another token in return.
     pub spare: usize,
 }
 

@@ -1,4 +1,4 @@
-//! What stays the same when the members change: which nodes, and which zones.
+//! Matches the nodes and zones of the current ring with the wanted ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 

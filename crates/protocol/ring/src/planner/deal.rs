@@ -1,11 +1,11 @@
-//! Deals tokens in a circle, so that two of the same colour are some tokens apart.
+//! Distributes tokens around a circle, so that two of the same colour keep a minimum distance.
 //!
 //! A colour is a zone on the ring, or a node among its zone's tokens. There are two ways of dealing. After either one,
 //! [`space_out`] swaps tokens that are too close together.
 
 use super::shape::mix;
 
-/// How many columns of a table are filled before the next table begins. Colours return that often.
+/// The width of a table, in columns. Each table has its part of every colour.
 const COLUMNS: usize = 16;
 
 /// Returns a colour for each token. `counts` says how many tokens each colour has. No two tokens of a colour are within
@@ -48,7 +48,7 @@ fn scattered(counts: &[usize], seeds: &[u64]) -> Vec<u16> {
 /// except where it wraps. This also leaves each colour columns without it, in which it can grow by a token while no
 /// other token moves.
 ///
-/// So that all colours return often, there are many narrow tables, and each has its part of every colour.
+/// The circle is split into many narrow tables, each with its part of every colour, so that all colours recur often.
 fn table(counts: &[usize], seeds: &[u64], apart: usize) -> Vec<u16> {
     let length: usize = counts.iter().sum();
     let columns = (length / apart).max(1);

@@ -1,9 +1,9 @@
 //! Fair shares, by water-filling.
 //!
 //! All nodes together hold Q·H replicas (H = N, or the number of nodes if that is less). By weight alone a zone might
-//! get more than its walks can take, or a node less than the one token that every node owns. So shares are filled like
-//! connected vessels with different floors and brims. All have the same water level. Each holds level × weight, but at
-//! least its floor and at most its brim.
+//! get more than the preference lists have room for, or a node less than the one token that every node owns. So each
+//! share is level × weight, clamped between a minimum (its *floor*) and a maximum (its *brim*). The common level rises,
+//! like water in connected vessels, until the shares add up to the total.
 //!
 //! 1. Zones come first. The brim is [`Shape::places`] × Q. That is Q with N zones or more. With fewer zones it is
 //!    Q·N/zones, so that all zones are full, however their weights differ. It is never more than Q × the zone's nodes.

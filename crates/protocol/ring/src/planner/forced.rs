@@ -1,8 +1,8 @@
-//! How many walks have to skip a token, whichever nodes own the tokens. Counting alone shows it.
+//! A lower bound for the number of walks that skip a token, whichever nodes own the tokens. H is the number of homes.
 //!
-//! - With as many zones as homes (or as many nodes), no walk skips only while zones follow each other in one order,
-//!   over and over. If their number does not divide Q, that order breaks somewhere. All walks over the break but one
-//!   skip: H - 1. (Three zones and 256 tokens have such a seam.)
+//! - With exactly H zones (or H nodes), walks avoid skips only if the zones repeat in a fixed order. If H does not
+//!   divide Q, that order breaks somewhere, and H - 1 walks across the break skip. Three zones and 256 tokens are an
+//!   example.
 //! - With fewer zones, one of them may be so small that all its nodes are in every list. These nodes come every H-th
 //!   token. If H does not divide Q, some walk skips.
 //! - Every node owns a token. A walk that skips none takes at most `most` of a zone's tokens, so Q walks see at most

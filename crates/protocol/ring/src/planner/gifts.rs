@@ -1,9 +1,9 @@
 //! Chooses the token to give to a zone or node that is due one.
 //!
-//! A gift is *clean* if no walk that looks at the token skips one afterwards. Among clean gifts those are better that
-//! cost no second one, because the owner has a token too many or there is no owner. For zones, gifts that continue a
-//! row are better: those where the zone owns the N-th token before or after. Zones that stay in rows leave whole
-//! stretches free, into which other zones can grow.
+//! A *gift* assigns one token to a new owner. It is *clean* if no walk that passes the token skips afterwards. Among
+//! clean gifts, the planner prefers vacant and surplus tokens, because no former owner then needs a replacement. For a
+//! zone it also prefers a token that continues a *row*: the zone already owns the N-th token before or after it. Zones
+//! that stay in rows leave whole stretches free, into which other zones can grow.
 
 use std::cmp::Reverse;
 
@@ -12,10 +12,10 @@ use super::{
     shape::{VACANT, mix},
 };
 
-/// Pairs of tokens that are tried for a gift by way of a third node.
+/// How many pairs of tokens are tried for a gift through a third node.
 const WAYS: usize = 20_000;
 
-/// Nodes of a zone that are compared for a token.
+/// How many nodes of a zone are compared for a token.
 const NEEDIEST: usize = 4;
 
 /// The zone or node that is due tokens.
@@ -91,7 +91,8 @@ impl Receiver {
         best.map(|(_, node)| node).or(first.into_iter().next()).expect("a zone has nodes")
     }
 
-    /// A node by which to judge a token. Which of a zone's nodes it is matters only if these have to be apart.
+    /// The node that represents the receiver when a token is ranked. The choice matters only if the nodes of a zone
+    /// have to keep their distance.
     fn some_node(self, board: &Board, token: usize) -> u16 {
         match self {
             Receiver::Zone(zone) if board.shape.apart(zone) < 2 => board.shape.zones[zone][0],
@@ -153,7 +154,7 @@ impl Receiver {
             .collect();
         ranked.sort_unstable();
         let Some((best, _)) = ranked.first().copied() else { return 0 };
-        // If a token stands alone, other tokens can join it later. The next look sees these.
+        // A token outside of any row may start a new one. The next pass finds the tokens that continue it.
         let due = self.due(board) as usize;
         let most = if best.stands_alone { (due / 8).max(1) } else { due };
         let mut gained = 0;

@@ -11,7 +11,7 @@ pub type Gifts = Vec<(usize, u16)>;
 /// The cost that the planner keeps as low as it can.
 #[derive(Clone, Copy, PartialEq)]
 pub struct Cost {
-    /// By how many replicas nodes are further off their fair shares than the tolerance allows, added up.
+    /// The sum over all nodes of their distance from their fair share beyond the tolerance, in replicas.
     pub excess: f64,
     /// Replicas that nodes hold and did not hold before.
     pub gained: usize,

@@ -1,9 +1,9 @@
 //! The smallest number of replicas that a change can move.
 //!
-//! In a balanced ring each node holds its fair share, rounded to a whole replica. A node that holds less than its share
-//! rounded down gains at least what it lacks. A node that holds more than its share rounded up, or that leaves, loses
-//! at least the surplus. What some nodes lose others gain, because there are as many replicas afterwards as there are
-//! homes. So the larger of the two sums has to move, whatever the walks look like.
+//! In a balanced ring each node holds its fair share, rounded up or down to a whole replica. A node below that must
+//! gain the difference. A node above it, or one that leaves, must lose its surplus. The total number of replicas
+//! afterwards is fixed, so other nodes have to make up for these gains and losses. So at least the larger of the two
+//! sums has to move, whichever nodes own the tokens.
 //!
 //! If every preference list takes a fixed number of nodes of each zone (as with N zones), no zone can make up for
 //! another, and the bound holds zone by zone. Otherwise, and if the zones change, it holds for the ring as a whole.

@@ -1,6 +1,6 @@
-//! The last part of planning. Walks that skip tokens give some nodes more or fewer replicas than their tokens say. So
-//! tokens are given away or exchanged, one by one, until all nodes are within their bounds. Then walks that skip are
-//! mended, as far as that may move replicas.
+//! The last phase of planning: a local search. Walks that skip leave some nodes with more or fewer than N replicas for
+//! each token. So the planner moves or swaps single tokens until all nodes are within their bounds. Then it repairs
+//! walks that skip, as far as the budget of moved replicas allows.
 
 use super::{
     homes::{Cost, Gifts, Homes},
@@ -26,8 +26,8 @@ pub fn balance(homes: &mut Homes) {
     if homes.cost.fair() {
         return;
     }
-    // Steps that lower the cost cannot achieve the rest. Tokens that just moved rest, or the next step would move them
-    // back.
+    // No single step lowers the cost any more, so the search accepts worse ones. A token that just moved is locked for
+    // a while, or the next step would move it back.
     let mut best: (Cost, Vec<u16>) = (homes.cost, homes.owners().to_vec());
     let mut resting: Vec<usize> = Vec::new();
     for _ in 0..DETOURS {
@@ -92,7 +92,8 @@ fn by_share(homes: &Homes, mut nodes: Vec<u16>) -> Vec<u16> {
     nodes
 }
 
-/// The nodes with which a node may trade: those furthest on the other side, in its own zone and in others.
+/// The nodes with which a node may trade: those furthest off their share in the opposite direction, in its own zone and
+/// in others.
 fn partners(homes: &Homes, node: usize) -> Vec<u16> {
     let mut others =
         by_share(homes, (0..homes.shape.nodes() as u16).filter(|other| usize::from(*other) != node).collect());

@@ -1,4 +1,4 @@
-//! What people want to know about a plan before they carry it out. This module returns data and prints nothing.
+//! A summary of a plan, for users to review before they carry it out. This module returns data and prints nothing.
 
 use super::{
     forced,
@@ -17,7 +17,7 @@ use crate::{
 /// new home copies from any node that has the replica (§4.9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaMoved {
-    /// Of which partition.
+    /// The replica's partition.
     pub partition: Partition,
     /// The node that has it before and not after. None if lists get longer, because there were fewer nodes than N.
     pub from: Option<NodeId>,
@@ -25,7 +25,7 @@ pub struct ReplicaMoved {
     pub to: Option<NodeId>,
 }
 
-/// A plan for people.
+/// A summary of a plan for users.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Report {
     /// Tokens and replicas of every node that is in the ring before or after, by id.

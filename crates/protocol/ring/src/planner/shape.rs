@@ -1,4 +1,4 @@
-//! What the members, N and Q alone say about a ring: how many nodes of each zone a preference list takes.
+//! How many nodes of each zone a preference list takes. This depends only on the members, N and Q.
 //!
 //! A walk goes in rounds that take one node of each zone (§4.3). So of N homes a zone provides one for each whole
 //! round, and perhaps one more in the last. If the owners of N neighbouring tokens are such a set, the walk takes each

@@ -1,9 +1,8 @@
 //! Cuts a plan into steps. Each step moves a few tokens and leaves a valid ring.
 //!
-//! Tokens change owners clockwise, beginning after the longest stretch in which none does. Behind this sweep the
-//! preference lists are the new ones, and before it the old ones. Only at the sweep itself may a list have nodes of
-//! both. A step ends where no list has lost a node that it keeps in the end, or got one that it does not keep. So no
-//! replica moves twice.
+//! Tokens change owners in a clockwise sweep, which begins after the longest stretch of unchanged tokens. Preference
+//! lists behind the sweep are the new ones, and those ahead of it the old ones. Only lists at the sweep's position may
+//! mix both. A step ends only where every change to a list so far is final. So no replica moves twice.
 
 use std::collections::BTreeSet;
 
@@ -202,7 +201,7 @@ impl<'a> Sweep<'a> {
         self.standing = (owning, crowd.zones_of(&self.lists.owned));
     }
 
-    /// Whether a step may end here: everything that was gained stays, and nothing was lost that stays.
+    /// Whether a step may end here: no replica that was gained or lost so far has to move back later.
     fn may_end(&self) -> bool {
         let standing = self.standing.0 >= self.least.0 && self.standing.1 >= self.least.1;
         standing && self.gained + self.lacking == self.lacked

@@ -11,7 +11,7 @@ use super::{
 /// How many zones are compared for each vacant token at most.
 const ZONES_COMPARED: usize = 16;
 
-/// Ways to give tokens. Each is for the receivers for which the one before found nothing.
+/// The strategies for giving tokens, in order. Each handles the receivers for which the previous one found nothing.
 #[derive(Clone, Copy)]
 enum Way {
     Clean,

@@ -1,4 +1,4 @@
-//! The state of a StatefulSet, its pods and its claims, in a form that both sides can be compared in.
+//! The state of a StatefulSet, its pods and its claims, in one form for the model and for the real controller.
 
 use std::collections::BTreeMap;
 

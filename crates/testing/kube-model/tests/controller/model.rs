@@ -1,4 +1,4 @@
-//! The side of the model.
+//! The model's side of the comparison.
 
 use dynamo_kube_model::{Chance, Claim, Kube, Pod, Set};
 use dynamo_operator_planner::{HostView, PodId};

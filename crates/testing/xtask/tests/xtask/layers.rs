@@ -1,4 +1,4 @@
-//! Holds the arrows between the crates that docs/internals/ARCHITECTURE.md promises.
+//! Checks that the crates depend on each other as docs/internals/ARCHITECTURE.md says.
 
 use std::{fs, path::Path};
 

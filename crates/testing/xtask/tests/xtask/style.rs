@@ -1,5 +1,4 @@
-//! How pages and code are written, as far as a program can tell: lines of 120 columns, and links that lead
-//! somewhere.
+//! Checks the style of pages and code: lines have at most 120 columns, and no link is broken.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,5 @@
-//! Faults of a single node of ours while the others go on: the node ends, comes back, or is reached by a detour.
-//! Another node can also join the ring.
+//! Faults of one of our nodes while the others go on: the node stops, restarts, or is reached through a proxy. Another
+//! node can also join the ring.
 
 use std::time::Duration;
 

@@ -1,1 +1,42 @@
-//! The DynamoDB API.
+//! The DynamoDB API, without network, disk or clock.
+//!
+//! [`Api::call`] turns the JSON body of a call into requests to partitions, sends them through a [`Backend`], and
+//! writes the JSON answer. A write travels as a small program, which the partition's leader runs with [`evaluate`].
+//! The [`Janitor`] does the work that no client waits for.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `value` | the stored format of items and numbers, from and to JSON |
+//! | `expression` | conditions, updates and projections, from expressions and from the older parameters |
+//! | `schema` | the keys of items in a table and in its local indexes |
+//! | `program` | a write as the leader runs it |
+//! | `items`, `tables` | the operations |
+//! | `catalog` | where the definitions of tables are stored, and each node's cache of them |
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+mod api;
+mod backend;
+mod catalog;
+mod definition;
+mod error;
+mod expression;
+mod items;
+mod janitor;
+mod operation;
+mod parameters;
+mod program;
+mod rights;
+mod schema;
+pub mod signature;
+mod tables;
+mod value;
+
+pub use api::{Api, Call, Outcome};
+pub use backend::Backend;
+pub use error::ApiError;
+pub use futures_util::future::BoxFuture;
+pub use janitor::{Janitor, Swept};
+pub use operation::Operation;
+pub use program::evaluate;
+pub use rights::Rights;

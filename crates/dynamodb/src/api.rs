@@ -1,0 +1,118 @@
+//! The entry point: runs a call, and runs it again if it has used an outdated definition of a table.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{FutureExt, future::BoxFuture};
+
+use crate::{
+    Backend, Operation, Rights,
+    catalog::Catalog,
+    definition::Table,
+    error::{ApiError, ErrorKind, Result},
+    items, parameters,
+    rights::Access,
+    tables,
+};
+
+/// One node's DynamoDB API. It holds the cache of the tables' definitions.
+#[derive(Default)]
+pub struct Api {
+    pub(crate) catalog: Catalog,
+}
+
+/// An authenticated request.
+pub struct Call<'a> {
+    /// What to do.
+    pub operation: Operation,
+    /// The parameters, as JSON.
+    pub body: Bytes,
+    /// The rights of the access key.
+    pub rights: &'a Rights,
+    /// The region for which the client has signed. It appears in ARNs.
+    pub region: &'a str,
+    /// The `Host` header, for `DescribeEndpoints`.
+    pub host: &'a str,
+}
+
+/// The result of a call.
+#[derive(Debug)]
+pub struct Outcome {
+    /// The answer as JSON, or the error.
+    pub result: Result<Bytes, ApiError>,
+    /// The existing tables that the call has used.
+    pub tables: Vec<Arc<str>>,
+}
+
+impl Api {
+    /// Runs a call. Dropping the future is safe, but a write may still happen.
+    pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let mut context = Context { backend, catalog: &self.catalog, call, used: Vec::new(), cached: Vec::new() };
+            let mut result = context.run().await;
+            // Neither error has written anything.
+            if let Err(ApiError { kind: kind @ (ErrorKind::Validation | ErrorKind::NotFound), .. }) = result {
+                match context.refresh().boxed().await {
+                    Ok(true) => result = context.run().await,
+                    // The table may have been created again, so "not found" could be wrong.
+                    Err(error) if kind == ErrorKind::NotFound => result = Err(error),
+                    Ok(false) | Err(_) => {}
+                }
+            }
+            Outcome { result, tables: context.used }
+        })
+    }
+}
+
+/// A running call.
+pub(crate) struct Context<'a> {
+    pub backend: &'a dyn Backend,
+    pub catalog: &'a Catalog,
+    pub call: Call<'a>,
+    pub used: Vec<Arc<str>>,
+    /// The definitions that came from the cache.
+    cached: Vec<Arc<Table>>,
+}
+
+impl Context<'_> {
+    fn run(&mut self) -> BoxFuture<'_, Result<Bytes>> {
+        self.used.clear();
+        match self.call.operation {
+            Operation::GetItem => items::get(self).boxed(),
+            Operation::PutItem | Operation::UpdateItem | Operation::DeleteItem => items::write(self).boxed(),
+            Operation::Query => items::query(self).boxed(),
+            Operation::Scan => items::scan(self).boxed(),
+            Operation::BatchGetItem => items::batch_get(self).boxed(),
+            Operation::BatchWriteItem => items::batch_write(self).boxed(),
+            _ => tables::run(self).boxed(),
+        }
+    }
+
+    /// The table for a call about items, by its name or ARN.
+    pub async fn table(&mut self, name: Option<&str>, access: Access) -> Result<Arc<Table>> {
+        let name = parameters::table_name(name)?;
+        self.call.rights.check(access, name)?;
+        let table = match self.catalog.cached(name, self.backend.now_ms()) {
+            Some(table) => {
+                self.cached.push(table.clone());
+                table
+            }
+            None => {
+                let table = self.catalog.read(self.backend, name).await?;
+                table.filter(|table| !table.definition.deleting).ok_or_else(ApiError::not_found)?
+            }
+        };
+        self.used.push(table.name.clone());
+        Ok(table)
+    }
+
+    /// Reads the definitions again that came from the cache. Returns whether one of their tables is gone.
+    async fn refresh(&mut self) -> Result<bool> {
+        let mut outdated = false;
+        for old in std::mem::take(&mut self.cached) {
+            let new = self.catalog.read(self.backend, &old.name).await?;
+            outdated |= new.is_none_or(|new| new.id != old.id || new.definition.deleting);
+        }
+        Ok(outdated)
+    }
+}

@@ -1,0 +1,85 @@
+//! What the API needs from the node that serves it.
+
+use dynamo_item::{Action, Count, Error, Item, Key, Mutation, Request, Response, TableId, partition_of};
+use dynamo_ring::PartitionCount;
+use futures_util::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
+
+use crate::error::{ApiError, Result};
+
+/// The requests with small responses that one call has in flight.
+pub(crate) const CONCURRENCY: usize = 32;
+
+/// The cluster, the clocks and chance.
+pub trait Backend: Send + Sync {
+    /// Makes a request to a partition. It must end by itself after a deadline. The caller may drop the future.
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
+    /// Switches tables on in the cluster, unless they are.
+    fn activate(&self) -> BoxFuture<'_, Result<(), ApiError>>;
+    /// Whether tables are switched on.
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, ApiError>>;
+    /// The ring's number of partitions.
+    fn partitions(&self) -> PartitionCount;
+    /// A monotonic clock.
+    fn now_ms(&self) -> u64;
+    /// The time since 1970.
+    fn wall_ms(&self) -> u64;
+    /// A random number.
+    fn random(&self) -> u64;
+}
+
+pub(crate) fn get_request(backend: &dyn Backend, table: TableId, key: Key, consistent: bool) -> Request {
+    let partition = partition_of(backend.partitions(), &key.partition_key);
+    Request { partition, table, consistent, action: Action::Get(key) }
+}
+
+pub(crate) fn write_request(backend: &dyn Backend, table: TableId, key: Key, mutation: Mutation) -> Request {
+    let partition = partition_of(backend.partitions(), &key.partition_key);
+    Request { partition, table, consistent: true, action: Action::Write { key, mutation } }
+}
+
+/// An eventually consistent request.
+pub(crate) fn eventual(partition: u16, table: TableId, action: Action) -> Request {
+    Request { partition, table, consistent: false, action }
+}
+
+/// Sends the requests, some at a time. The results come as they arrive, each with its request's position.
+pub(crate) fn send_all(
+    backend: &dyn Backend,
+    requests: Vec<Request>,
+    concurrency: usize,
+) -> BoxStream<'_, (usize, Result<Response, Error>)> {
+    let send = move |(position, request)| async move { (position, backend.request(request).await) };
+    stream::iter(requests.into_iter().enumerate()).map(send).buffer_unordered(concurrency).boxed()
+}
+
+/// Takes a response for the kind that its request must have.
+pub(crate) trait ResponseExt {
+    fn item(self) -> Result<Option<Item>>;
+    fn applied(self) -> Result<bool>;
+    /// The items, and whether the range has ended.
+    fn page(self) -> Result<(Vec<(Key, Item)>, bool)>;
+    fn count(self) -> Result<Count>;
+}
+
+impl ResponseExt for Result<Response, Error> {
+    fn item(self) -> Result<Option<Item>> {
+        if let Response::Item(item) = self? { Ok(item) } else { Err(ApiError::strange_response()) }
+    }
+
+    fn applied(self) -> Result<bool> {
+        if let Response::Written { applied, .. } = self? { Ok(applied) } else { Err(ApiError::strange_response()) }
+    }
+
+    fn page(self) -> Result<(Vec<(Key, Item)>, bool)> {
+        if let Response::Page { items, end } = self? { Ok((items, end)) } else { Err(ApiError::strange_response()) }
+    }
+
+    fn count(self) -> Result<Count> {
+        let Response::Counts(counts) = self? else { return Err(ApiError::strange_response()) };
+        Ok(counts.first().map(|(_, count)| *count).unwrap_or_default())
+    }
+}

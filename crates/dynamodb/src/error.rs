@@ -1,0 +1,201 @@
+//! Errors with DynamoDB's types and HTTP statuses. Where DynamoDB has the same error, the text is DynamoDB's too,
+//! because applications compare texts.
+
+use std::fmt;
+
+use bytes::Bytes;
+use dynamo_item::Error;
+
+use crate::value::{Document, JsonWriter};
+
+pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
+
+/// Messages quote the request, which may be large.
+const MESSAGE_BYTES_MAX: usize = 2048;
+const DETECTED: &str = "1 validation error detected: ";
+
+/// Returns a `ValidationException` with the formatted message.
+macro_rules! refuse {
+    ($($message:tt)+) => { return Err($crate::ApiError::formatted(format_args!($($message)+))) };
+}
+
+/// Refuses the call unless the condition holds.
+macro_rules! ensure {
+    ($holds:expr, $($message:tt)+) => {{
+        let holds: bool = $holds;
+        if !holds {
+            $crate::error::refuse!($($message)+);
+        }
+    }};
+}
+
+pub(crate) use {ensure, refuse};
+
+/// The beginning of many of DynamoDB's messages.
+pub(crate) const INVALID: &str = "One or more parameter values were invalid:";
+
+/// A failed call, as its client sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ApiError {
+    pub(crate) kind: ErrorKind,
+    pub(crate) message: String,
+    /// The item for which a condition failed, if the client has asked for it.
+    item: Option<Box<Document>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ErrorKind {
+    Validation,
+    Serialization,
+    UnknownOperation,
+    TooLarge,
+    MissingToken,
+    IncompleteSignature,
+    InvalidSignature,
+    UnknownKey,
+    AccessDenied,
+    ConditionFailed,
+    NotFound,
+    InUse,
+    LimitExceeded,
+    Throttling,
+    Unavailable,
+    Internal,
+}
+
+impl ApiError {
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        let mut message = message.into();
+        message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
+        Self { kind, message, item: None }
+    }
+
+    /// The request is wrong, and repeating it will not help.
+    pub fn validation(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Validation, message)
+    }
+
+    /// The node is too busy. SDKs repeat the call after a pause.
+    pub fn throttling(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Throttling, message)
+    }
+
+    /// The node can't serve the call at present, and has written nothing. SDKs repeat the call.
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Unavailable, message)
+    }
+
+    /// The request's body is over the limit.
+    pub fn too_large() -> Self {
+        Self::new(ErrorKind::TooLarge, "the request is too large: nothing was read or written; send less in one call")
+    }
+
+    /// The node does not know the access key.
+    pub fn unknown_key() -> Self {
+        Self::new(ErrorKind::UnknownKey, "The security token included in the request is invalid.")
+    }
+
+    #[cold]
+    #[inline(never)]
+    pub(crate) fn formatted(message: fmt::Arguments<'_>) -> Self {
+        Self::validation(message.to_string())
+    }
+
+    pub(crate) fn not_found() -> Self {
+        Self::new(ErrorKind::NotFound, "Requested resource not found")
+    }
+
+    pub(crate) fn condition_failed(item: Option<Document>) -> Self {
+        Self { item: item.map(Box::new), ..Self::new(ErrorKind::ConditionFailed, "The conditional request failed") }
+    }
+
+    pub(crate) fn strange_response() -> Self {
+        let message = "a replica's answer is unreadable: a write may or may not have happened; upgrade all nodes";
+        Self::new(ErrorKind::Internal, message)
+    }
+
+    /// Puts a text before the message.
+    pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
+        self.message.insert_str(0, prefix);
+        self
+    }
+
+    /// The form in which DynamoDB reports wrong parameters of a write.
+    pub(crate) fn detected(self) -> Self {
+        let is_bare = self.kind == ErrorKind::Validation && !self.message.starts_with(DETECTED);
+        if is_bare { self.prefixed(DETECTED) } else { self }
+    }
+
+    /// The HTTP status.
+    pub fn status(&self) -> u16 {
+        match self.kind {
+            ErrorKind::TooLarge => 413,
+            ErrorKind::Internal => 500,
+            ErrorKind::Unavailable => 503,
+            _ => 400,
+        }
+    }
+
+    /// The error's type, for example `ValidationException`.
+    pub fn name(&self) -> &'static str {
+        self.namespace_and_name().1
+    }
+
+    fn namespace_and_name(&self) -> (&'static str, &'static str) {
+        const SERVICE: &str = "com.amazon.coral.service";
+        const AVAILABILITY: &str = "com.amazon.coral.availability";
+        const DYNAMODB: &str = "com.amazonaws.dynamodb.v20120810";
+        match self.kind {
+            ErrorKind::Validation => ("com.amazon.coral.validate", "ValidationException"),
+            ErrorKind::Serialization => (SERVICE, "SerializationException"),
+            ErrorKind::UnknownOperation => (SERVICE, "UnknownOperationException"),
+            ErrorKind::TooLarge => (SERVICE, "RequestEntityTooLargeException"),
+            ErrorKind::MissingToken => (SERVICE, "MissingAuthenticationTokenException"),
+            ErrorKind::IncompleteSignature => (SERVICE, "IncompleteSignatureException"),
+            ErrorKind::InvalidSignature => (SERVICE, "InvalidSignatureException"),
+            ErrorKind::UnknownKey => (SERVICE, "UnrecognizedClientException"),
+            ErrorKind::AccessDenied => (DYNAMODB, "AccessDeniedException"),
+            ErrorKind::ConditionFailed => (DYNAMODB, "ConditionalCheckFailedException"),
+            ErrorKind::NotFound => (DYNAMODB, "ResourceNotFoundException"),
+            ErrorKind::InUse => (DYNAMODB, "ResourceInUseException"),
+            ErrorKind::LimitExceeded => (DYNAMODB, "LimitExceededException"),
+            ErrorKind::Throttling => (AVAILABILITY, "ThrottlingException"),
+            ErrorKind::Unavailable => (AVAILABILITY, "ServiceUnavailable"),
+            ErrorKind::Internal => (DYNAMODB, "InternalServerError"),
+        }
+    }
+
+    /// The body of the answer.
+    pub fn to_json(&self) -> Bytes {
+        let (namespace, name) = self.namespace_and_name();
+        let mut json = JsonWriter::object();
+        json.key("__type").string(format!("{namespace}#{name}").as_bytes());
+        let key = if self.kind == ErrorKind::Serialization { "Message" } else { "message" };
+        json.key(key).string(self.message.as_bytes());
+        if let Some(item) = &self.item {
+            json.key("Item").document(item);
+        }
+        json.finish()
+    }
+}
+
+impl From<Error> for ApiError {
+    fn from(error: Error) -> Self {
+        let kind = match error {
+            Error::Dropped => return Self::not_found(),
+            Error::NoMajority | Error::NotReady | Error::DiskFull => ErrorKind::Unavailable,
+            Error::MayBeWritten | Error::Damaged | Error::NewerFormat => ErrorKind::Internal,
+            Error::Overloaded => ErrorKind::Throttling,
+            Error::Invalid => ErrorKind::Validation,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl fmt::Display for ApiError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}: {}", self.name(), self.message)
+    }
+}
+
+impl std::error::Error for ApiError {}

@@ -1,0 +1,143 @@
+//! Whether a condition or filter holds for an item.
+
+use std::cmp::Ordering;
+
+use dynamo_item::{enum_codec, struct_codec};
+
+use super::Path;
+use crate::value::{Document, Literal, Type, Value, number, text};
+
+/// Steps in postfix order. A condition without steps always holds.
+#[derive(Debug, Default)]
+pub(crate) struct Condition(pub Vec<Step>);
+
+#[derive(Debug, Clone)]
+pub(crate) enum Step {
+    Test { operator: Operator, operands: Vec<Operand> },
+    And,
+    Or,
+    Not,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operator {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+    Between,
+    In,
+    Exists,
+    NotExists,
+    HasType,
+    BeginsWith,
+    Contains,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Operand {
+    Path(Path),
+    Literal(Literal),
+    Size(Path),
+}
+
+struct_codec!(Condition { 0 });
+enum_codec!(Step { 1 => Test { operator, operands }, 2 => And, 3 => Or, 4 => Not });
+enum_codec!(Operand { 1 => Path(path), 2 => Literal(literal), 3 => Size(path) });
+enum_codec!(Operator {
+    1 => Equal, 2 => NotEqual, 3 => Less, 4 => LessOrEqual, 5 => Greater, 6 => GreaterOrEqual, 7 => Between, 8 => In,
+    9 => Exists, 10 => NotExists, 11 => HasType, 12 => BeginsWith, 13 => Contains,
+});
+
+impl Condition {
+    /// A malformed condition does not hold.
+    pub fn holds(&self, item: &Document) -> bool {
+        self.0.is_empty() || self.evaluate(item) == Some(true)
+    }
+
+    fn evaluate(&self, item: &Document) -> Option<bool> {
+        let mut stack: Vec<bool> = Vec::new();
+        for step in &self.0 {
+            let truth = match step {
+                Step::Test { operator, operands } => test(*operator, operands, item)?,
+                Step::And => stack.pop()? & stack.pop()?,
+                Step::Or => stack.pop()? | stack.pop()?,
+                Step::Not => !stack.pop()?,
+            };
+            stack.push(truth);
+        }
+        stack.pop().filter(|_| stack.is_empty())
+    }
+
+    pub fn paths(&self) -> impl Iterator<Item = &Path> {
+        let operands = self.0.iter().flat_map(|step| match step {
+            Step::Test { operands, .. } => &operands[..],
+            _ => &[],
+        });
+        operands.filter_map(|operand| match operand {
+            Operand::Path(path) | Operand::Size(path) => Some(path),
+            Operand::Literal(_) => None,
+        })
+    }
+}
+
+impl Operand {
+    /// A computed value lives in `scratch`.
+    fn value<'a>(&'a self, item: &'a Document, scratch: &'a mut Vec<u8>) -> Option<Value<'a>> {
+        match self {
+            Operand::Path(path) => path.find(item),
+            Operand::Literal(literal) => Some(literal.value()),
+            Operand::Size(path) => {
+                *scratch = number::payload_of(size(path.find(item)?)? as u64);
+                Some(Value { kind: Type::Number, payload: scratch })
+            }
+        }
+    }
+}
+
+pub(super) fn size(value: Value<'_>) -> Option<usize> {
+    match value.kind {
+        Type::String => Some(text(value.payload).encode_utf16().count()),
+        Type::Binary => Some(value.payload.len()),
+        Type::Map => Some(value.entries().count()),
+        Type::Number | Type::Bool | Type::Null => None,
+        Type::List | Type::StringSet | Type::NumberSet | Type::BinarySet => Some(value.elements().count()),
+    }
+}
+
+fn test(operator: Operator, operands: &[Operand], item: &Document) -> Option<bool> {
+    let ((first, others), mut scratch) = (operands.split_first()?, Vec::new());
+    let subject = first.value(item, &mut scratch);
+    let is = |operator: Operator, other: &Operand| {
+        subject.zip(other.value(item, &mut Vec::new())).is_some_and(|(left, right)| relates(operator, left, right))
+    };
+    Some(match (operator, others) {
+        (Operator::Exists, []) => subject.is_some(),
+        (Operator::NotExists, []) => subject.is_none(),
+        (Operator::NotEqual, [other]) => !is(Operator::Equal, other),
+        (Operator::Between, [low, high]) => is(Operator::GreaterOrEqual, low) && is(Operator::LessOrEqual, high),
+        (Operator::In, _) => others.iter().any(|other| is(Operator::Equal, other)),
+        (_, [other]) => is(operator, other),
+        _ => return None,
+    })
+}
+
+fn relates(operator: Operator, left: Value<'_>, right: Value<'_>) -> bool {
+    let comparable = left.kind == right.kind && left.kind.is_ordered();
+    let are_sequences = comparable && left.kind != Type::Number;
+    let order = |fits: fn(Ordering) -> bool| comparable && fits(left.payload.cmp(right.payload));
+    match operator {
+        Operator::Equal => left == right,
+        Operator::Less => order(Ordering::is_lt),
+        Operator::LessOrEqual => order(Ordering::is_le),
+        Operator::Greater => order(Ordering::is_gt),
+        Operator::GreaterOrEqual => order(Ordering::is_ge),
+        Operator::HasType => right.kind == Type::String && right.payload == left.kind.name().as_bytes(),
+        Operator::BeginsWith => are_sequences && left.payload.starts_with(right.payload),
+        Operator::Contains if are_sequences => memchr::memmem::find(left.payload, right.payload).is_some(),
+        Operator::Contains => left.elements().any(|element| element == right),
+        _ => false,
+    }
+}

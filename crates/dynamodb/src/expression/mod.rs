@@ -1,0 +1,20 @@
+//! Conditions, updates and projections: what they mean, and how requests spell them.
+//!
+//! Conditions and formulas are flat lists in postfix order. So decoding, evaluating and dropping them needs no
+//! recursion, whatever a peer sends.
+
+mod condition;
+pub(crate) mod legacy;
+mod parse_condition;
+mod parse_update;
+mod parser;
+mod path;
+mod placeholders;
+mod update;
+
+pub(crate) use self::{
+    condition::{Condition, Operand, Operator, Step},
+    path::{Path, Projection},
+    placeholders::Placeholders,
+    update::Update,
+};

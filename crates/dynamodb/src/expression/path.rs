@@ -1,0 +1,143 @@
+//! Document paths such as `a.b[2]`, and projections, which are lists of them.
+
+use std::fmt;
+
+use bytes::Bytes;
+use dynamo_item::{enum_codec, struct_codec};
+
+use crate::{
+    error::{Result, refuse},
+    value::{Document, Type, Value, text, wrap, write_bytes},
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Segment {
+    Name(Bytes),
+    Index(u32),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Path(pub Vec<Segment>);
+
+/// Sorted paths, of which none lies inside another.
+#[derive(Debug, Clone)]
+pub(crate) struct Projection(Vec<Path>);
+
+enum_codec!(Segment { 1 => Name(name), 2 => Index(index) });
+struct_codec!(Path { 0 });
+struct_codec!(Projection { 0 });
+
+/// The place of a value in its map or list. It sorts as [`Segment`] does.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place<'a> {
+    Name(&'a [u8]),
+    Index(u32),
+}
+
+impl Place<'_> {
+    /// Writes what stands before the value.
+    pub fn write(self, out: &mut Vec<u8>) {
+        if let Place::Name(name) = self {
+            write_bytes(name, out);
+        }
+    }
+
+    pub fn container(self) -> Type {
+        if matches!(self, Place::Name(_)) { Type::Map } else { Type::List }
+    }
+}
+
+/// The values in a map or list, in the order of their places.
+pub(super) fn children(value: Value<'_>) -> impl Iterator<Item = (Place<'_>, Value<'_>)> {
+    let elements = (0..).map(Place::Index).zip(value.elements().take_while(move |_| value.kind == Type::List));
+    value.entries().map(|(name, inner)| (Place::Name(name), inner)).chain(elements)
+}
+
+impl Path {
+    pub fn of_attribute(name: &[u8]) -> Path {
+        Path(vec![Segment::Name(Bytes::copy_from_slice(name))])
+    }
+
+    /// The item's attribute in which the path begins.
+    pub fn attribute(&self) -> &[u8] {
+        if let Some(Segment::Name(name)) = self.0.first() { name } else { &[] }
+    }
+
+    pub(super) fn place(&self, depth: usize) -> Option<Place<'_>> {
+        self.0.get(depth).map(|segment| match segment {
+            Segment::Name(name) => Place::Name(name),
+            Segment::Index(index) => Place::Index(*index),
+        })
+    }
+
+    pub fn find<'a>(&self, item: &'a Document) -> Option<Value<'a>> {
+        self.0.iter().try_fold(item.root(), |value, segment| match segment {
+            Segment::Name(name) => value.get(name),
+            Segment::Index(index) if value.kind == Type::List => value.elements().nth(*index as usize),
+            Segment::Index(_) => None,
+        })
+    }
+
+    /// Refuses two paths that can't be in one expression. In a sorted list it is enough to check neighbours.
+    pub(super) fn check_apart(&self, other: &Path) -> Result<()> {
+        let fault = match self.0.iter().zip(&other.0).find(|(own, its)| own != its) {
+            Some((Segment::Name(_), Segment::Name(_)) | (Segment::Index(_), Segment::Index(_))) => return Ok(()),
+            Some(_) => "conflict",
+            None => "overlap",
+        };
+        refuse!(
+            "Two document paths {fault} with each other; must remove or rewrite one of these paths; path one: {self}, \
+             path two: {other}"
+        );
+    }
+}
+
+impl fmt::Display for Path {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let segments = self.0.iter().map(|segment| match segment {
+            Segment::Name(name) => text(name).into_owned(),
+            Segment::Index(index) => format!("[{index}]"),
+        });
+        write!(formatter, "[{}]", segments.collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl Projection {
+    pub fn new(mut paths: Vec<Path>) -> Result<Projection> {
+        paths.sort_unstable();
+        paths.windows(2).try_for_each(|two| two[0].check_apart(&two[1]))?;
+        Ok(Projection(paths))
+    }
+
+    /// Whole attributes. A name may be repeated.
+    pub fn of_attributes<'a>(names: impl Iterator<Item = &'a [u8]>) -> Projection {
+        let mut paths: Vec<_> = names.map(Path::of_attribute).collect();
+        paths.sort_unstable();
+        paths.dedup();
+        Projection(paths)
+    }
+
+    pub fn apply(&self, item: &Document) -> Document {
+        let mut out = Document::begin(128);
+        project(item.root(), &self.0, 0, &mut out);
+        Document::finish(out).expect("a part of a document is no deeper than the whole")
+    }
+}
+
+/// Writes the payload of `value` with only these paths, which all lead through it.
+fn project(value: Value<'_>, mut paths: &[Path], depth: usize, out: &mut Vec<u8>) {
+    for (place, child) in children(value) {
+        paths = &paths[paths.iter().take_while(|path| path.place(depth) < Some(place)).count()..];
+        let inside = &paths[..paths.iter().take_while(|path| path.place(depth) == Some(place)).count()];
+        let Some(first) = inside.first() else { continue };
+        let before = out.len();
+        place.write(out);
+        if first.0.len() == depth + 1 {
+            child.write(out);
+            continue;
+        }
+        let start = out.len();
+        project(child, inside, depth + 1, out);
+        if out.len() == start { out.truncate(before) } else { wrap(child.kind, start, out) }
+    }
+}

@@ -1,0 +1,204 @@
+//! Applies an update to an item. All actions read the item as it was before, and list indexes refer to that, too.
+
+use std::borrow::Cow;
+
+use dynamo_item::{enum_codec, struct_codec};
+
+use super::{Path, Projection, path::children};
+use crate::{
+    error::{ApiError, Result, ensure, refuse},
+    value::{Document, ITEM_SIZE_MAX, Literal, STORED_BYTES_MAX, Type, Value, number::Number, wrap},
+};
+
+const TOO_LARGE: &str = "Item size to update has exceeded the maximum allowed size";
+const WRONG_PATH: &str = "The document path provided in the update expression is invalid for update";
+const WRONG_TYPE: &str = "An operand in the update expression has an incorrect data type";
+const MISSING: &str = "The provided expression refers to an attribute that does not exist in the item";
+
+/// Actions, sorted by their paths.
+#[derive(Debug, Default)]
+pub(crate) struct Update(Vec<(Path, Action)>);
+
+#[derive(Debug)]
+pub(super) enum Action {
+    /// A formula in postfix order.
+    Set(Vec<Term>),
+    Remove,
+    Add(Literal),
+    Delete(Literal),
+}
+
+#[derive(Debug)]
+pub(super) enum Term {
+    Path(Path),
+    Literal(Literal),
+    Plus,
+    Minus,
+    ListAppend,
+    IfNotExists,
+}
+
+struct_codec!(Update { 0 });
+enum_codec!(Action { 1 => Set(formula), 2 => Remove, 3 => Add(literal), 4 => Delete(literal) });
+enum_codec!(Term { 1 => Path(path), 2 => Literal(literal), 3 => Plus, 4 => Minus, 5 => ListAppend, 6 => IfNotExists });
+
+/// A value that an action has found or made.
+struct Computed<'a>(Type, Cow<'a, [u8]>);
+
+/// A path, with its new value unless that is removed.
+type Edit<'a> = (&'a Path, Option<Computed<'a>>);
+
+impl<'a> Computed<'a> {
+    fn borrowed(value: Value<'a>) -> Self {
+        Computed(value.kind, value.payload.into())
+    }
+
+    fn value(&self) -> Value<'_> {
+        Value { kind: self.0, payload: &self.1 }
+    }
+}
+
+impl Update {
+    pub(super) fn new(mut actions: Vec<(Path, Action)>) -> Result<Update> {
+        actions.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        actions.windows(2).try_for_each(|two| two[0].0.check_apart(&two[1].0))?;
+        Ok(Update(actions))
+    }
+
+    pub fn changes(&self, attribute: &[u8]) -> bool {
+        self.0.iter().any(|(path, _)| path.attribute() == attribute)
+    }
+
+    /// Such an update does not create a missing item.
+    pub fn only_removes(&self) -> bool {
+        !self.0.is_empty() && self.0.iter().all(|(_, action)| matches!(action, Action::Remove | Action::Delete(_)))
+    }
+
+    /// The parts of an item that the update names.
+    pub fn parts_of(&self, item: &Document) -> Result<Document> {
+        Ok(Projection::new(self.0.iter().map(|(path, _)| path.clone()).collect())?.apply(item))
+    }
+
+    pub fn apply(&self, item: &Document) -> Result<Document> {
+        let (mut edits, mut bytes) = (Vec::with_capacity(self.0.len()), 0);
+        for (path, action) in &self.0 {
+            let new = action.new_value(path, item)?;
+            bytes += new.as_ref().map_or(0, |new| new.1.len());
+            ensure!(bytes <= STORED_BYTES_MAX, "{TOO_LARGE}");
+            edits.push((path, new));
+        }
+        let mut out = Document::begin(item.bytes().len() + bytes + 64);
+        merge(item.root(), &edits, 0, &mut out)?;
+        let updated = Document::finish(out)?;
+        ensure!(updated.size() <= ITEM_SIZE_MAX, "{TOO_LARGE}");
+        Ok(updated)
+    }
+}
+
+impl Action {
+    fn new_value<'a>(&'a self, path: &Path, item: &'a Document) -> Result<Option<Computed<'a>>> {
+        match self {
+            Action::Set(formula) => calculate(formula, item).map(Some),
+            Action::Remove => Ok(None),
+            Action::Add(literal) => match path.find(item) {
+                None => Ok(Some(Computed::borrowed(literal.value()))),
+                Some(old) if old.kind.is_set() => change_set(old, literal.value(), true),
+                // Only `AttributeUpdates` can add a list.
+                Some(old) if old.kind == Type::List => append(old, literal.value()).map(Some),
+                Some(old) => sum(number(old)?, number(literal.value())?).map(Some),
+            },
+            Action::Delete(literal) => path.find(item).map_or(Ok(None), |old| change_set(old, literal.value(), false)),
+        }
+    }
+}
+
+fn calculate<'a>(formula: &'a [Term], item: &'a Document) -> Result<Computed<'a>> {
+    // An error counts only if its value is used, which `if_not_exists` decides later.
+    let mut stack: Vec<Result<Computed<'a>>> = Vec::new();
+    for term in formula {
+        let result = match term {
+            Term::Path(path) => path.find(item).map(Computed::borrowed).ok_or_else(|| ApiError::validation(MISSING)),
+            Term::Literal(literal) => Ok(Computed::borrowed(literal.value())),
+            function => {
+                let (Some(right), Some(left)) = (stack.pop(), stack.pop()) else { refuse!("{MISSING}") };
+                call(function, left, right)
+            }
+        };
+        stack.push(result);
+    }
+    stack.pop().unwrap_or_else(|| Err(ApiError::validation(MISSING)))
+}
+
+fn call<'a>(function: &Term, left: Result<Computed<'a>>, right: Result<Computed<'a>>) -> Result<Computed<'a>> {
+    if matches!(function, Term::IfNotExists) {
+        return left.or(right);
+    }
+    let (left, right) = (left?, right?);
+    match function {
+        Term::Plus => sum(number(left.value())?, number(right.value())?),
+        Term::Minus => sum(number(left.value())?, number(right.value())?.negated()),
+        _ => append(left.value(), right.value()),
+    }
+}
+
+fn number(value: Value<'_>) -> Result<Number> {
+    Number::decode(value.payload).filter(|_| value.kind == Type::Number).ok_or_else(|| ApiError::validation(WRONG_TYPE))
+}
+
+fn sum(left: Number, right: Number) -> Result<Computed<'static>> {
+    Ok(Computed(Type::Number, left.plus(right)?.payload().into()))
+}
+
+fn append(left: Value<'_>, right: Value<'_>) -> Result<Computed<'static>> {
+    ensure!(left.kind == Type::List && right.kind == Type::List, "{WRONG_TYPE}");
+    ensure!(left.payload.len() + right.payload.len() <= STORED_BYTES_MAX, "{TOO_LARGE}");
+    Ok(Computed(Type::List, [left.payload, right.payload].concat().into()))
+}
+
+/// Adds or deletes members. A set without members ceases to exist.
+fn change_set(set: Value<'_>, members: Value<'_>, add: bool) -> Result<Option<Computed<'static>>> {
+    ensure!(set.kind == members.kind && set.kind.is_set(), "{WRONG_TYPE}");
+    let (mut old, mut out) = (set.elements().peekable(), Vec::with_capacity(set.payload.len() + members.payload.len()));
+    for member in members.elements() {
+        while let Some(kept) = old.next_if(|old| old.payload < member.payload) {
+            kept.write(&mut out);
+        }
+        old.next_if(|old| old.payload == member.payload);
+        if add {
+            member.write(&mut out);
+        }
+    }
+    old.for_each(|kept| kept.write(&mut out));
+    Ok((!out.is_empty()).then(|| Computed(set.kind, out.into())))
+}
+
+/// Writes the payload of `value` with the edits, whose paths all lead through it.
+fn merge(value: Value<'_>, edits: &[Edit<'_>], depth: usize, out: &mut Vec<u8>) -> Result<()> {
+    let mut old = children(value).peekable();
+    for inside in edits.chunk_by(|one, next| one.0.place(depth) == next.0.place(depth)) {
+        let (path, new) = &inside[0];
+        let Some(place) = path.place(depth).filter(|place| place.container() == value.kind) else {
+            refuse!("{WRONG_PATH}");
+        };
+        while let Some((its_place, kept)) = old.next_if(|(its_place, _)| *its_place < place) {
+            its_place.write(out);
+            kept.write(out);
+        }
+        let replaced = old.next_if(|(its_place, _)| *its_place == place);
+        if path.0.len() > depth + 1 {
+            let Some((_, child)) = replaced else { refuse!("{WRONG_PATH}") };
+            place.write(out);
+            let start = out.len();
+            merge(child, inside, depth + 1, out)?;
+            wrap(child.kind, start, out);
+        } else if let Some(new) = new {
+            place.write(out);
+            new.value().write(out);
+        }
+    }
+    for (place, kept) in old {
+        place.write(out);
+        kept.write(out);
+    }
+    Ok(())
+}

@@ -1,0 +1,304 @@
+//! `BatchGetItem` and `BatchWriteItem`. What fails comes back as unprocessed, unless everything fails.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dynamo_item::{Action, Error, Key, Request, TableId};
+use futures_util::StreamExt;
+use serde::Deserialize;
+
+use super::{
+    capacity::{Collection, Consumed, Detail},
+    input::Input,
+    single::{Write, WriteKind},
+};
+use crate::{
+    Backend,
+    api::Context,
+    backend::{ResponseExt, get_request, send_all, write_request},
+    definition::Table,
+    error::{ApiError, ErrorKind, Result, ensure, refuse},
+    expression::{Condition, Projection},
+    parameters::{List, Members, check_count, parse, required},
+    program::{Wanted, Written},
+    rights::Access,
+    value::{Document, JsonWriter},
+};
+
+const GETS_MAX: usize = 100;
+const WRITES_MAX: usize = 25;
+const GETS_IN_FLIGHT: usize = 20;
+const ITEM_BYTES_MAX: usize = 16_000_000;
+/// Enough for [`ITEM_BYTES_MAX`] in Base64.
+const JSON_BYTES_MAX: usize = 22 << 20;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct BatchInput<T> {
+    request_items: Option<Members<T, GETS_MAX>>,
+    return_consumed_capacity: Option<String>,
+    return_item_collection_metrics: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct WriteRequest {
+    put_request: Option<Subject>,
+    delete_request: Option<Subject>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Subject {
+    item: Option<Document>,
+    key: Option<Document>,
+}
+
+/// The part of a batch that is about one table.
+struct Part<'a> {
+    /// As in the request, where it may be an ARN.
+    name: &'a str,
+    table: Arc<Table>,
+    consumed: Consumed,
+}
+
+/// One key or item of a batch.
+struct Entry<'a> {
+    part: usize,
+    subject: &'a Document,
+    is_put: bool,
+    is_done: bool,
+    found: Option<Document>,
+}
+
+#[derive(Default)]
+struct Batch<'a> {
+    parts: Vec<Part<'a>>,
+    /// Sorted by part.
+    entries: Vec<Entry<'a>>,
+    /// One for each entry, until they are sent.
+    requests: Vec<Request>,
+    errors: Vec<ApiError>,
+}
+
+pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: BatchInput<Input> = parse(&context.call.body)?;
+    let tables = required(input.request_items.as_deref(), "requestItems")?;
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
+    let counts: Vec<_> = tables.iter().map(|(_, input)| input.keys.as_deref().map_or(0, <[_]>::len)).collect();
+    check_counts(&counts, GETS_MAX, "BatchGetItem")?;
+    let projections = tables.iter().map(|(_, input)| input.only_projection()).collect::<Result<Vec<_>>>()?;
+
+    let mut batch = Batch::default();
+    for (name, input) in tables {
+        let table = batch.begin_part(name, context.table(Some(name), Access::Read).await?);
+        for key in input.keys.as_deref().unwrap_or_default() {
+            let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
+            batch.add(key, false, request)?;
+        }
+    }
+    batch.read(context, tables, &projections).await?;
+
+    let mut json = JsonWriter::object();
+    batch.write_found(json.key("Responses"));
+    batch.write_unprocessed_keys(tables, json.key("UnprocessedKeys"));
+    Ok(batch.finish(detail, json))
+}
+
+pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: BatchInput<List<WriteRequest, WRITES_MAX>> = parse(&context.call.body)?;
+    let tables = required(input.request_items.as_deref(), "requestItems")?;
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
+    let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
+    check_counts(&tables.iter().map(|(_, writes)| writes.len()).collect::<Vec<_>>(), WRITES_MAX, "BatchWriteItem")?;
+
+    let (mut batch, wanted) = (Batch::default(), Wanted { units: detail != Detail::None, ..Wanted::default() });
+    for (name, writes) in tables {
+        let table = batch.begin_part(name, context.table(Some(name), Access::Write).await?);
+        for WriteRequest { put_request, delete_request } in writes.iter() {
+            let (subject, kind) = match (put_request, delete_request) {
+                (Some(put), None) => (required(put.item.as_ref(), "putRequest.item")?, WriteKind::Put),
+                (None, Some(delete)) => (required(delete.key.as_ref(), "deleteRequest.key")?, WriteKind::Delete),
+                _ => refuse!("A WriteRequest must have exactly one of PutRequest and DeleteRequest"),
+            };
+            let write = Write { subject, kind, condition: Condition::default(), wanted };
+            let (key, mutation) = write.compile(&table.schema)?;
+            batch.add(subject, put_request.is_some(), write_request(context.backend, table.id, key, mutation))?;
+        }
+    }
+    batch.write(context).await?;
+
+    let mut json = JsonWriter::object();
+    batch.write_unprocessed_items(json.key("UnprocessedItems"));
+    if wants_collections && batch.parts.iter().any(|part| !part.table.schema.indexes.is_empty()) {
+        batch.write_collections(context.backend, json.key("ItemCollectionMetrics")).await;
+    }
+    Ok(batch.finish(detail, json))
+}
+
+fn check_counts(counts: &[usize], limit: usize, operation: &str) -> Result<()> {
+    check_count(counts.iter().copied().min().unwrap_or(0), "requestItems", 1..=limit as i64)?;
+    ensure!(counts.iter().sum::<usize>() <= limit, "Too many items requested for the {operation} call");
+    Ok(())
+}
+
+fn item_of(request: &Request) -> Option<(TableId, &Key)> {
+    let (Action::Get(key) | Action::Write { key, .. }) = &request.action else { return None };
+    Some((request.table, key))
+}
+
+impl<'a> Batch<'a> {
+    fn begin_part(&mut self, name: &'a str, table: Arc<Table>) -> Arc<Table> {
+        self.parts.push(Part { name, table: table.clone(), consumed: Consumed::default() });
+        table
+    }
+
+    fn add(&mut self, subject: &'a Document, is_put: bool, request: Request) -> Result<()> {
+        let is_new = self.requests.iter().all(|other| item_of(other) != item_of(&request));
+        ensure!(is_new, "Provided list of item keys contains duplicates");
+        self.entries.push(Entry { part: self.parts.len() - 1, subject, is_put, is_done: false, found: None });
+        self.requests.push(request);
+        Ok(())
+    }
+
+    async fn read(
+        &mut self,
+        context: &Context<'_>,
+        inputs: &[(String, Input)],
+        projections: &[Option<Projection>],
+    ) -> Result<()> {
+        let mut responses = send_all(context.backend, std::mem::take(&mut self.requests), GETS_IN_FLIGHT);
+        let mut bytes = 0;
+        // Each failure may have taken a whole deadline.
+        while bytes < ITEM_BYTES_MAX && self.errors.len() < GETS_IN_FLIGHT {
+            let Some((position, response)) = responses.next().await else { break };
+            match response.item().and_then(|item| Ok(item.map(|item| Document::open(item.value)).transpose()?)) {
+                Ok(item) => {
+                    let (entry, size) = (&mut self.entries[position], item.as_ref().map_or(0, Document::size));
+                    self.parts[entry.part].consumed.add_read(None, size, inputs[entry.part].1.is_consistent());
+                    let projection = projections[entry.part].as_ref();
+                    entry.found = item.map(|item| projection.map(|paths| paths.apply(&item)).unwrap_or(item));
+                    entry.is_done = true;
+                    bytes += entry.found.as_ref().map_or(0, |found| found.bytes().len());
+                }
+                // The call starts again with new definitions.
+                Err(error) if error.kind == ErrorKind::NotFound => return Err(error),
+                Err(error) => self.errors.push(error),
+            }
+        }
+        self.check_progress()
+    }
+
+    async fn write(&mut self, context: &Context<'_>) -> Result<()> {
+        let mut responses = send_all(context.backend, std::mem::take(&mut self.requests), WRITES_MAX);
+        let mut is_uncertain = false;
+        while let Some((position, response)) = responses.next().await {
+            let part = &mut self.parts[self.entries[position].part];
+            is_uncertain |= response == Err(Error::MayBeWritten);
+            // Starting again would repeat the other writes. The client's next call reads the new definition.
+            if response == Err(Error::Dropped) {
+                context.catalog.forget(&part.table.name);
+            }
+            match Written::from_response(response) {
+                Ok(written) => {
+                    part.consumed.add_write(&written.units);
+                    self.entries[position].is_done = true;
+                }
+                Err(error) => self.errors.push(error),
+            }
+        }
+        // "Unprocessed" promises that a write has not happened.
+        if is_uncertain { Err(Error::MayBeWritten.into()) } else { self.check_progress() }
+    }
+
+    fn check_progress(&mut self) -> Result<()> {
+        self.errors.pop().filter(|_| !self.entries.iter().any(|entry| entry.is_done)).map_or(Ok(()), Err)
+    }
+
+    /// The entries that are done, or those that are not, for each part that has any.
+    fn by_part(&self, done: bool) -> Vec<(usize, Vec<&Entry<'a>>)> {
+        let entries: Vec<_> = self.entries.iter().filter(|entry| entry.is_done == done).collect();
+        entries.chunk_by(|one, next| one.part == next.part).map(|same| (same[0].part, same.to_vec())).collect()
+    }
+
+    fn write_found(&mut self, json: &mut JsonWriter) {
+        json.open(b'{');
+        for entries in self.entries.chunk_by_mut(|one, next| one.part == next.part) {
+            json.name(self.parts[entries[0].part].name.as_bytes()).open(b'[');
+            for entry in entries {
+                entry.is_done &= json.written_bytes() < JSON_BYTES_MAX;
+                if let Some(item) = entry.found.take().filter(|_| entry.is_done) {
+                    json.document(&item);
+                }
+            }
+            json.close(b']');
+        }
+        json.close(b'}');
+    }
+
+    fn write_unprocessed_keys(&self, inputs: &[(String, Input)], json: &mut JsonWriter) {
+        json.open(b'{');
+        for (part, entries) in self.by_part(false) {
+            let (name, input) = &inputs[part];
+            json.name(name.as_bytes()).open(b'{').key("ConsistentRead").plain(&input.is_consistent());
+            entries.iter().fold(json.key("Keys").open(b'['), |json, entry| json.document(entry.subject)).close(b']');
+            if let Some(expression) = &input.projection_expression {
+                json.key("ProjectionExpression").string(expression.as_bytes());
+            }
+            if let Some(names) = &input.expression_attribute_names {
+                let json = json.key("ExpressionAttributeNames").open(b'{');
+                let names = names.iter().map(|(key, name)| (key.as_bytes(), name.as_bytes()));
+                names.fold(json, |json, (key, name)| json.name(key).string(name)).close(b'}');
+            }
+            if let Some(names) = &input.attributes_to_get {
+                let json = json.key("AttributesToGet").open(b'[');
+                names.iter().fold(json, |json, name| json.string(name.as_bytes())).close(b']');
+            }
+            json.close(b'}');
+        }
+        json.close(b'}');
+    }
+
+    fn write_unprocessed_items(&self, json: &mut JsonWriter) {
+        json.open(b'{');
+        for (part, entries) in self.by_part(false) {
+            json.name(self.parts[part].name.as_bytes()).open(b'[');
+            for entry in entries {
+                let (request, subject) = if entry.is_put { ("PutRequest", "Item") } else { ("DeleteRequest", "Key") };
+                json.open(b'{').key(request).open(b'{').key(subject).document(entry.subject).close(b'}').close(b'}');
+            }
+            json.close(b']');
+        }
+        json.close(b'}');
+    }
+
+    async fn write_collections(&self, backend: &dyn Backend, json: &mut JsonWriter) {
+        json.open(b'{');
+        for (part, entries) in self.by_part(true) {
+            let (Part { name, table, .. }, mut seen) = (&self.parts[part], Vec::new());
+            if table.schema.indexes.is_empty() {
+                continue;
+            }
+            json.name(name.as_bytes()).open(b'[');
+            for entry in entries {
+                let key = entry.subject.root().get(&table.schema.partition.name);
+                if !seen.contains(&key) {
+                    let Some(collection) = Collection::measure(backend, table, entry.subject).await else { break };
+                    collection.write(json);
+                    seen.push(key);
+                }
+            }
+            json.close(b']');
+        }
+        json.close(b'}');
+    }
+
+    fn finish(&self, detail: Detail, mut json: JsonWriter) -> Bytes {
+        if detail != Detail::None {
+            json.key("ConsumedCapacity").open(b'[');
+            self.parts.iter().for_each(|part| part.consumed.write(&part.table, detail, &mut json));
+            json.close(b']');
+        }
+        json.finish()
+    }
+}

@@ -1,0 +1,102 @@
+//! `ConsumedCapacity` and `ItemCollectionMetrics`. They only inform: the store enforces no capacity.
+
+use bytes::Bytes;
+use dynamo_item::{Action, partition_of};
+
+use crate::{
+    Backend,
+    backend::{ResponseExt, eventual},
+    definition::Table,
+    error::Result,
+    expression::Projection,
+    parameters::one_of,
+    value::{Document, JsonWriter},
+};
+
+/// The parameter `ReturnConsumedCapacity`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    None,
+    Total,
+    Indexes,
+}
+
+impl Detail {
+    pub fn parse(parameter: Option<&str>) -> Result<Detail> {
+        Ok(match one_of(parameter, "returnConsumedCapacity", &["INDEXES", "TOTAL", "NONE"])? {
+            Some("INDEXES") => Detail::Indexes,
+            Some("TOTAL") => Detail::Total,
+            _ => Detail::None,
+        })
+    }
+}
+
+/// Halves of capacity units: first for a table, then for each of its indexes.
+#[derive(Default, Clone, Copy)]
+pub(super) struct Consumed([u64; 6]);
+
+impl Consumed {
+    pub fn add_read(&mut self, index: Option<u8>, size: usize, consistent: bool) {
+        let halves = (size.div_ceil(4096).max(1) as u64) << u8::from(consistent);
+        self.0[index.map_or(0, |index| usize::from(index) + 1)] += halves;
+    }
+
+    pub fn add_write(&mut self, units: &[u32]) {
+        self.0.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * u64::from(*units));
+    }
+
+    /// Ends the answer of a call about one table.
+    pub fn finish(&self, table: &Table, detail: Detail, mut json: JsonWriter) -> Bytes {
+        if detail != Detail::None {
+            self.write(table, detail, json.key("ConsumedCapacity"));
+        }
+        json.finish()
+    }
+
+    pub fn write(&self, table: &Table, detail: Detail, json: &mut JsonWriter) {
+        open_with_units(self.0.iter().sum(), json).key("TableName").string(table.name.as_bytes());
+        if detail == Detail::Indexes {
+            open_with_units(self.0[0], json.key("Table")).close(b'}');
+            let mut used = table.schema.indexes.iter().zip(&self.0[1..]).filter(|(_, halves)| **halves > 0).peekable();
+            if used.peek().is_some() {
+                json.key("LocalSecondaryIndexes").open(b'{');
+                for (index, halves) in used {
+                    open_with_units(*halves, json.name(&index.name)).close(b'}');
+                }
+                json.close(b'}');
+            }
+        }
+        json.close(b'}');
+    }
+}
+
+fn open_with_units(halves: u64, json: &mut JsonWriter) -> &mut JsonWriter {
+    json.open(b'{').key("CapacityUnits").plain(&format_args!("{}.{}", halves / 2, halves % 2 * 5))
+}
+
+/// The size of the items with one partition key. It is at most that of the table in their partition.
+pub(super) struct Collection {
+    key: Document,
+    gigabytes_max: u64,
+}
+
+impl Collection {
+    pub fn is_wanted(parameter: Option<&str>) -> Result<bool> {
+        Ok(one_of(parameter, "returnItemCollectionMetrics", &["SIZE", "NONE"])? == Some("SIZE"))
+    }
+
+    /// Only tables with local indexes have these metrics. The write has happened, so a failure just leaves them out.
+    pub async fn measure(backend: &dyn Backend, table: &Table, item: &Document) -> Option<Collection> {
+        table.schema.indexes.first()?;
+        let attribute = &table.schema.partition;
+        let partition = partition_of(backend.partitions(), &attribute.payload_in(item).ok()?);
+        let count = backend.request(eventual(partition, table.id, Action::Count)).await.count().ok()?;
+        let key = Projection::of_attributes([&attribute.name[..]].into_iter()).apply(item);
+        Some(Collection { key, gigabytes_max: (count.bytes >> 30) + 1 })
+    }
+
+    pub fn write(&self, json: &mut JsonWriter) {
+        json.open(b'{').key("ItemCollectionKey").document(&self.key);
+        json.key("SizeEstimateRangeGB").plain(&format_args!("[0.0,{}.0]", self.gigabytes_max)).close(b'}');
+    }
+}

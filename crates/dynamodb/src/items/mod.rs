@@ -1,0 +1,16 @@
+//! The operations on items. Each checks its parameters first, then looks up the table, and then asks the partitions.
+
+mod batch;
+mod capacity;
+mod input;
+mod page;
+mod query;
+mod scan;
+mod single;
+
+pub(crate) use self::{
+    batch::{batch_get, batch_write},
+    query::query,
+    scan::scan,
+    single::{get, write},
+};

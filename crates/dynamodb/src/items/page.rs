@@ -1,0 +1,184 @@
+//! What `Query` and `Scan` share: filter, projection, and where a page ends.
+
+use bytes::Bytes;
+use dynamo_item::{Item, Key, PageSize};
+
+use super::{
+    capacity::{Consumed, Detail},
+    input::{Clauses, Input},
+};
+use crate::{
+    definition::Table,
+    error::{ApiError, Result, ensure, refuse},
+    expression::{Condition, Placeholders, Projection},
+    parameters::{check_name, one_of, within},
+    schema::{Index, MISMATCH},
+    value::{Document, JsonWriter},
+};
+
+/// A page ends with the item that reaches this size, before the filter.
+const SIZE_MAX: usize = 1 << 20;
+/// Or this many bytes of JSON, which only tiny values reach first.
+const JSON_BYTES_MAX: usize = 3 << 20;
+/// Items in one response of a partition. A page of tiny items takes several.
+const FETCH_MAX: usize = 4096;
+pub(super) const WRONG_START: &str = "The provided starting key is invalid: ";
+
+/// What a read returns of the items that it finds.
+pub(super) struct Selection {
+    pub filter: Condition,
+    projection: Option<Projection>,
+    only_counts: bool,
+    /// Whether an index also shows the attributes that it does not project.
+    all_attributes: bool,
+    limit: usize,
+    consistent: bool,
+    detail: Detail,
+}
+
+impl Selection {
+    pub fn parse<'a>(input: &'a Input, older: Option<&Clauses>, placeholders: &mut Placeholders<'a>) -> Result<Self> {
+        let choices = ["SPECIFIC_ATTRIBUTES", "COUNT", "ALL_ATTRIBUTES", "ALL_PROJECTED_ATTRIBUTES"];
+        let select = one_of(input.select.as_deref(), "select", &choices)?;
+        input.index_name.iter().try_for_each(|name| check_name(name, "indexName"))?;
+        let filter = match &input.filter_expression {
+            Some(text) => placeholders.condition("FilterExpression", text)?,
+            None => input.older_condition(older)?,
+        };
+        let projection = input.projection(placeholders)?;
+        check_select(select, input).map_err(ApiError::detected)?;
+        Ok(Selection {
+            filter,
+            projection,
+            only_counts: select == Some("COUNT"),
+            all_attributes: select == Some("ALL_ATTRIBUTES"),
+            limit: within(input.limit, "limit", 1..=i64::MAX)?.map_or(usize::MAX, |limit| limit as usize),
+            consistent: input.is_consistent(),
+            detail: Detail::parse(input.return_consumed_capacity.as_deref())?,
+        })
+    }
+}
+
+fn check_select(select: Option<&str>, input: &Input) -> Result<()> {
+    let expression = input.projection_expression.as_ref().map(|_| "ProjectionExpression");
+    match (select, expression.or(input.attributes_to_get.as_ref().map(|_| "AttributesToGet"))) {
+        (Some("SPECIFIC_ATTRIBUTES"), None) => {
+            refuse!("Must specify the AttributesToGet or ProjectionExpression when choosing to get SPECIFIC_ATTRIBUTES")
+        }
+        (Some("SPECIFIC_ATTRIBUTES"), Some(_)) => Ok(()),
+        (Some("COUNT"), Some(given)) => refuse!("Cannot specify the {given} when choosing to get only the Count"),
+        (Some(select), Some(given)) => refuse!("Cannot specify the {given} when choosing to get {select}"),
+        (Some("ALL_PROJECTED_ATTRIBUTES"), None) if input.index_name.is_none() => {
+            refuse!("ALL_PROJECTED_ATTRIBUTES can be used only when Querying using an IndexName")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// An answer that is being filled.
+pub(super) struct Page<'a> {
+    pub table: &'a Table,
+    pub index: Option<&'a Index>,
+    pub index_number: Option<u8>,
+    selection: &'a Selection,
+    json: JsonWriter,
+    scanned: usize,
+    matched: usize,
+    /// The size of the whole items that were read.
+    read_size: usize,
+    /// The same, but of an index only what it projects.
+    charged_size: usize,
+    /// The item that has filled the page.
+    last: Option<Document>,
+}
+
+impl<'a> Page<'a> {
+    pub fn new(table: &'a Table, index_name: Option<&str>, selection: &'a Selection) -> Result<Self> {
+        let is_named = |index: &Index| index_name.is_some_and(|name| index.name == name);
+        let (index_number, index) = (0..).zip(&table.schema.indexes).find(|(_, index)| is_named(index)).unzip();
+        if let (Some(name), None) = (index_name, index) {
+            refuse!("The table does not have the specified index: {name}");
+        }
+        let mut json = JsonWriter::object();
+        if !selection.only_counts {
+            json.key("Items").open(b'[');
+        }
+        let (scanned, matched, read_size, charged_size) = (0, 0, 0, 0);
+        Ok(Page { table, index, index_number, selection, json, scanned, matched, read_size, charged_size, last: None })
+    }
+
+    /// The attributes of `LastEvaluatedKey`.
+    fn key_names(&self) -> impl Iterator<Item = &[u8]> {
+        self.table.schema.key_attributes().chain(self.index.map(|index| &index.sort)).map(|part| &part.name[..])
+    }
+
+    /// The item's key in `ExclusiveStartKey`.
+    pub fn start_key(&self, start: &Document) -> Result<Key> {
+        let has_only_keys = start.root().entries().all(|(name, _)| self.key_names().any(|known| known == name));
+        ensure!(has_only_keys, "{WRONG_START}{MISMATCH}");
+        self.table.schema.key_in(start).map_err(|error| error.prefixed(WRONG_START))
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.last.is_some()
+    }
+
+    /// How much to ask a partition for.
+    pub fn room(&self) -> PageSize {
+        let items = (self.selection.limit - self.scanned).min(FETCH_MAX) as u32;
+        // Stored items are larger than DynamoDB counts. Without the margin, a page would end with many small requests.
+        PageSize { items, bytes: (SIZE_MAX.saturating_sub(self.read_size) + (32 << 10)) as u32 }
+    }
+
+    /// Takes items until the page is full.
+    pub fn extend(&mut self, items: Vec<(Key, Item)>) -> Result<()> {
+        for (_, item) in items {
+            let item = Document::open(item.value)?;
+            self.read_size += item.size();
+            match self.index.map(|index| index.entry(&item)) {
+                None => self.evaluate(&item, &item),
+                Some(Some(entry)) => self.evaluate(&item, &entry),
+                Some(None) => {}
+            }
+            let is_large = self.read_size >= SIZE_MAX || self.json.written_bytes() >= JSON_BYTES_MAX;
+            if is_large || self.scanned == self.selection.limit {
+                self.last = Some(item);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn evaluate(&mut self, item: &Document, entry: &Document) {
+        self.scanned += 1;
+        self.charged_size += entry.size();
+        if !self.selection.filter.holds(item) {
+            return;
+        }
+        self.matched += 1;
+        if let Some(projection) = &self.selection.projection {
+            self.json.document(&projection.apply(item));
+        } else if !self.selection.only_counts {
+            self.json.document(if self.selection.all_attributes { item } else { entry });
+        }
+    }
+
+    /// Says that no item can follow, so that the answer has no `LastEvaluatedKey`.
+    pub fn mark_as_last(&mut self) {
+        self.last = None;
+    }
+
+    pub fn finish(mut self) -> Bytes {
+        if !self.selection.only_counts {
+            self.json.close(b']');
+        }
+        self.json.key("Count").plain(&self.matched).key("ScannedCount").plain(&self.scanned);
+        if let Some(last) = &self.last {
+            let key = Projection::of_attributes(self.key_names()).apply(last);
+            self.json.key("LastEvaluatedKey").document(&key);
+        }
+        let mut consumed = Consumed::default();
+        consumed.add_read(self.index_number, self.charged_size, self.selection.consistent);
+        consumed.finish(self.table, self.selection.detail, self.json)
+    }
+}

@@ -1,0 +1,197 @@
+//! `Query`: a key condition is one range of bytes in one partition.
+
+use bytes::Bytes;
+use dynamo_item::{Action, Item, Key, Query, Request, partition_of};
+
+use super::{
+    input::Input,
+    page::{Page, Selection, WRONG_START},
+};
+use crate::{
+    api::Context,
+    backend::ResponseExt,
+    error::{ApiError, INVALID, Result, ensure, refuse},
+    expression::{Condition, Operand, Operator, Step, legacy},
+    parameters::parse,
+    rights::Access,
+    schema::{KeyAttribute, escaped, index_order},
+    value::{Document, Literal, text},
+};
+
+const UNSUPPORTED: &str = "Query key condition not supported";
+
+pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: Input = parse(&context.call.body)?;
+    let (selection, key_condition) = expressions(&input)?;
+    let tests = key_tests(&key_condition)?;
+    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
+    let mut range = range(&tests, &page, input.scan_index_forward == Some(false))?;
+    check_filter(&selection.filter, &page)?;
+    if let Some(start) = &input.exclusive_start_key {
+        start_behind(start, &page, &mut range)?;
+    }
+
+    let partition = partition_of(context.backend.partitions(), &range.partition_key);
+    while !page.is_full() && range.until.as_ref().is_none_or(|until| range.from < until) {
+        let action = Action::Query(Query { size: page.room(), ..range.clone() });
+        let request = Request { partition, table: table.id, consistent: input.is_consistent(), action };
+        let (items, end) = context.backend.request(request).await.page()?;
+        let last = items.last().filter(|_| !end).map(|(key, item)| order_of(key, item, range.index)).transpose()?;
+        page.extend(items)?;
+        let Some(last) = last else { break };
+        pass(last, &mut range);
+    }
+    let equalities = tests.iter().filter(|test| test.operator == Operator::Equal).count();
+    if page.index.is_none() && equalities == table.schema.key_attributes().count() {
+        page.mark_as_last();
+    }
+    Ok(page.finish())
+}
+
+fn expressions(input: &Input) -> Result<(Selection, Condition)> {
+    let mut placeholders = input.placeholders()?;
+    let selection = Selection::parse(input, input.query_filter.as_ref(), &mut placeholders)?;
+    let key_condition = match (&input.key_condition_expression, &input.key_conditions) {
+        (Some(text), _) => placeholders.condition("KeyConditionExpression", text)?,
+        (None, Some(clauses)) => legacy::condition(clauses, None)?,
+        _ => refuse!("Either the KeyConditions or KeyConditionExpression parameter must be specified in the request."),
+    };
+    placeholders.finish().map(|()| (selection, key_condition))
+}
+
+/// What a key condition says about one attribute. Only `BETWEEN` has two different values.
+struct KeyTest<'a> {
+    attribute: &'a [u8],
+    operator: Operator,
+    low: &'a Literal,
+    high: &'a Literal,
+}
+
+fn key_tests(condition: &Condition) -> Result<Vec<KeyTest<'_>>> {
+    let mut tests: Vec<KeyTest<'_>> = Vec::with_capacity(2);
+    for step in &condition.0 {
+        let test = match step {
+            Step::And => continue,
+            Step::Or => refuse!("Invalid operator used in KeyConditionExpression: OR"),
+            Step::Not => refuse!("Invalid operator used in KeyConditionExpression: NOT"),
+            Step::Test { operator, operands } => key_test(*operator, operands)?,
+        };
+        let is_new = tests.iter().all(|other| other.attribute != test.attribute);
+        ensure!(is_new, "KeyConditionExpressions must only contain one condition per key");
+        tests.push(test);
+    }
+    Ok(tests)
+}
+
+fn key_test(operator: Operator, operands: &[Operand]) -> Result<KeyTest<'_>> {
+    let (path, operator, low, high) = match operands {
+        [Operand::Path(path), Operand::Literal(value)] => (path, operator, value, value),
+        [Operand::Literal(value), Operand::Path(path)] => (path, mirrored(operator)?, value, value),
+        [Operand::Path(path), Operand::Literal(low), Operand::Literal(high)] => (path, operator, low, high),
+        _ => refuse!("{UNSUPPORTED}"),
+    };
+    ensure!(path.0.len() == 1, "KeyConditionExpressions cannot have conditions on nested attributes");
+    Ok(KeyTest { attribute: path.attribute(), operator, low, high })
+}
+
+fn mirrored(operator: Operator) -> Result<Operator> {
+    Ok(match operator {
+        Operator::Equal => Operator::Equal,
+        Operator::Less => Operator::Greater,
+        Operator::LessOrEqual => Operator::GreaterOrEqual,
+        Operator::Greater => Operator::Less,
+        Operator::GreaterOrEqual => Operator::LessOrEqual,
+        _ => refuse!("{UNSUPPORTED}"),
+    })
+}
+
+fn sort_attribute<'a>(page: &Page<'a>) -> Option<&'a KeyAttribute> {
+    page.index.map(|index| &index.sort).or(page.table.schema.sort.as_ref())
+}
+
+fn range(tests: &[KeyTest<'_>], page: &Page<'_>, backward: bool) -> Result<Query> {
+    let test_of = |attribute: &KeyAttribute| {
+        let Some(test) = tests.iter().find(|test| test.attribute == attribute.name) else {
+            refuse!("Query condition missed key schema element: {}", text(&attribute.name));
+        };
+        ensure!(test.low.kind == attribute.kind, "{INVALID} Condition parameter type does not match schema type");
+        Ok(test)
+    };
+    let partition = test_of(&page.table.schema.partition)?;
+    ensure!(partition.operator == Operator::Equal, "{UNSUPPORTED}");
+    let partition_key = partition.low.payload.clone();
+    page.table.schema.partition.check_partition_key(&partition_key)?;
+    let (from, until) = match (tests.len(), sort_attribute(page)) {
+        (1, _) => (Bytes::new(), None),
+        (2, Some(sort)) => {
+            let test = test_of(sort)?;
+            sort.check_sort_key(&test.low.payload).and(sort.check_sort_key(&test.high.payload))?;
+            bounds(test, page.index.is_some())?
+        }
+        _ => refuse!("{UNSUPPORTED}"),
+    };
+    Ok(Query { partition_key, index: page.index_number, from, until, backward, size: page.room() })
+}
+
+/// The lower bound, which is included, and the upper one, which is not.
+fn bounds(test: &KeyTest<'_>, in_index: bool) -> Result<(Bytes, Option<Bytes>)> {
+    let (first, behind): (Bytes, Bytes) = if in_index {
+        (escaped(&test.low.payload).into(), [&escaped(&test.high.payload)[..], &[0, 1]].concat().into())
+    } else {
+        (test.low.payload.clone(), successor(&test.high.payload))
+    };
+    Ok(match test.operator {
+        Operator::Equal | Operator::Between => (first, Some(behind)),
+        Operator::Less => (Bytes::new(), Some(first)),
+        Operator::LessOrEqual => (Bytes::new(), Some(behind)),
+        Operator::Greater => (behind, None),
+        Operator::GreaterOrEqual => (first, None),
+        Operator::BeginsWith => {
+            let raised = first.iter().rposition(|byte| *byte != 0xff);
+            (first.clone(), raised.map(|at| [&first[..at], &[first[at] + 1]].concat().into()))
+        }
+        _ => refuse!("{UNSUPPORTED}"),
+    })
+}
+
+fn successor(order: &[u8]) -> Bytes {
+    [order, &[0]].concat().into()
+}
+
+fn check_filter(filter: &Condition, page: &Page<'_>) -> Result<()> {
+    for key in std::iter::once(&page.table.schema.partition).chain(sort_attribute(page)) {
+        ensure!(
+            filter.paths().all(|path| path.attribute() != key.name),
+            "Filter Expression can only contain non-primary key attributes: Primary key attribute: {}",
+            text(&key.name)
+        );
+    }
+    Ok(())
+}
+
+fn start_behind(start: &Document, page: &Page<'_>, range: &mut Query) -> Result<()> {
+    let Key { partition_key, sort_key: mut order } = page.start_key(start)?;
+    if let Some(index) = page.index {
+        order = index_order(&index.sort.payload_in(start).map_err(|error| error.prefixed(WRONG_START))?, &order);
+    }
+    ensure!(
+        partition_key == range.partition_key,
+        "The provided starting key is outside query boundaries based on provided conditions"
+    );
+    let is_inside = range.from <= order && range.until.as_ref().is_none_or(|until| order < until);
+    ensure!(is_inside, "The provided starting key does not match the range key predicate");
+    pass(order, range);
+    Ok(())
+}
+
+fn order_of(key: &Key, item: &Item, index: Option<u8>) -> Result<Bytes> {
+    let Some(index) = index else { return Ok(key.sort_key.clone()) };
+    let place = item.index_keys.iter().find(|place| place.index == index);
+    place.map(|place| place.order.clone()).ok_or_else(ApiError::strange_response)
+}
+
+/// Shortens the range to what comes after this place, in the direction of reading.
+fn pass(order: Bytes, range: &mut Query) {
+    if range.backward { range.until = Some(order) } else { range.from = successor(&order) }
+}

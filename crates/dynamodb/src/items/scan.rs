@@ -1,0 +1,122 @@
+//! `Scan` walks the partitions in their order. A segment is a range of partitions, which may be empty.
+//!
+//! A small table has few items or none in each partition. So the scan looks at several partitions at once: it asks
+//! for their counts, which needs no disk, and fetches the items of the small ones. It reads large ones one by one.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use dynamo_item::{Action, Error, Item, Key, PageSize, Request, Response, TableId, partition_of};
+use futures_util::{StreamExt, future::BoxFuture, stream::FuturesOrdered};
+
+use super::{
+    input::Input,
+    page::{Page, Selection, WRONG_START},
+};
+use crate::{
+    Backend,
+    api::Context,
+    backend::{CONCURRENCY, ResponseExt},
+    error::{Result, ensure, refuse},
+    parameters::{parse, within},
+    rights::Access,
+};
+
+/// A partition with at most this many bytes of the table is fetched before its turn.
+const SMALL_BYTES: u32 = 16 << 10;
+
+pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
+    let (input, backend) = (parse::<Input>(&context.call.body)?, context.backend);
+    let mut partitions = segment(&input, backend.partitions().get())?;
+    let mut placeholders = input.placeholders()?;
+    let selection = Selection::parse(&input, input.scan_filter.as_ref(), &mut placeholders)?;
+    placeholders.finish()?;
+    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
+    let scanner = Scanner { backend, table: table.id, consistent: input.is_consistent() };
+
+    if let Some(start) = &input.exclusive_start_key {
+        let key = page.start_key(start)?;
+        let partition = partition_of(backend.partitions(), &key.partition_key);
+        ensure!(partitions.contains(&partition.into()), "{WRONG_START}it does not belong to this Segment");
+        partitions.start = u32::from(partition) + 1;
+        scanner.read(Progress { partition, items: Vec::new(), end: false }, Some(key), &mut page).await?;
+    }
+    scanner.walk(partitions, &mut page).await?;
+    Ok(page.finish())
+}
+
+fn segment(input: &Input, partitions: u32) -> Result<Range<u32>> {
+    let segment = within(input.segment, "segment", 0..=999_999)?;
+    let missing = "parameter is required but was not present in the request when";
+    let (segment, total) = match (segment, within(input.total_segments, "totalSegments", 1..=1_000_000)?) {
+        (None, None) => (0, 1),
+        (Some(segment), Some(total)) => (segment, total),
+        (Some(_), None) => refuse!("The TotalSegments {missing} Segment parameter is present"),
+        (None, Some(_)) => refuse!("The Segment {missing} parameter TotalSegments is present"),
+    };
+    ensure!(segment < total, "The Segment parameter is zero-based and must be less than parameter TotalSegments");
+    let start = |segment: i64| (segment * i64::from(partitions) / total) as u32;
+    Ok(start(segment)..start(segment + 1))
+}
+
+struct Scanner<'a> {
+    backend: &'a dyn Backend,
+    table: TableId,
+    consistent: bool,
+}
+
+/// The items that have been fetched from a partition, and whether it has no more.
+struct Progress {
+    partition: u16,
+    items: Vec<(Key, Item)>,
+    end: bool,
+}
+
+impl Scanner<'_> {
+    fn ask(&self, partition: u16, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
+        self.backend.request(Request { partition, table: self.table, consistent: self.consistent, action })
+    }
+
+    async fn walk(&self, mut partitions: Range<u32>, page: &mut Page<'_>) -> Result<()> {
+        // The window grows slowly, because the first partition of a large table fills the page.
+        let (mut ahead, mut window) = (FuturesOrdered::new(), 1);
+        while !page.is_full() {
+            for partition in partitions.by_ref().take(window - ahead.len()) {
+                ahead.push_back(self.look(partition as u16, page.room().items));
+            }
+            let Some(progress) = ahead.next().await else { break };
+            self.read(progress?, None, page).await?;
+            window = CONCURRENCY.min(window + 1);
+        }
+        Ok(())
+    }
+
+    async fn look(&self, partition: u16, items: u32) -> Result<Progress> {
+        let count = self.ask(partition, Action::Count).await.count()?;
+        if count.items == 0 || count.bytes > SMALL_BYTES.into() {
+            return Ok(Progress { partition, items: Vec::new(), end: count.items == 0 });
+        }
+        let size = PageSize { items, bytes: 2 * SMALL_BYTES };
+        let (items, end) = self.ask(partition, Action::Scan { after: None, size }).await.page()?;
+        Ok(Progress { partition, items, end })
+    }
+
+    /// Reads until the partition ends or the page is full.
+    async fn read(&self, progress: Progress, mut after: Option<Key>, page: &mut Page<'_>) -> Result<()> {
+        let Progress { partition, mut items, mut end } = progress;
+        loop {
+            after = items.last().map(|(key, _)| key.clone()).or(after);
+            page.extend(items)?;
+            if end || page.is_full() {
+                return Ok(());
+            }
+            let mut size = page.room();
+            // A scan of an index reads the table, of whose items only few may be in the index.
+            if page.index.is_some() {
+                size.items = size.items.max(256);
+            }
+            (items, end) = self.ask(partition, Action::Scan { after: after.clone(), size }).await.page()?;
+        }
+    }
+}

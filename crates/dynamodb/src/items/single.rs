@@ -1,0 +1,136 @@
+//! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`.
+
+use bytes::Bytes;
+use dynamo_item::{Key, Mutation};
+
+use super::{
+    capacity::{Collection, Consumed, Detail},
+    input::Input,
+};
+use crate::{
+    Operation,
+    api::Context,
+    backend::{ResponseExt, get_request, write_request},
+    error::{ApiError, INVALID, Result, ensure, refuse},
+    expression::{Condition, Update, legacy},
+    parameters::{one_of, parse, required},
+    program::{Change, Program, ReturnValues, Wanted, Written},
+    rights::Access,
+    schema::{Schema, index_keys},
+    value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, text},
+};
+
+pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: Input = parse(&context.call.body)?;
+    let (key, detail) =
+        (required(input.key.as_ref(), "key")?, Detail::parse(input.return_consumed_capacity.as_deref())?);
+    let projection = input.only_projection()?;
+    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
+    let item = context.backend.request(request).await.item()?.map(|item| Document::open(item.value)).transpose()?;
+
+    let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
+    consumed.add_read(None, item.as_ref().map_or(0, Document::size), input.is_consistent());
+    if let Some(item) = item {
+        json.key("Item").document(&projection.map(|projection| projection.apply(&item)).unwrap_or(item));
+    }
+    Ok(consumed.finish(&table, detail, json))
+}
+
+pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: Input = parse(&context.call.body).map_err(ApiError::detected)?;
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
+    let wants_collection = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
+    let write = Write::parse(context.call.operation, &input, detail).map_err(ApiError::detected)?;
+    let table = context.table(input.table_name.as_deref(), Access::Write).await?;
+    if write.wanted.values != ReturnValues::None || write.wanted.item_on_failure {
+        context.call.rights.check(Access::Read, &table.name)?;
+    }
+    let (backend, subject) = (context.backend, write.subject);
+    let (key, mutation) = write.compile(&table.schema)?;
+    let written = Written::from_response(backend.request(write_request(backend, table.id, key, mutation)).await)?;
+
+    let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
+    consumed.add_write(&written.units);
+    if let Some(attributes) = written.attributes {
+        json.key("Attributes").document(&Document::open(attributes).map_err(|_| ApiError::strange_response())?);
+    }
+    if wants_collection && let Some(collection) = Collection::measure(backend, &table, subject).await {
+        collection.write(json.key("ItemCollectionMetrics"));
+    }
+    Ok(consumed.finish(&table, detail, json))
+}
+
+/// A write that has not been checked against its table yet.
+pub(super) struct Write<'a> {
+    /// The item of a put, or else the key.
+    pub subject: &'a Document,
+    pub kind: WriteKind,
+    pub condition: Condition,
+    pub wanted: Wanted,
+}
+
+pub(super) enum WriteKind {
+    Put,
+    Delete,
+    Update(Update),
+}
+
+impl<'a> Write<'a> {
+    fn parse(operation: Operation, input: &'a Input, detail: Detail) -> Result<Self> {
+        let subject = match operation {
+            Operation::PutItem => required(input.item.as_ref(), "item")?,
+            _ => required(input.key.as_ref(), "key")?,
+        };
+        let (wanted, mut placeholders) = (wanted(operation, input, detail)?, input.placeholders()?);
+        let kind = match (operation, &input.update_expression) {
+            (Operation::PutItem, _) => WriteKind::Put,
+            (Operation::DeleteItem, _) => WriteKind::Delete,
+            (_, Some(text)) => WriteKind::Update(placeholders.update(text)?),
+            (_, None) => WriteKind::Update(legacy::update(input.attribute_updates.as_deref().unwrap_or_default())?),
+        };
+        let condition = match &input.condition_expression {
+            Some(text) => placeholders.condition("ConditionExpression", text)?,
+            None => input.older_condition(input.expected.as_ref())?,
+        };
+        placeholders.finish().map(|()| Write { subject, kind, condition, wanted })
+    }
+
+    pub fn compile(self, schema: &Schema) -> Result<(Key, Mutation)> {
+        let Write { subject, kind, condition, wanted } = self;
+        let key = if matches!(kind, WriteKind::Put) { schema.key_of_item(subject)? } else { schema.key(subject)? };
+        let needs_indexes = wanted.units || matches!(kind, WriteKind::Update(_));
+        let change = match kind {
+            WriteKind::Put => {
+                ensure!(subject.size() <= ITEM_SIZE_MAX, "{TOO_LARGE}");
+                let index_keys = index_keys(&schema.indexes, subject, &key.sort_key)?;
+                Change::Put { value: subject.bytes().clone(), index_keys }
+            }
+            WriteKind::Delete => Change::Delete,
+            WriteKind::Update(update) => {
+                if let Some(part) = schema.key_attributes().find(|part| update.changes(&part.name)) {
+                    let name = text(&part.name);
+                    refuse!("{INVALID} Cannot update attribute {name}. This attribute is part of the key");
+                }
+                Change::Update { key: subject.bytes().clone(), sort_key: key.sort_key.clone(), update }
+            }
+        };
+        let indexes = if needs_indexes { schema.indexes.clone() } else { Vec::new() };
+        Ok((key, Program { condition, wanted, indexes, change }.to_mutation()?))
+    }
+}
+
+fn wanted(operation: Operation, input: &Input, detail: Detail) -> Result<Wanted> {
+    let choices = ["ALL_NEW", "UPDATED_OLD", "ALL_OLD", "NONE", "UPDATED_NEW"];
+    let values = match one_of(input.return_values.as_deref(), "returnValues", &choices)? {
+        None | Some("NONE") => ReturnValues::None,
+        Some("ALL_OLD") => ReturnValues::AllOld,
+        _ if operation != Operation::UpdateItem => refuse!("ReturnValues can only be ALL_OLD or NONE"),
+        Some("ALL_NEW") => ReturnValues::AllNew,
+        Some("UPDATED_OLD") => ReturnValues::UpdatedOld,
+        Some(_) => ReturnValues::UpdatedNew,
+    };
+    let on_failure = input.return_values_on_condition_check_failure.as_deref();
+    let on_failure = one_of(on_failure, "returnValuesOnConditionCheckFailure", &["ALL_OLD", "NONE"])?;
+    Ok(Wanted { values, item_on_failure: on_failure == Some("ALL_OLD"), units: detail != Detail::None })
+}

@@ -1,0 +1,67 @@
+//! The operations that the API has.
+
+use crate::error::{ApiError, ErrorKind, Result};
+
+const MIB: usize = 1 << 20;
+
+macro_rules! operations {
+    ($($name:ident)*) => {
+        /// An operation of the API.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Operation {
+            $(#[doc = concat!("`", stringify!($name), "`.")] $name,)*
+        }
+
+        impl Operation {
+            /// All operations.
+            pub const ALL: &[Operation] = &[$(Operation::$name),*];
+
+            /// The name in DynamoDB's API.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Operation::$name => stringify!($name),)*
+                }
+            }
+        }
+    };
+}
+
+operations! {
+    GetItem PutItem UpdateItem DeleteItem Query Scan BatchGetItem BatchWriteItem
+    CreateTable DescribeTable UpdateTable DeleteTable ListTables
+    UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
+    DescribeContinuousBackups UpdateContinuousBackups DescribeLimits DescribeEndpoints
+}
+
+impl Operation {
+    /// Reads the header `X-Amz-Target`.
+    ///
+    /// # Errors
+    /// `UnknownOperationException`.
+    pub fn from_target(target: &str) -> Result<Operation, ApiError> {
+        let name = target.strip_prefix("DynamoDB_20120810.");
+        Self::ALL.iter().copied().find(|operation| Some(operation.name()) == name).ok_or_else(|| {
+            let message = format!(
+                "the operation \"{}\" is not supported: nothing was read or written; this store has no transactions, \
+                 streams, PartiQL or backups, see docs/using/DYNAMODB-SUPPORT.md",
+                name.unwrap_or(target)
+            );
+            ApiError::new(ErrorKind::UnknownOperation, message)
+        })
+    }
+
+    /// An upper estimate of the memory that a call needs, with its body and its answer. It assumes items of 400 KB of
+    /// text or binary data. An item of very many tiny values is larger as JSON.
+    pub fn memory_bytes(self, body_len: usize) -> usize {
+        let answer = match self {
+            Self::Query | Self::Scan => 6 * MIB,
+            // A key takes at least 16 bytes of the body.
+            Self::BatchGetItem => (body_len / 16).clamp(1, 24) * MIB,
+            Self::BatchWriteItem => 0,
+            _ => MIB,
+        };
+        // Parsed lists and expressions are much larger than their text, but they have few elements.
+        let parsed = body_len.saturating_mul(16).min(2 * MIB);
+        body_len.saturating_mul(5).saturating_add(parsed + answer)
+    }
+}

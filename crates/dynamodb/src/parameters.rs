@@ -1,0 +1,158 @@
+//! Reads the body of a call, and checks the parameters that many operations share.
+
+use std::{fmt, marker::PhantomData, ops::Deref, ops::RangeInclusive};
+
+use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
+
+use crate::error::{ApiError, ErrorKind, Result};
+
+/// Marks a `ValidationException` on its way through serde, whose errors are only texts.
+const VALIDATION: char = '\u{1}';
+
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
+    // serde would also read a structure from an array.
+    if !body.trim_ascii_start().starts_with(b"{") {
+        return Err(ApiError::new(ErrorKind::Serialization, "the body of the request is no JSON object"));
+    }
+    serde_json::from_slice(body).map_err(from_serde)
+}
+
+fn from_serde(error: serde_json::Error) -> ApiError {
+    let text = error.to_string();
+    match text.strip_prefix(VALIDATION) {
+        Some(text) => ApiError::validation(text.rsplit_once(" at line ").map_or(text, |(message, _)| message)),
+        None => ApiError::new(ErrorKind::Serialization, text),
+    }
+}
+
+/// An error that [`parse`] reports as a `ValidationException`.
+pub(crate) fn to_serde<E: de::Error>(message: &str) -> E {
+    E::custom(format_args!("{VALIDATION}{message}"))
+}
+
+fn too_many<E: de::Error>(limit: usize) -> E {
+    to_serde(&format!("Too many items in a list or map: Member must have length less than or equal to {limit}"))
+}
+
+/// A JSON array. Reading ends at the limit, so that a body of tiny elements can't fill the memory.
+pub(crate) struct List<T, const MAX: usize>(Vec<T>);
+
+/// A JSON object with a limit, in the order of the request.
+pub(crate) struct Members<T, const MAX: usize>(Vec<(String, T)>);
+
+impl<T, const MAX: usize> Deref for List<T, MAX> {
+    type Target = [T];
+
+    fn deref(&self) -> &[T] {
+        &self.0
+    }
+}
+
+impl<T, const MAX: usize> Deref for Members<T, MAX> {
+    type Target = [(String, T)];
+
+    fn deref(&self) -> &[(String, T)] {
+        &self.0
+    }
+}
+
+struct Reader<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<List<T, MAX>> {
+    type Value = List<T, MAX>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
+        let elements = std::iter::from_fn(|| input.next_element().transpose());
+        let elements = elements.take(MAX + 1).collect::<Result<Vec<_>, _>>()?;
+        if elements.len() > MAX { Err(too_many(MAX)) } else { Ok(List(elements)) }
+    }
+}
+
+impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<Members<T, MAX>> {
+    type Value = Members<T, MAX>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
+        let members = std::iter::from_fn(|| input.next_entry().transpose());
+        let members = members.take(MAX + 1).collect::<Result<Vec<_>, _>>()?;
+        if members.len() > MAX { Err(too_many(MAX)) } else { Ok(Members(members)) }
+    }
+}
+
+impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MAX> {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_seq(Reader::<Self>(PhantomData))
+    }
+}
+
+impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Members<T, MAX> {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_map(Reader::<Self>(PhantomData))
+    }
+}
+
+fn violation(value: Option<&str>, at: &str, must: &str) -> ApiError {
+    let value = value.map_or("null".to_owned(), |value| format!("'{value:.1024}'"));
+    ApiError::validation(format!("Value {value} at '{at}' failed to satisfy constraint: Member must {must}")).detected()
+}
+
+pub(crate) fn required<T>(value: Option<T>, at: &str) -> Result<T> {
+    value.ok_or_else(|| violation(None, at, "not be null"))
+}
+
+pub(crate) fn one_of<'a>(value: Option<&'a str>, at: &str, choices: &[&str]) -> Result<Option<&'a str>> {
+    if value.is_none_or(|value| choices.contains(&value)) {
+        return Ok(value);
+    }
+    Err(violation(value, at, &format!("satisfy enum value set: [{}]", choices.join(", "))))
+}
+
+fn broken_bound(number: i64, range: RangeInclusive<i64>) -> Option<String> {
+    let below = (number < *range.start()).then(|| format!("greater than or equal to {}", range.start()));
+    below.or_else(|| (number > *range.end()).then(|| format!("less than or equal to {}", range.end())))
+}
+
+pub(crate) fn within(value: Option<i64>, at: &str, range: RangeInclusive<i64>) -> Result<Option<i64>> {
+    match value.zip(value.and_then(|value| broken_bound(value, range))) {
+        Some((value, bound)) => Err(violation(Some(&value.to_string()), at, &format!("have value {bound}"))),
+        None => Ok(value),
+    }
+}
+
+pub(crate) fn check_text(text: &str, at: &str, lengths: RangeInclusive<i64>) -> Result<()> {
+    let broken = broken_bound(text.chars().count() as i64, lengths);
+    broken.map_or(Ok(()), |bound| Err(violation(Some(text), at, &format!("have length {bound}"))))
+}
+
+pub(crate) fn check_count(count: usize, at: &str, range: RangeInclusive<i64>) -> Result<()> {
+    let (broken, shown) = (broken_bound(count as i64, range), if count == 0 { "[]" } else { "[...]" });
+    broken.map_or(Ok(()), |bound| Err(violation(Some(shown), at, &format!("have length {bound}"))))
+}
+
+/// Checks the name of a table or an index.
+pub(crate) fn check_name(name: &str, at: &str) -> Result<()> {
+    check_text(name, at, 3..=255)?;
+    if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
+        return Ok(());
+    }
+    Err(violation(Some(name), at, "satisfy regular expression pattern: [a-zA-Z0-9_.-]+"))
+}
+
+/// The table's name in an ARN. Region and account do not matter.
+pub(crate) fn name_in_arn(arn: &str) -> Option<&str> {
+    arn.strip_prefix("arn:").filter(|_| arn.len() <= 1024)?.splitn(5, ':').nth(4)?.strip_prefix("table/")
+}
+
+/// The name in the parameter `TableName`, which may be an ARN.
+pub(crate) fn table_name(name: Option<&str>) -> Result<&str> {
+    let name = required(name, "tableName")?;
+    let name = name_in_arn(name).unwrap_or(name);
+    check_name(name, "tableName").map(|()| name)
+}

@@ -1,0 +1,187 @@
+//! A write as the partition's leader runs it: check the condition, make the new item, and say what the client wants to
+//! know. The leader knows no definitions of tables, so the program brings all that it needs.
+//!
+//! Nodes of different releases exchange programs and answers. Change their encoding only under a new version.
+
+use bytes::Bytes;
+use dynamo_item::{
+    Decision, Error, Evaluated, IndexKey, Item, Mutation, Response, codec::Codec, enum_codec, struct_codec,
+};
+
+use crate::{
+    error::{ApiError, ErrorKind, Result, ensure},
+    expression::{Condition, Update},
+    schema::{Index, index_keys},
+    value::{Document, text},
+};
+
+const VERSION: u8 = 1;
+/// An item, and the values of expressions. Only the older parameters can ask for more.
+const PROGRAM_BYTES_MAX: usize = 4 << 20;
+
+pub(crate) struct Program {
+    pub condition: Condition,
+    pub wanted: Wanted,
+    /// The table's indexes, if the change is an update or units are wanted.
+    pub indexes: Vec<Index>,
+    pub change: Change,
+}
+
+pub(crate) enum Change {
+    Put {
+        value: Bytes,
+        index_keys: Vec<IndexKey>,
+    },
+    Delete,
+    Update {
+        /// The document with which a new item begins.
+        key: Bytes,
+        sort_key: Bytes,
+        update: Update,
+    },
+}
+
+/// What the answer must have.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Wanted {
+    pub values: ReturnValues,
+    pub item_on_failure: bool,
+    pub units: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum ReturnValues {
+    #[default]
+    None,
+    AllOld,
+    UpdatedOld,
+    AllNew,
+    UpdatedNew,
+}
+
+/// A write that has succeeded.
+#[derive(Default)]
+pub(crate) struct Written {
+    pub attributes: Option<Bytes>,
+    /// Write capacity units: first for the table, then for each index.
+    pub units: Vec<u32>,
+}
+
+/// A successful write of which nothing is wanted has no bytes as its answer.
+enum Answer {
+    Written(Written),
+    ConditionFailed(Option<Bytes>),
+    Invalid(Bytes),
+    /// The leader can't read the program or the item.
+    Unreadable,
+}
+
+struct_codec!(Program { condition, wanted, indexes, change });
+struct_codec!(Wanted { values, item_on_failure, units });
+struct_codec!(Written { attributes, units });
+enum_codec!(Change { 1 => Put { value, index_keys }, 2 => Delete, 3 => Update { key, sort_key, update } });
+enum_codec!(ReturnValues { 1 => None, 2 => AllOld, 3 => UpdatedOld, 4 => AllNew, 5 => UpdatedNew });
+enum_codec!(Answer { 1 => Written(written), 2 => ConditionFailed(item), 3 => Invalid(message), 4 => Unreadable });
+
+/// Runs a [`Mutation::Program`] of this API. Anything else leaves the item as it is, and the answer says so.
+pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
+    let decoded = program.starts_with(&[VERSION]).then(|| Program::decode(program.slice(1..))).flatten();
+    match decoded.map(|program| program.run(item)) {
+        Some(Ok(evaluated)) => evaluated,
+        Some(Err(error)) if error.kind == ErrorKind::Validation => keep(&Answer::Invalid(error.message.into())),
+        Some(Err(_)) | None => keep(&Answer::Unreadable),
+    }
+}
+
+fn keep(answer: &Answer) -> Evaluated {
+    Evaluated { decision: Decision::Keep, answer: answer.encode() }
+}
+
+impl Program {
+    pub fn to_mutation(&self) -> Result<Mutation> {
+        let mut out = Vec::with_capacity(128);
+        out.push(VERSION);
+        self.put(&mut out);
+        ensure!(out.len() <= PROGRAM_BYTES_MAX, "The names and values of the write exceed 4 MB");
+        Ok(Mutation::Program(out.into()))
+    }
+
+    fn run(&self, item: Option<&Item>) -> Result<Evaluated> {
+        let is_silent = self.wanted == Wanted::default();
+        let is_blind = is_silent && self.condition.0.is_empty() && !matches!(self.change, Change::Update { .. });
+        let old = item.filter(|_| !is_blind).map(|item| Document::open(item.value.clone())).transpose()?;
+        if !self.condition.holds(old.as_ref().unwrap_or(&Document::EMPTY)) {
+            let shown = old.filter(|_| self.wanted.item_on_failure);
+            return Ok(keep(&Answer::ConditionFailed(shown.map(|old| old.bytes().clone()))));
+        }
+        let decision = self.decide(old.as_ref())?;
+        let answer = if is_silent { Bytes::new() } else { Answer::Written(self.report(old, &decision)?).encode() };
+        Ok(Evaluated { decision, answer })
+    }
+
+    fn decide(&self, old: Option<&Document>) -> Result<Decision> {
+        Ok(match &self.change {
+            Change::Put { value, index_keys } => Decision::Put { value: value.clone(), index_keys: index_keys.clone() },
+            Change::Delete => Decision::Delete,
+            Change::Update { key, sort_key, update } => {
+                let new = update.apply(&old.cloned().map_or_else(|| Document::open(key.clone()), Ok)?)?;
+                if old.is_none() && update.only_removes() {
+                    return Ok(Decision::Keep);
+                }
+                Decision::Put { value: new.bytes().clone(), index_keys: index_keys(&self.indexes, &new, sort_key)? }
+            }
+        })
+    }
+
+    fn report(&self, old: Option<Document>, decision: &Decision) -> Result<Written> {
+        let new = match decision {
+            Decision::Put { value, .. } => Some(Document::open(value.clone())?),
+            Decision::Keep | Decision::Delete => None,
+        };
+        let mut units = Vec::new();
+        if self.wanted.units {
+            units.push(write_units(old.as_ref()).max(write_units(new.as_ref())).max(1));
+            units.extend(self.indexes.iter().map(|index| index_units(index, old.as_ref(), new.as_ref())));
+        }
+        let attributes = match (self.wanted.values, &self.change, old, new) {
+            (ReturnValues::AllOld, _, item, _) | (ReturnValues::AllNew, _, _, item) => item,
+            (ReturnValues::UpdatedOld, Change::Update { update, .. }, Some(item), _)
+            | (ReturnValues::UpdatedNew, Change::Update { update, .. }, _, Some(item)) => Some(update.parts_of(&item)?),
+            _ => None,
+        };
+        Ok(Written { attributes: attributes.filter(|its| its.size() > 0).map(|its| its.bytes().clone()), units })
+    }
+}
+
+fn write_units(item: Option<&Document>) -> u32 {
+    item.map_or(0, |item| item.size().div_ceil(1024) as u32)
+}
+
+/// An entry that moves in its index counts as a deletion and an insertion.
+fn index_units(index: &Index, old: Option<&Document>, new: Option<&Document>) -> u32 {
+    let [old_key, new_key] = [old, new].map(|item| item?.root().get(&index.sort.name));
+    let [old, new] = [old, new].map(|item| index.entry(item?));
+    match (write_units(old.as_ref()), write_units(new.as_ref())) {
+        _ if old == new => 0,
+        (before, after) if old_key == new_key => before.max(after),
+        (before, after) => before + after,
+    }
+}
+
+impl Written {
+    /// Reads the leader's response to a program.
+    pub fn from_response(response: Result<Response, Error>) -> Result<Written> {
+        let Response::Written { answer, .. } = response? else { return Err(ApiError::strange_response()) };
+        if answer.is_empty() {
+            return Ok(Written::default());
+        }
+        match Answer::decode(answer).ok_or_else(ApiError::strange_response)? {
+            Answer::Written(written) => Ok(written),
+            Answer::ConditionFailed(item) => Err(ApiError::condition_failed(item.map(Document::open).transpose()?)),
+            Answer::Invalid(message) => Err(ApiError::validation(text(&message))),
+            Answer::Unreadable => Err(ApiError::unavailable(
+                "the item's leader can't read the request or the item: nothing was written; upgrade all nodes",
+            )),
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Checks AWS Signature Version 4 in the `Authorization` header. Signatures in the query string are not supported.
+
+use aws_lc_rs::{constant_time, digest, hmac};
+use http::request::Parts;
+use time::Date;
+
+use crate::error::{ApiError, ErrorKind, Result};
+
+const ALGORITHM: &str = "AWS4-HMAC-SHA256";
+const SKEW_MAX_SECONDS: i64 = 15 * 60;
+
+/// What a request claims about its sender. Only [`Signed::verify`] proves it.
+#[derive(Debug, Clone)]
+pub struct Signed {
+    /// `key id/day/region/service/aws4_request`
+    credential: String,
+    headers: String,
+    signature: String,
+    date: String,
+}
+
+impl Signed {
+    /// Reads the headers.
+    ///
+    /// # Errors
+    /// The request has no signature, or a part of it is missing.
+    pub fn parse(request: &Parts) -> Result<Signed, ApiError> {
+        let header = |name: &str| request.headers.get(name).and_then(|value| value.to_str().ok());
+        let Some(authorization) = header("authorization").filter(|text| text.starts_with("AWS4-")) else {
+            return Err(ApiError::new(ErrorKind::MissingToken, "Request is missing Authentication Token"));
+        };
+        if request.uri.query().is_some_and(|query| query.contains("X-Amz-Algorithm")) {
+            return Err(invalid("The request has a signature both in its query string and in a header."));
+        }
+        let (algorithm, fields) = authorization.split_once(' ').unwrap_or((authorization, ""));
+        let mut missing = Vec::new();
+        let [credential, signature, headers] = ["Credential", "Signature", "SignedHeaders"].map(|name| {
+            let value = fields.split(',').find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='));
+            missing.extend(value.is_none().then(|| format!("Authorization header requires '{name}' parameter.")));
+            value.unwrap_or_default().to_owned()
+        });
+        let date = header("x-amz-date").or_else(|| header("date")).unwrap_or_default().to_owned();
+        if date.is_empty() {
+            missing.push("Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.".into());
+        }
+        if !missing.is_empty() {
+            return Err(incomplete(&missing.join(" ")));
+        }
+        if algorithm != ALGORITHM {
+            return Err(incomplete(&format!("Unsupported AWS 'algorithm': '{algorithm}'.")));
+        }
+        if credential.split('/').count() != 5 {
+            return Err(incomplete("Credential must have the form keyid/date/region/service/aws4_request."));
+        }
+        Ok(Signed { credential, headers, signature, date })
+    }
+
+    /// The access key's id.
+    pub fn key_id(&self) -> &str {
+        self.part(0)
+    }
+
+    /// The region for which the client has signed.
+    pub fn region(&self) -> &str {
+        self.part(2)
+    }
+
+    fn part(&self, position: usize) -> &str {
+        self.credential.split('/').nth(position).unwrap_or_default()
+    }
+
+    /// Checks that an owner of the secret has signed this request, within 15 minutes of `wall_ms`.
+    ///
+    /// # Errors
+    /// `InvalidSignatureException`, or `IncompleteSignatureException` for an unreadable date.
+    pub fn verify(&self, request: &Parts, body: &[u8], secret: &str, wall_ms: u64) -> Result<(), ApiError> {
+        self.check_date(wall_ms)?;
+        self.check_scope()?;
+        let sign = |key: &[u8], text: &[u8]| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text);
+        let day_key = sign(["AWS4", secret].concat().as_bytes(), self.part(1).as_bytes());
+        let key = self.credential.split('/').skip(2).fold(day_key, |key, part| sign(key.as_ref(), part.as_bytes()));
+        let scope = &self.credential[self.key_id().len() + 1..];
+        let digest = sha256(&self.canonical(request, body));
+        let text = [ALGORITHM.as_bytes(), self.date.as_bytes(), scope.as_bytes(), &digest].join(&b'\n');
+        let expected = hex(sign(key.as_ref(), &text).as_ref());
+        constant_time::verify_slices_are_equal(&expected, self.signature.as_bytes()).map_err(|_| {
+            invalid(
+                "The request signature we calculated does not match the signature you provided. Check the secret \
+                 access key, and that no proxy changes the Host header.",
+            )
+        })
+    }
+
+    /// SDKs correct their clock when they see the beginnings of these messages.
+    fn check_date(&self, wall_ms: u64) -> Result<()> {
+        let date = &self.date;
+        let signed = seconds_since_1970(date)
+            .ok_or_else(|| incomplete(&format!("Date must be in ISO-8601 'basic format'. Got '{date}'.")))?;
+        let age = (wall_ms / 1000) as i64 - signed;
+        if age.abs() <= SKEW_MAX_SECONDS {
+            return Ok(());
+        }
+        let state = if age > 0 { "expired" } else { "not yet current" };
+        Err(invalid(&format!("Signature {state}: {date} is over 15 minutes from the node's time. Check both clocks.")))
+    }
+
+    fn check_scope(&self) -> Result<()> {
+        // Without the target, an eavesdropper could send a signed GetItem again as DeleteItem.
+        for name in ["host", "x-amz-target"] {
+            if !self.headers.split(';').any(|signed| signed == name) {
+                return Err(invalid(&format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.")));
+            }
+        }
+        // A name that is repeated many times would make the canonical request huge.
+        if !self.headers.split(';').is_sorted_by(|one, next| one < next)
+            || self.headers.bytes().any(|byte| byte.is_ascii_uppercase())
+        {
+            return Err(invalid("SignedHeaders must be distinct, sorted and in lower case."));
+        }
+        if self.date.get(..8) != Some(self.part(1)) {
+            return Err(invalid("Date in Credential scope does not match the date of the request."));
+        }
+        if !self.credential.ends_with("/dynamodb/aws4_request") {
+            return Err(invalid("Credential should be scoped to correct service: 'dynamodb'."));
+        }
+        Ok(())
+    }
+
+    fn canonical(&self, request: &Parts, body: &[u8]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(512);
+        let query = canonical_query(request.uri.query().unwrap_or_default());
+        for text in [request.method.as_str(), "\n", request.uri.path(), "\n", &query, "\n"] {
+            out.extend_from_slice(text.as_bytes());
+        }
+        for name in self.headers.split(';') {
+            out.extend_from_slice(name.as_bytes());
+            out.push(b':');
+            for (position, value) in request.headers.get_all(name).iter().enumerate() {
+                out.extend((position > 0).then_some(b','));
+                let words = value.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+                for (position, word) in words.enumerate() {
+                    out.extend((position > 0).then_some(b' '));
+                    out.extend_from_slice(word);
+                }
+            }
+            out.push(b'\n');
+        }
+        for bytes in [b"\n", self.headers.as_bytes(), b"\n", &sha256(body)] {
+            out.extend_from_slice(bytes);
+        }
+        out
+    }
+}
+
+fn canonical_query(query: &str) -> String {
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    let mut pairs: Vec<_> = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect();
+    pairs.sort_unstable();
+    pairs.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
+}
+
+/// Reads `20261225T060000Z`.
+fn seconds_since_1970(date: &str) -> Option<i64> {
+    let (day, time) =
+        date.strip_suffix('Z')?.split_once('T').filter(|(day, time)| day.len() == 8 && time.len() == 6)?;
+    let pair = |text: &str, at: usize| text.get(at..at + 2)?.parse::<u8>().ok();
+    let day = Date::from_calendar_date(day.get(..4)?.parse().ok()?, pair(day, 4)?.try_into().ok()?, pair(day, 6)?);
+    Some(day.ok()?.with_hms(pair(time, 0)?, pair(time, 2)?, pair(time, 4)?).ok()?.assume_utc().unix_timestamp())
+}
+
+fn sha256(bytes: &[u8]) -> [u8; 64] {
+    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+}
+
+fn hex(digest: &[u8]) -> [u8; 64] {
+    std::array::from_fn(|at| b"0123456789abcdef"[usize::from((digest[at / 2] >> (4 - at % 2 * 4)) & 15)])
+}
+
+fn invalid(message: &str) -> ApiError {
+    ApiError::new(ErrorKind::InvalidSignature, message)
+}
+
+fn incomplete(message: &str) -> ApiError {
+    ApiError::new(ErrorKind::IncompleteSignature, message)
+}

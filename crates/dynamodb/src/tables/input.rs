@@ -1,0 +1,132 @@
+//! The parameters of the operations on tables. They share one structure, so that its parser is compiled once.
+
+use serde::{Deserialize, de::IgnoredAny};
+
+use crate::{
+    Operation,
+    error::{Result, ensure, refuse},
+    parameters::{List, check_text, name_in_arn, required, table_name},
+};
+
+/// Longer than any valid list, so that the checks can name the real limit.
+type Few<T> = Option<List<T, 128>>;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Input {
+    pub table_name: Option<String>,
+    resource_arn: Option<String>,
+    pub attribute_definitions: Few<Attribute>,
+    pub key_schema: Few<Attribute>,
+    pub local_secondary_indexes: Few<LocalIndex>,
+
+    pub billing_mode: Option<String>,
+    pub provisioned_throughput: Option<Throughput>,
+    pub on_demand_throughput: Option<Throughput>,
+    pub warm_throughput: Option<Throughput>,
+    pub table_class: Option<String>,
+    pub deletion_protection_enabled: Option<bool>,
+    #[serde(rename = "SSESpecification")]
+    pub sse_specification: Option<IgnoredAny>,
+    time_to_live_specification: Option<Switch>,
+    pub tags: Few<Tag>,
+    pub tag_keys: Few<String>,
+
+    pub exclusive_start_table_name: Option<String>,
+    pub limit: Option<i64>,
+
+    global_secondary_indexes: Few<IgnoredAny>,
+    global_secondary_index_updates: Few<IgnoredAny>,
+    vector_indexes: Few<IgnoredAny>,
+    vector_index_updates: Few<IgnoredAny>,
+    replica_updates: Few<IgnoredAny>,
+    pub stream_specification: Option<Switch>,
+    point_in_time_recovery_specification: Option<Switch>,
+}
+
+/// An element of `AttributeDefinitions` or `KeySchema`.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Attribute {
+    pub attribute_name: Option<String>,
+    pub attribute_type: Option<String>,
+    pub key_type: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct LocalIndex {
+    pub index_name: Option<String>,
+    pub key_schema: Few<Attribute>,
+    pub projection: Option<IndexProjection>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct IndexProjection {
+    pub projection_type: Option<String>,
+    pub non_key_attributes: Few<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Throughput {
+    #[serde(rename = "ReadCapacityUnits", alias = "MaxReadRequestUnits", alias = "ReadUnitsPerSecond")]
+    pub read: Option<i64>,
+    #[serde(rename = "WriteCapacityUnits", alias = "MaxWriteRequestUnits", alias = "WriteUnitsPerSecond")]
+    pub write: Option<i64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Switch {
+    #[serde(alias = "StreamEnabled", alias = "PointInTimeRecoveryEnabled")]
+    enabled: Option<bool>,
+    attribute_name: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Tag {
+    pub key: Option<String>,
+    pub value: Option<String>,
+}
+
+impl Input {
+    /// The name of the table that the call is about.
+    pub fn name(&self, operation: Operation) -> Result<&str> {
+        if !matches!(operation, Operation::TagResource | Operation::UntagResource | Operation::ListTagsOfResource) {
+            return table_name(self.table_name.as_deref());
+        }
+        let arn = required(self.resource_arn.as_deref(), "resourceArn")?;
+        ensure!(name_in_arn(arn).is_some(), "Invalid TableArn: Invalid ResourceArn provided as input {arn}");
+        table_name(Some(arn))
+    }
+
+    /// Whether to switch expiry on, and its attribute.
+    pub fn time_to_live(&self) -> Result<(bool, &str)> {
+        let switch = required(self.time_to_live_specification.as_ref(), "timeToLiveSpecification")?;
+        let at = "timeToLiveSpecification.attributeName";
+        let attribute = required(switch.attribute_name.as_deref(), at)?;
+        check_text(attribute, at, 1..=255)?;
+        Ok((required(switch.enabled, "timeToLiveSpecification.enabled")?, attribute))
+    }
+
+    /// Refuses features on which an application would rely, and which the store does not have.
+    pub fn check_supported(&self) -> Result<()> {
+        let has = |list: &Few<IgnoredAny>| list.as_ref().is_some_and(|list| !list.is_empty());
+        let is_on = |switch: &Option<Switch>| switch.as_ref().is_some_and(|switch| switch.enabled == Some(true));
+        let has_global_indexes = has(&self.global_secondary_indexes) || has(&self.global_secondary_index_updates);
+        let features = [
+            (has_global_indexes, "global secondary indexes"),
+            (has(&self.vector_indexes) || has(&self.vector_index_updates), "vector indexes"),
+            (has(&self.replica_updates), "global tables"),
+            (is_on(&self.stream_specification), "streams"),
+            (is_on(&self.point_in_time_recovery_specification), "continuous backups"),
+        ];
+        let Some((_, feature)) = features.into_iter().find(|(is_asked_for, _)| *is_asked_for) else { return Ok(()) };
+        refuse!(
+            "{feature} are not supported: nothing was created or changed; leave them out, see \
+             docs/using/DYNAMODB-SUPPORT.md"
+        );
+    }
+}

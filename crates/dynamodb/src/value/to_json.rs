@@ -1,0 +1,112 @@
+//! Writes answers as JSON, with items straight from the stored format.
+
+use std::fmt::Display;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+
+use super::{Document, Type, Value, number::Number, text};
+
+/// A JSON object that is being written. The writer adds the commas, and the caller closes what it opens.
+pub(crate) struct JsonWriter(Vec<u8>);
+
+impl JsonWriter {
+    pub fn object() -> JsonWriter {
+        let mut json = JsonWriter(Vec::with_capacity(128));
+        json.open(b'{');
+        json
+    }
+
+    pub fn finish(mut self) -> Bytes {
+        self.close(b'}');
+        self.0.into()
+    }
+
+    pub fn written_bytes(&self) -> usize {
+        self.0.len()
+    }
+
+    fn separate(&mut self) {
+        if !matches!(self.0.last(), None | Some(b'{' | b'[' | b':')) {
+            self.0.push(b',');
+        }
+    }
+
+    pub fn open(&mut self, bracket: u8) -> &mut Self {
+        self.separate();
+        self.0.push(bracket);
+        self
+    }
+
+    pub fn close(&mut self, bracket: u8) -> &mut Self {
+        self.0.push(bracket);
+        self
+    }
+
+    /// A member's name that needs no escaping.
+    pub fn key(&mut self, key: &'static str) -> &mut Self {
+        self.open(b'"').0.extend_from_slice(key.as_bytes());
+        self.0.extend_from_slice(b"\":");
+        self
+    }
+
+    /// Any member's name.
+    pub fn name(&mut self, name: &[u8]) -> &mut Self {
+        self.string(name).0.push(b':');
+        self
+    }
+
+    pub fn string(&mut self, string: &[u8]) -> &mut Self {
+        // Without an early exit, the compiler checks many bytes at once.
+        if string.iter().fold(false, |found, &byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
+            self.separate();
+            serde_json::to_writer(&mut self.0, &*text(string)).expect("a vector takes any string");
+            return self;
+        }
+        self.open(b'"').0.extend_from_slice(string);
+        self.close(b'"')
+    }
+
+    /// A number or a boolean.
+    pub fn plain(&mut self, value: &dyn Display) -> &mut Self {
+        self.separate();
+        self.0.extend_from_slice(value.to_string().as_bytes());
+        self
+    }
+
+    pub fn document(&mut self, document: &Document) -> &mut Self {
+        self.0.reserve(document.bytes.len() + 256);
+        self.payload(document.root())
+    }
+
+    fn value(&mut self, value: Value<'_>) -> &mut Self {
+        self.open(b'{').key(value.kind.name()).payload(value).close(b'}')
+    }
+
+    fn payload(&mut self, value: Value<'_>) -> &mut Self {
+        match value.kind {
+            Type::String => self.string(value.payload),
+            Type::Number => {
+                Number::decode(value.payload).expect("a document is checked").print(&mut self.open(b'"').0);
+                self.close(b'"')
+            }
+            Type::Binary => {
+                let start = self.open(b'"').0.len();
+                self.0.resize(start + value.payload.len().div_ceil(3) * 4, 0);
+                STANDARD.encode_slice(value.payload, &mut self.0[start..]).expect("the length is exact");
+                self.close(b'"')
+            }
+            Type::Bool | Type::Null => {
+                self.0.extend_from_slice(if value.payload == [0] { b"false" } else { b"true" });
+                self
+            }
+            Type::List => value.elements().fold(self.open(b'['), Self::value).close(b']'),
+            Type::Map => {
+                value.entries().fold(self.open(b'{'), |json, (name, inner)| json.name(name).value(inner)).close(b'}')
+            }
+            Type::StringSet | Type::NumberSet | Type::BinarySet => {
+                value.elements().fold(self.open(b'['), Self::payload).close(b']')
+            }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The released formats. If one of these tests fails, stored data or a cluster in an upgrade would break.
+
+use bytes::Bytes;
+use dynamo_dynamodb::evaluate;
+use dynamo_item::{Action, Decision, Item, Key, Mutation, Stamp, TableId};
+
+use crate::support::*;
+
+fn bytes(hex: &str) -> Bytes {
+    let digits: String = hex.split_whitespace().collect();
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
+}
+
+pub fn last_program(node: &Node) -> (Key, Bytes) {
+    match node.state().requests.pop().unwrap().action {
+        Action::Write { key, mutation: Mutation::Program(program) } => (key, program),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn an_item_and_its_keys_have_these_bytes() {
+    let node = Node::with_table("B");
+    node.put(json!({
+        "p": {"S": "é"}, "s": {"B": "AP8="}, "i": {"B": "AQAC"}, "z": {"S": "x".repeat(130)},
+        "a": {"L": [{"BOOL": true}, {"NULL": true}, {"M": {"k": {"N": "0"}}}]},
+        "b": {"SS": ["y", "x"]}, "c": {"NS": ["1", "-1"]}, "d": {"BS": [""]},
+    }));
+    let (key, program) = last_program(&node);
+    let Decision::Put { value, index_keys } = evaluate(&program, None).decision else { panic!() };
+    let expected = "01  0161 090c 040101 0500 0a05 016b 020102  0162 0606 010178 010179
+        0163 070b 0204017df4ff 020303820b  0164 0802 0300  0169 0303010002  0170 0102c3a9  0173 030200ff  017a 018201";
+    assert_eq!(value, bytes(&(expected.to_owned() + &"78".repeat(130))));
+    assert_eq!(key, Key { partition_key: bytes("c3a9"), sort_key: bytes("00ff") });
+    assert_eq!((index_keys[0].index, &index_keys[0].order), (0, &bytes("01 00ff 02 0000 00ff")));
+}
+
+#[test]
+fn numbers_have_these_bytes() {
+    let node = Node::with_table("N");
+    let largest = (format!("{}E88", "9".repeat(38)), format!("03 ff {}", "64".repeat(19)));
+    for (number, hex) in [
+        ("-0.0", "02"),
+        ("1", "03 82 0b"),
+        ("0123.450", "03 84 0d 23 33"),
+        ("-123.45", "01 7b f2 dc cc ff"),
+        ("1e-130", "03 00 0b"),
+        (&largest.0, &largest.1),
+    ] {
+        node.put(json!({"p": {"S": "a"}, "s": {"N": number}}));
+        assert_eq!(last_program(&node).0.sort_key, bytes(hex), "{number}");
+    }
+}
+
+#[test]
+fn a_program_and_its_answer_have_these_bytes() {
+    let node = Node::with_table("N");
+    let update = json!({
+        "Key": key("a", 0), "ConditionExpression": "attribute_not_exists(l[2])", "UpdateExpression": "SET n = :n + :n",
+        "ExpressionAttributeValues": {":n": {"N": "1"}}, "ReturnValues": "UPDATED_NEW",
+    });
+    node.ok("UpdateItem", update);
+    let expected = "01  00000001 01 0a 00000001 01 00000002 01 00000001 6c 02 00000002  05 00 00
+        00000001 00000004 62795f69 00000001 69 02 01 00000004
+            00000001 01 00000001 69  00000001 01 00000001 70  00000001 01 00000001 73  00000001 01 00000005 73686f776e
+        03 0000000b 01 0170 010161 0173 020102  00000001 02
+        00000001 00000001 01 00000001 6e  01 00000003 02 02 00000003 03820b 02 02 00000003 03820b 03";
+    assert_eq!(last_program(&node).1, bytes(expected));
+    assert_eq!(evaluate(&bytes(expected), None).answer, bytes("01 01 00000008 01 016e 0203038215 00000000"));
+}
+
+#[test]
+fn a_definition_has_these_fields_and_a_node_refuses_others() {
+    let node = Node::with_table("N");
+    let (place, mut entries) = node.state().items.pop_first().unwrap();
+    assert_eq!(place.1, TableId::CATALOG);
+    let entry = entries.get_mut(&Key { partition_key: "tables".into(), sort_key: "things".into() }).unwrap();
+    let expected = parsed(
+        r#"{"id": 2305843009213693952, "created_ms": 1800000000000, "deleting": false,
+        "attributes": [["p", "S"], ["s", "N"], ["i", "N"]], "partition_key": "p", "sort_key": "s",
+        "indexes": [{"name": "by_i", "sort_key": "i", "projected": ["shown"]}],
+        "ttl_attribute": null, "deletion_protection": false, "tags": {},
+        "billing": {"provisioned": null, "on_demand": [null, null], "warm": [null, null], "class": null}}"#,
+    );
+    assert_eq!(serde_json::from_slice::<Json>(&entry.value).unwrap(), expected);
+    entry.value = with(expected, json!({"global_indexes": []})).to_string().into();
+    node.state().items.insert(place, entries);
+    node.peer().refuses("PutItem", json!({"Item": key("a", 1)}), "upgrade all nodes");
+}
+
+#[test]
+fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
+    let node = Node::with_table("N");
+    let newer = Item { version: Stamp::default(), value: bytes("02"), index_keys: Vec::new() };
+    node.put(key("a", 1));
+    let plain = last_program(&node).1;
+    assert_eq!(evaluate(&plain, Some(&newer)), evaluate(&plain, None));
+    node.ok("UpdateItem", json!({"Key": key("a", 1)}));
+    for program in [last_program(&node).1, [&[2], &plain[1..]].concat().into(), Bytes::new()] {
+        let evaluated = evaluate(&program, Some(&newer));
+        assert_eq!((evaluated.decision, evaluated.answer), (Decision::Keep, bytes("04")));
+    }
+}

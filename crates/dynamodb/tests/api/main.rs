@@ -1,0 +1,13 @@
+//! Tests of the API over a cluster in memory. `tests/dynamodb` compares it with other implementations.
+
+mod batches;
+mod expressions;
+mod formats;
+mod items;
+mod janitor;
+mod memory;
+mod ranges;
+mod rubbish;
+mod signatures;
+mod support;
+mod tables;

@@ -1,0 +1,58 @@
+//! Signature Version 4. `tests/dynamodb` checks it with the signatures of real SDKs.
+
+use dynamo_dynamodb::signature::Signed;
+
+use crate::memory::START_SECONDS;
+
+const HEADERS: &str = "host: node:1
+x-amz-date: 20270115T080000Z
+x-amz-target: DynamoDB_20120810.ListTables
+x-note:  a   b
+x-note: c
+authorization: AWS4-HMAC-SHA256 Credential=app/20270115/here/dynamodb/aws4_request, \
+    SignedHeaders=host;x-amz-date;x-amz-target;x-note, \
+    Signature=9d3aa6a3fe6fae385bc5965c4027db2749988e1739131e195b4e06392abfbb92";
+
+/// The key and the region, or the error.
+fn check(headers: &str, body: &str, secret: &str, seconds: u64) -> String {
+    let headers = headers.lines().filter_map(|line| line.split_once(": "));
+    let request = headers.fold(http::Request::post("/"), |request, (name, value)| request.header(name, value));
+    let parts = request.body(()).unwrap().into_parts().0;
+    let verified = Signed::parse(&parts).and_then(|signed| {
+        signed.verify(&parts, body.as_bytes(), secret, seconds * 1000)?;
+        Ok(format!("{} {}", signed.key_id(), signed.region()))
+    });
+    verified.unwrap_or_else(|error| error.to_string())
+}
+
+#[test]
+fn a_signature_holds_for_fifteen_minutes_each_way() {
+    for (offset, text) in [(-901, "not yet current"), (-900, "app here"), (900, "app here"), (901, "expired")] {
+        let result = check(HEADERS, "{}", "secret", START_SECONDS.saturating_add_signed(offset));
+        assert!(result.contains(text), "{result}");
+    }
+}
+
+#[test]
+fn a_changed_request_is_refused() {
+    assert!(check(HEADERS, "{ }", "secret", START_SECONDS).contains("does not match"));
+    assert!(check(HEADERS, "{}", "other", START_SECONDS).contains("does not match"));
+    for (old, new, text) in [
+        ("ListTables", "DeleteTable", "does not match"),
+        ("node:1", "node:2", "does not match"),
+        ("authorization", "other", "MissingAuthenticationTokenException"),
+        ("Signature=", "Other=", "requires 'Signature'"),
+        ("/here", "", "IncompleteSignatureException"),
+        ("0115T", "1315T", "ISO-8601"),
+        ("/20270115", "/20270114", "Credential scope"),
+        ("/dynamodb", "/s3", "correct service"),
+        (";x-amz-target", "", "must be a 'SignedHeader'"),
+        (";x-note", ";x-note;x-note", "distinct"),
+    ] {
+        let result = check(&HEADERS.replace(old, new), "{}", "secret", START_SECONDS);
+        assert!(result.contains(text), "{old}: {result}");
+    }
+    for end in 0..HEADERS.len() {
+        assert!(check(&HEADERS[..end], "{}", "secret", START_SECONDS).contains("Exception"));
+    }
+}

@@ -1,0 +1,137 @@
+//! A node to make calls to. Calls are about the table `things`, unless they name another one.
+
+use std::{
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use dynamo_dynamodb::{Api, ApiError, Backend, BoxFuture, Call, Janitor, Operation, Rights, Swept};
+use dynamo_item::{Error, partition_of};
+use parking_lot::MutexGuard;
+pub use serde_json::{Value as Json, json};
+
+use crate::memory::{Memory, PARTITIONS, State};
+
+pub const MINUTE_MS: u64 = 60_000;
+
+pub struct Node {
+    pub rights: Rights,
+    memory: Arc<Memory>,
+    api: Api,
+    janitor: Janitor,
+}
+
+fn finish<T>(mut future: BoxFuture<'_, T>) -> T {
+    loop {
+        if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return result;
+        }
+    }
+}
+
+pub fn with(mut object: Json, more: Json) -> Json {
+    object.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    object
+}
+
+pub fn parsed(text: &str) -> Json {
+    serde_json::from_str(text).unwrap()
+}
+
+/// The keys are `p`, a string, and `s`. The index `by_i` has the key `i`, and shows `shown`.
+pub fn definition(sort_type: &str) -> Json {
+    let attribute = |name, kind| json!({"AttributeName": name, "AttributeType": kind});
+    let keys = |sort| json!([{"AttributeName": "p", "KeyType": "HASH"}, {"AttributeName": sort, "KeyType": "RANGE"}]);
+    let projection = json!({"ProjectionType": "INCLUDE", "NonKeyAttributes": ["shown"]});
+    json!({
+        "AttributeDefinitions": [attribute("p", "S"), attribute("s", sort_type), attribute("i", sort_type)],
+        "KeySchema": keys("s"),
+        "LocalSecondaryIndexes": [{"IndexName": "by_i", "KeySchema": keys("i"), "Projection": projection}],
+        "BillingMode": "PAY_PER_REQUEST",
+    })
+}
+
+pub fn key(partition: &str, sort: usize) -> Json {
+    json!({"p": {"S": partition}, "s": {"N": sort.to_string()}})
+}
+
+impl Node {
+    pub fn empty() -> Node {
+        Node { rights: Rights::all(), memory: Arc::default(), api: Api::default(), janitor: Janitor::default() }
+    }
+
+    pub fn with_table(sort_type: &str) -> Node {
+        let node = Node::empty();
+        node.ok("CreateTable", definition(sort_type));
+        node
+    }
+
+    /// Another node of the same cluster.
+    pub fn peer(&self) -> Node {
+        Node { memory: self.memory.clone(), ..Node::empty() }
+    }
+
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        self.memory.0.lock()
+    }
+
+    pub fn fail(&self, partition_key: &str, error: Error) {
+        self.state().failing.insert(partition_of(self.memory.partitions(), partition_key.as_bytes()), error);
+    }
+
+    pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
+        let operation = Operation::from_target(&format!("DynamoDB_20120810.{operation}"))?;
+        let call = Call { operation, body: body.into(), rights: &self.rights, region: "here", host: "node:1" };
+        finish(self.api.call(&*self.memory, call)).result.map(|answer| serde_json::from_slice(&answer).unwrap())
+    }
+
+    pub fn call(&self, operation: &str, parameters: Json) -> Result<Json, ApiError> {
+        self.raw(operation, with(json!({"TableName": "things"}), parameters).to_string().into())
+    }
+
+    #[track_caller]
+    pub fn ok(&self, operation: &str, parameters: Json) -> Json {
+        self.call(operation, parameters).unwrap()
+    }
+
+    /// The call must fail, with this text in the error's name or message.
+    #[track_caller]
+    pub fn refuses(&self, operation: &str, parameters: Json, text: &str) -> ApiError {
+        let error = self.call(operation, parameters).expect_err(text);
+        assert!(error.to_string().contains(text), "{text:?} is not in {error}");
+        error
+    }
+
+    #[track_caller]
+    pub fn put(&self, item: Json) {
+        self.ok("PutItem", json!({"Item": item}));
+    }
+
+    #[track_caller]
+    pub fn get(&self, key: Json) -> Json {
+        self.ok("GetItem", json!({"Key": key}))["Item"].take()
+    }
+
+    /// The items of each page.
+    pub fn pages(&self, operation: &str, mut parameters: Json) -> Vec<Vec<Json>> {
+        let mut pages = Vec::new();
+        while pages.is_empty() || !parameters["ExclusiveStartKey"].is_null() {
+            let mut page = self.ok(operation, parameters.clone());
+            parameters["ExclusiveStartKey"] = page["LastEvaluatedKey"].take();
+            pages.push(page["Items"].as_array().unwrap().clone());
+        }
+        pages
+    }
+
+    /// Lets time pass, while the janitor works on all partitions.
+    pub fn sweep(&mut self, duration_ms: u64) -> Vec<Swept> {
+        let (until_ms, led, mut steps) =
+            (self.memory.now_ms() + duration_ms, Vec::from_iter(0..PARTITIONS), Vec::new());
+        while self.memory.now_ms() < until_ms {
+            let swept = finish(self.janitor.step(&self.api, &*self.memory, &led));
+            self.state().now_ms += swept.pause_ms;
+            steps.push(swept);
+        }
+        steps
+    }
+}

@@ -1,0 +1,109 @@
+//! Creating, changing and deleting tables, and the cache of their definitions.
+
+use dynamo_item::Error;
+
+use crate::{memory::PARTITIONS, support::*};
+
+#[test]
+fn only_a_valid_create_table_switches_tables_on() {
+    let node = Node::empty();
+    assert_eq!(node.ok("ListTables", json!({})), json!({"TableNames": []}));
+    node.refuses("DescribeTable", json!({}), "Requested resource not found: Table: things not found");
+    node.refuses("TransactWriteItems", json!({}), "UnknownOperationException");
+    for (change, text) in [
+        (r#"{"TableName": "a b"}"#, "1 validation error detected: Value 'a b' at 'tableName' failed"),
+        (r#"{"GlobalSecondaryIndexes": [{}]}"#, "global secondary indexes are not supported"),
+        (r#"{"StreamSpecification": {"StreamEnabled": true}}"#, "streams are not supported"),
+        (r#"{"LocalSecondaryIndexes": null}"#, "does not exactly match"),
+        (r#"{"AttributeDefinitions": []}"#, "not defined"),
+        (r#"{"KeySchema": []}"#, "keySchema"),
+        (r#"{"BillingMode": null}"#, "must both be specified"),
+    ] {
+        node.refuses("CreateTable", with(definition("N"), parsed(change)), text);
+    }
+    assert!(!node.state().active);
+    assert_eq!(node.ok("CreateTable", definition("N"))["TableDescription"]["TableStatus"], "ACTIVE");
+    node.refuses("CreateTable", definition("N"), "ResourceInUseException");
+}
+
+#[test]
+fn tables_are_listed_in_pages() {
+    let (node, names) = (Node::empty(), Vec::from_iter((0..20).map(|number| format!("{number:0255}"))));
+    for name in &names {
+        node.ok("CreateTable", with(definition("N"), json!({"TableName": name})));
+    }
+    let first = node.ok("ListTables", json!({"Limit": 10}));
+    assert_eq!(first, json!({"TableNames": names[..10], "LastEvaluatedTableName": names[9]}));
+    let second = node.ok("ListTables", json!({"Limit": 10, "ExclusiveStartTableName": names[9]}));
+    assert_eq!(second, json!({"TableNames": names[10..]}));
+}
+
+#[test]
+fn settings_and_tags_reach_other_nodes_at_once() {
+    let node = Node::with_table("N");
+    let changed = node.peer().ok("UpdateTable", json!({"DeletionProtectionEnabled": true}));
+    node.refuses("DeleteTable", json!({}), "protected against deletion");
+    let (arn, tag) = (&changed["TableDescription"]["TableArn"], |key| json!({"Key": key, "Value": ""}));
+    node.ok("TagResource", json!({"ResourceArn": arn, "Tags": [tag("a"), tag("b")]}));
+    node.peer().ok("UntagResource", json!({"ResourceArn": arn, "TagKeys": ["a"]}));
+    assert_eq!(node.ok("ListTagsOfResource", json!({"ResourceArn": arn})), json!({"Tags": [tag("b")]}));
+}
+
+#[test]
+fn of_two_changes_at_once_neither_is_lost() {
+    let node = Node::with_table("N");
+    let before = node.state().items.clone();
+    node.ok("UpdateTable", json!({"DeletionProtectionEnabled": true}));
+    let protect = node.state().requests.iter().rfind(|request| request.is_write()).cloned();
+    node.state().items = before;
+    node.state().racing = protect;
+    node.refuses("DeleteTable", json!({}), "protected against deletion");
+}
+
+#[test]
+fn a_description_counts_items_and_does_not_try_each_failing_partition() {
+    let node = Node::with_table("N");
+    (0..30).for_each(|number| node.put(key(&number.to_string(), 0)));
+    assert_eq!(node.ok("DescribeTable", json!({}))["Table"]["ItemCount"], 30);
+    let catalog = std::mem::take(&mut node.state().requests)[0].partition;
+    node.state().failing = (0..PARTITIONS).filter(|its| *its != catalog).map(|its| (its, Error::NoMajority)).collect();
+    assert_eq!(node.ok("DescribeTable", json!({}))["Table"]["TableStatus"], "ACTIVE");
+    assert!(node.state().requests.len() < PARTITIONS.into());
+}
+
+#[test]
+fn a_node_with_an_outdated_definition_uses_the_new_table() {
+    let node = Node::with_table("N");
+    let peer = node.peer();
+    for (sort_type, item) in [("N", key("a", 1)), ("S", json!({"p": {"S": "a"}, "s": {"S": "b"}}))] {
+        peer.ok("DeleteTable", json!({}));
+        peer.ok("CreateTable", definition(sort_type));
+        node.put(item.clone());
+        assert_eq!(peer.ok("Scan", json!({}))["Items"], json!([item]));
+    }
+    peer.ok("DeleteTable", json!({}));
+    node.refuses("Scan", json!({}), "ResourceNotFoundException");
+}
+
+#[test]
+fn items_are_served_for_an_hour_without_the_catalog() {
+    let mut node = Node::with_table("N").peer();
+    node.sweep(50 * MINUTE_MS);
+    node.fail("tables", Error::NoMajority);
+    node.sweep(59 * MINUTE_MS);
+    node.put(key("a", 1));
+    node.refuses("GetItem", json!({"Key": {}}), "does not match the schema");
+    node.sweep(2 * MINUTE_MS);
+    node.refuses("GetItem", json!({"Key": key("a", 1)}), "ServiceUnavailable");
+}
+
+#[test]
+fn a_name_is_free_only_when_every_partition_knows_of_the_deletion() {
+    let node = Node::with_table("N");
+    node.fail("b", Error::NoMajority);
+    node.ok("DeleteTable", json!({}));
+    assert_eq!(node.ok("DescribeTable", json!({}))["Table"]["TableStatus"], "DELETING");
+    node.refuses("CreateTable", definition("N"), "ResourceInUseException");
+    node.state().failing.clear();
+    node.ok("CreateTable", definition("N"));
+}

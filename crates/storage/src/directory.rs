@@ -17,8 +17,11 @@ use rustix::{fs::FlockOperation, io::Errno};
 
 use crate::error::StoreError;
 
-/// The layout that this program writes.
+/// The layout of a new directory.
 pub const DIRECTORY_FORMAT: u32 = 2;
+/// The same layout with the items of tables. A directory gets it only when it needs it, so that an earlier release can
+/// open it until then.
+const TABLES_FORMAT: u32 = 3;
 
 /// A data directory that is locked by this process. Dropping it releases the lock.
 #[derive(Debug)]
@@ -63,6 +66,12 @@ impl DataDir {
     }
 }
 
+/// Marks the directory as one with tables.
+pub(crate) fn allow_tables(path: &Path) -> io::Result<()> {
+    let (format_path, text) = (path.join("FORMAT"), format!("dynamo storage {TABLES_FORMAT}\n"));
+    if fs::read_to_string(&format_path)? == text { Ok(()) } else { write_whole(&format_path, text.as_bytes()) }
+}
+
 fn check_format(path: &Path) -> Result<(), StoreError> {
     let format_path = path.join("FORMAT");
     let text = match fs::read_to_string(&format_path) {
@@ -82,9 +91,9 @@ fn check_format(path: &Path) -> Result<(), StoreError> {
     };
     let found = text.trim().strip_prefix("dynamo storage ").and_then(|number| number.parse::<u32>().ok());
     match found {
-        Some(DIRECTORY_FORMAT) => Ok(()),
-        Some(found) if found > DIRECTORY_FORMAT => {
-            Err(StoreError::NewerFormat { path: path.to_path_buf(), found, known: DIRECTORY_FORMAT })
+        Some(DIRECTORY_FORMAT | TABLES_FORMAT) => Ok(()),
+        Some(found) if found > TABLES_FORMAT => {
+            Err(StoreError::NewerFormat { path: path.to_path_buf(), found, known: TABLES_FORMAT })
         }
         // No released version has written these formats.
         Some(found) if found > 0 => {

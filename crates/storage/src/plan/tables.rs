@@ -2,7 +2,9 @@
 //! change in one batch.
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Decision, Error, Evaluate, IndexKey, Item, Key, Mutation, Response, Stamp, TableId};
+use dynamo_item::{
+    Ballot, Condition, Decision, Error, Evaluate, IndexKey, Item, Key, Mutation, Response, Stamp, TableId,
+};
 use dynamo_version::SiblingSet;
 
 use super::Planner;
@@ -108,13 +110,21 @@ impl Planner<'_> {
         state: &mut ReplicaState,
     ) -> Result<Detail, Failure> {
         let stored = self.raw(Space::Data, &slot)?;
-        let record = stored.clone().map(|stored| tables::checked(&slot, stored)).transpose()?;
+        let blind = matches!(
+            mutation,
+            Mutation::Put { condition: Condition::Always, .. } | Mutation::Delete(Condition::Always)
+        );
+        let record = match stored.clone().map(|stored| tables::checked(&slot, stored)) {
+            // Without another replica, this is the only way to get rid of a damaged record.
+            Some(Err(_)) if blind => None,
+            record => record.transpose()?,
+        };
         let item = record.map(|record| Item::from_record(record.set)).transpose()?;
         let evaluated = mutation.evaluate(item.as_ref(), evaluate);
         let applied = evaluated.decision != Decision::Keep;
         let (version, change) = match evaluated.decision {
             Decision::Keep => (item.map(|item| item.version), None),
-            Decision::Delete => (None, item.map(|_| Change { slot, record: None })),
+            Decision::Delete => (None, stored.is_some().then_some(Change { slot, record: None })),
             Decision::Put { index_keys, .. } if index_keys.iter().any(|key| key.order.len() > Key::BYTES_MAX) => {
                 return Err(Error::Invalid.into());
             }

@@ -242,6 +242,7 @@ fn spawn<C: Completion>(
         core,
         health: Health::new(probe),
         held: Held::default(),
+        unmarked: directory.as_ref().map(|directory| directory.path().to_owned()),
     };
     let writer = named("store-apply").spawn(move || writer.run())?;
     let syncer = named("store-sync").spawn({

@@ -5,6 +5,7 @@
 //! engine, because no other thread commits.
 
 use std::{
+    path::PathBuf,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -19,6 +20,7 @@ use super::{
 use crate::{
     core::{Core, Uncommitted},
     counters::DiskState,
+    directory,
     engine::EngineError,
     error::StoreError,
     highwater::HighWater,
@@ -44,6 +46,8 @@ pub(super) struct Writer<C: Completion> {
     pub core: Core,
     pub health: Health,
     pub held: Held<C>,
+    /// The data directory, until its format is known to allow tables.
+    pub unmarked: Option<PathBuf>,
 }
 
 /// Operations that are committed, and wait for a sync by this thread.
@@ -118,17 +122,32 @@ impl<C: Completion> Writer<C> {
 
     /// Refuses the operations that the disk can't take now.
     fn refuse(&mut self, ops: &mut Vec<Op>, completions: &mut Vec<(C, bool)>) {
-        let Some(error) = self.refusal() else { return };
+        let (refusal, unmarked) = (self.refusal(), self.mark_for_tables(ops).err());
+        if refusal.is_none() && unmarked.is_none() {
+            return;
+        }
         let broken = self.core.is_broken();
         let waiting = ops.drain(..).zip(completions.drain(..)).collect::<Vec<_>>();
         for (op, completion) in waiting {
-            if broken || op.takes_space() {
+            let refusal = refusal.as_ref().filter(|_| broken || op.takes_space());
+            if let Some(error) = refusal.or(unmarked.as_ref().filter(|_| matches!(op, Op::Table(..)))) {
                 completion.0.done(Err(error.clone()));
             } else {
                 ops.push(op);
                 completions.push(completion);
             }
         }
+    }
+
+    /// Raises the directory's format before the first operation on tables.
+    fn mark_for_tables(&mut self, ops: &[Op]) -> Result<(), StoreError> {
+        if let Some(path) = &self.unmarked
+            && ops.iter().any(|op| matches!(op, Op::Table(..)))
+        {
+            directory::allow_tables(path).map_err(|error| StoreError::running(&error.into()))?;
+            self.unmarked = None;
+        }
+        Ok(())
     }
 
     fn apply(&mut self, ops: &mut Vec<Op>, completions: &mut Vec<(C, bool)>) {

@@ -28,7 +28,7 @@ pub(crate) fn stored_as(partition: u16) -> Partition {
 }
 
 pub(crate) fn is_item(slot: &[u8]) -> bool {
-    matches!(slot, [0x80.., _, 0, 0, 0, ..])
+    matches!(slot, [0x80..=0xFF, _, 0, 0, 0, ..])
 }
 
 pub(crate) fn partition_prefix(partition: u16) -> [u8; TABLE_AT] {

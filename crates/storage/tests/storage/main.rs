@@ -13,3 +13,4 @@ mod recovery;
 mod removing_and_mending;
 mod store_behaviour;
 mod support;
+mod tables;

@@ -20,7 +20,18 @@ fn report() -> Report {
     let fills = vec![fill.clone(), FillReport { partition: 10, drained: vec![], ..fill }];
     let blocked = "the disk is full".to_owned();
     let lacking = vec![9, 300];
-    Report { version: 3, incarnation: 4, sealed: true, lacking, fills, bytes: 5, surrendered: 6, refilling: 7, blocked, ..Report::default() }
+    Report {
+        version: 3,
+        incarnation: 4,
+        sealed: true,
+        lacking,
+        fills,
+        bytes: 5,
+        surrendered: 6,
+        refilling: 7,
+        blocked,
+        ..Report::default()
+    }
 }
 
 fn items() -> Items {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dynamo_maintenance::repair::fill::Fill;
-use dynamo_maintenance::topology::report::{FillReport, Report};
+use dynamo_maintenance::topology::report::{FillReport, Report, TableReport};
 use dynamo_maintenance::topology::step::{Affected, Step};
 use dynamo_maintenance::topology::step_tracker::{Decision, StepTracker};
 use dynamo_ring::NodeId;
@@ -275,4 +275,23 @@ fn an_emptied_home_refills_from_enough_complete_homes_or_from_all() {
         fill.ended(other, ended(false), S);
     }
     assert!(fill.is_refilled(3));
+}
+
+#[test]
+fn a_step_waits_for_the_leader_of_the_tables() {
+    let (mut tracker, step) = (StepTracker::default(), Step { tables: true, ..step() });
+    let decide = |tracker: &mut StepTracker, sealed, caught_up: &[u16], handed_over: &[u16]| {
+        let tables = TableReport { caught_up: caught_up.to_vec(), handed_over: handed_over.to_vec(), sealed };
+        let report = Report { version: 9, sealed, tables, ..Report::default() };
+        tracker.on_report(NodeId(1), Report::decode(&report.encode()).unwrap());
+        tracker.decide(&step, 2, &alive(&[1, 2, 3, 4]), S)
+    };
+    fills(&mut tracker, &[1, 2, 3], &[]);
+    says(&mut tracker, 9, &[2, 3]);
+    assert_eq!(decide(&mut tracker, false, &[], &[]), Decision::Wait);
+    assert_eq!(decide(&mut tracker, false, &[5], &[]), Decision::Seal);
+    fills(&mut tracker, &[1, 2, 3], &[1, 2, 3]);
+    seals(&mut tracker, &[2, 3]);
+    assert_eq!(decide(&mut tracker, true, &[5], &[]), Decision::Seal);
+    assert_eq!(decide(&mut tracker, true, &[5], &[5]), Decision::SwitchEpoch);
 }

@@ -299,3 +299,18 @@ fn damaged_bytes_are_refused_and_never_a_panic() {
         let _ = RingConfig::decode(&[&[b'C', 2][..], bytes].concat());
     });
 }
+
+#[test]
+fn tables_stay_on_through_every_change_in_a_format_that_older_nodes_refuse() {
+    assert!(!first(5).has_tables());
+    let ring_config = kept(&first(5).with_tables().unwrap());
+    for accept_loss in [false, true] {
+        let proposed = Proposed { lost: vec![NodeId(2)], accept_loss, ..join(&ring_config, &[3, 9], 1) };
+        let begun = kept(&ring_config.begin(2, proposed).unwrap());
+        assert_eq!(begun.change().unwrap().accept_loss, accept_loss);
+        for next in [begun.switch_epoch(), begun.unseal(), begun.cancel().ok(), ring_config.raise_barrier(1)] {
+            let next = kept(&next.unwrap());
+            assert_eq!((next.has_tables(), next.encode()[1]), (true, 4));
+        }
+    }
+}

@@ -14,6 +14,8 @@ pub enum BucketMode {
     Siblings,
     /// The latest one wins.
     LastWriteWins,
+    /// A leader puts them into one order.
+    Table,
 }
 
 /// A bucket's rank. If two buckets have the same name, the lower rank wins.

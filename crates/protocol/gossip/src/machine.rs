@@ -129,7 +129,10 @@ impl Gossip {
         self.ask_about_suspects(&answering, &silent, random.rotate_left(43), effects);
     }
 
-    fn begin_exchange(&self, peer: NodeId, effects: &mut Effects) {
+    fn begin_exchange(&mut self, peer: NodeId, effects: &mut Effects) {
+        if self.state(peer) == PeerState::Up {
+            self.nodes.note_asked(peer);
+        }
         if !self.nodes.can_answer(peer) {
             self.send(peer, Message::Delta { nodes: self.nodes.my_news(), digest: None }, effects);
         }

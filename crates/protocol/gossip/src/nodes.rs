@@ -14,6 +14,9 @@ use crate::{
     message::Digest,
 };
 
+/// So many digests or their answers may simply have been lost.
+const UNANSWERED_MAX: u8 = 3;
+
 /// How many nodes a digest names. In a cluster with no more nodes it names all.
 const DIGEST_NODES: usize = 64;
 /// The most nodes in one delta. The rest comes with the next exchange.
@@ -30,13 +33,15 @@ pub(crate) struct Known {
     pub detector: Detector,
     /// How new the peer's knowledge of this node is, from the peer's last digest.
     sees: Version,
+    /// The digests in a row that the peer has not answered, though it was up.
+    unanswered: u8,
     /// Greater if this was learnt later. 0 if the node is known from the configuration alone.
     learnt: u64,
 }
 
 impl Known {
     fn new(info: NodeInfo, version: Version, learnt: u64) -> Self {
-        Self { info, version, detector: Detector::default(), sees: Version::default(), learnt }
+        Self { info, version, detector: Detector::default(), sees: Version::default(), unanswered: 0, learnt }
     }
 
     /// The fingerprint of what is known. What comes from the configuration alone does not count.
@@ -171,6 +176,7 @@ impl Nodes {
     pub fn note_digest(&mut self, from: NodeId, digest: &Digest) {
         let me = self.me;
         let Some(peer) = self.other_mut(from) else { return };
+        peer.unanswered = 0;
         match digest.entries.iter().find(|(id, _)| *id == me) {
             Some((_, version)) => peer.sees = *version,
             None if digest.others.is_none() => peer.sees = Version::default(),
@@ -178,10 +184,18 @@ impl Nodes {
         }
     }
 
+    /// This node sends a digest to a peer that is up.
+    pub fn note_asked(&mut self, peer: NodeId) {
+        if let Some(peer) = self.other_mut(peer) {
+            peer.unanswered = peer.unanswered.saturating_add(1);
+        }
+    }
+
     /// Whether a peer has shown that it knows this node's address. Until then its answers may go astray, so this node
-    /// has to introduce itself before it asks.
+    /// has to introduce itself before it asks. A peer that is up and answers no digest may have restarted, and forgotten
+    /// the address.
     pub fn can_answer(&self, peer: NodeId) -> bool {
-        self.get(peer).is_some_and(|peer| peer.sees >= self.settled)
+        self.get(peer).is_some_and(|peer| peer.sees >= self.settled && peer.unanswered <= UNANSWERED_MAX)
     }
 
     /// The news that this node has for the sender of a digest, as far as the digest tells. What comes from the

@@ -165,3 +165,15 @@ fn what_a_few_nodes_store_is_news_each_second_and_that_they_hold_hints_at_once()
     assert_eq!(said(5, 6, 15.0), (4, 5));
     assert_eq!(said(5, 0, 16.0), (5, 0));
 }
+
+/// The seed's configuration does not name the nodes that joined later, so only they can make the first step.
+#[test]
+fn a_seed_that_restarts_learns_again_of_the_nodes_that_joined_later() {
+    for seed in 0..20 {
+        let mut world = World::of_strangers(3, &[0], seed);
+        let settled = world.now + 30 * world::ROUND;
+        world.rounds_until(40, "all have answered all", |world| world.now >= settled);
+        world.restart(0, Gossip::new(info(0), 2, vec![address(0)], Vec::new(), SETTINGS));
+        world.rounds_until(30, "all know all", World::all_know_all);
+    }
+}

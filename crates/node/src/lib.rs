@@ -6,6 +6,7 @@
 //! | `lifecycle` | starts and stops a node ([`run`]) |
 //! | `local_node` | the state that all tasks share |
 //! | `service` | what clients, administrators and peers can call |
+//! | `dynamodb` | serves the DynamoDB API |
 //! | `requests`, `handoff` | drive the request path and hinted handoff |
 //! | `tables` | drives the replication of tables |
 //! | `cluster` | drives gossip, and keeps the view of ring, members and buckets |
@@ -22,6 +23,7 @@
 pub mod cli;
 mod cluster;
 pub mod config;
+mod dynamodb;
 mod handoff;
 mod lifecycle;
 mod local_node;

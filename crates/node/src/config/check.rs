@@ -46,7 +46,7 @@ impl Problems {
         }
     }
 
-    fn demand_address(&mut self, key: &'static str, address: &str, example: &str) {
+    pub(super) fn demand_address(&mut self, key: &'static str, address: &str, example: &str) {
         let text = format!("{address:?} is no address like {example}");
         self.demand(is_host_and_port(address), key, text);
     }
@@ -75,6 +75,7 @@ impl Config {
         self.check_node(&mut found);
         self.check_cluster(&mut found);
         self.check_tls(&mut found);
+        self.dynamodb.check(&mut found);
         if let Err(error) = log::filter(&self.log.level) {
             found.demand(false, "log.level", error);
         }
@@ -84,7 +85,7 @@ impl Config {
     /// Every number with its least and greatest value. The upper bounds keep sums and products of them in range.
     pub fn numbers(&self) -> Vec<(&'static str, u64, RangeInclusive<u64>)> {
         let Self { cluster, node, storage, tls, limits, timeouts, .. } = self;
-        let Self { gossip, handoff, background, tombstones, runtime, .. } = self;
+        let Self { gossip, handoff, background, tombstones, runtime, dynamodb, .. } = self;
         vec![
             ("cluster.replication", cluster.replication.into(), 1..=16),
             ("cluster.partitions", cluster.partitions.into(), 1..=PartitionCount::MAX.into()),
@@ -122,6 +123,10 @@ impl Config {
             ("background.compare_ms", background.compare_ms, 10..=MS),
             ("tombstones.collect_every_s", tombstones.collect_every_s, 0..=30 * 24 * 3600),
             ("runtime.threads", runtime.threads as u64, 0..=1024),
+            ("dynamodb.memory_mib", dynamodb.memory_mib, 0..=1 << 20),
+            ("dynamodb.connections", dynamodb.connections as u64, 0..=MANY),
+            ("dynamodb.idle_ms", dynamodb.idle_ms, 10..=MS),
+            ("dynamodb.transfer_ms", dynamodb.transfer_ms, 10..=MS),
         ]
     }
 

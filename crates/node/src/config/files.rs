@@ -21,7 +21,7 @@ impl Config {
     /// Expands a leading `~` in paths to the home folder, as a shell does. An existing folder named `~` takes
     /// precedence, because earlier versions created one. Returns a sentence for the log about each such path.
     pub fn expand_home(&mut self, home: Option<&Path>) -> Vec<String> {
-        let tls = &mut self.tls;
+        let (tls, dynamodb) = (&mut self.tls, &mut self.dynamodb);
         let optional = [
             ("tls.certificate_file", &mut tls.certificate_file),
             ("tls.key_file", &mut tls.key_file),
@@ -29,6 +29,9 @@ impl Config {
             ("tls.tokens_dir", &mut tls.tokens_dir),
             ("tls.signer_trust_file", &mut tls.signer_trust_file),
             ("tls.signer_token_file", &mut tls.signer_token_file),
+            ("dynamodb.keys_dir", &mut dynamodb.keys_dir),
+            ("dynamodb.certificate_file", &mut dynamodb.certificate_file),
+            ("dynamodb.key_file", &mut dynamodb.key_file),
         ];
         let given = optional.into_iter().filter_map(|(key, path)| Some((key, path.as_mut()?)));
         let paths = [("node.data_dir", &mut self.node.data_dir)].into_iter().chain(given);

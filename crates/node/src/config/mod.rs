@@ -5,10 +5,11 @@
 //! Unknown keys are refused in all of them.
 //!
 //! No other module of the node uses YAML. `load` merges the sources, and `check` validates the result. `identity`
-//! determines which node this is, `keys` lists all keys, and `tls` is the section of that name.
+//! determines which node this is, `keys` lists all keys, and `tls` and `dynamodb` are those sections.
 
 mod addresses;
 mod check;
+mod dynamodb;
 mod files;
 mod identity;
 mod keys;
@@ -19,6 +20,7 @@ mod tls;
 use std::{fmt, path::PathBuf};
 
 use dynamo_ring::NodeId;
+pub use dynamodb::{DynamoDbAuth, DynamoDbConfig};
 pub use files::read;
 pub use load::{ENV_PREFIX, Setting, load};
 use serde::{Deserialize, Serialize};
@@ -53,6 +55,8 @@ pub struct Config {
     pub log: LogConfig,
     /// Threads.
     pub runtime: RuntimeConfig,
+    /// The DynamoDB API.
+    pub dynamodb: DynamoDbConfig,
 }
 
 /// Same on all nodes of a cluster.
@@ -444,10 +448,14 @@ impl Config {
         shared.map(|retired| retired.life).fold(self.node.retired, u64::max)
     }
 
-    /// As YAML, the secret hidden.
+    /// As YAML, the secret hidden. An unused section `dynamodb` is left out, because release 0.1 would refuse it.
     pub fn to_yaml(&self) -> String {
         let mut shown = self.clone();
         shown.cluster.secret = shown.cluster.secret.map(|_| HIDDEN.into());
+        let mut shown = serde_yaml::to_value(shown).expect("plain data can be converted");
+        if let Some(sections) = shown.as_mapping_mut().filter(|_| self.dynamodb == DynamoDbConfig::default()) {
+            sections.shift_remove("dynamodb");
+        }
         to_yaml(&shown)
     }
 }

@@ -10,6 +10,9 @@ const CACHE_MIB: u64 = 16;
 const RECORDS_MIB: u64 = 128;
 const MEMTABLE_MIB: u64 = 16;
 const READERS: usize = 2;
+/// The same for the DynamoDB API: MiB for requests, and connections.
+const DYNAMODB_MIB: u64 = 256;
+const DYNAMODB_CONNECTIONS: u64 = 4096;
 
 /// A key that was not set, and the value chosen for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +52,16 @@ impl Config {
         if storage.memtable_mib == 0 {
             let (value, why) = part(64, 4, 64, MEMTABLE_MIB);
             storage.memtable_mib = take("storage.memtable_mib", value, why);
+        }
+        let dynamodb = &mut self.dynamodb;
+        if dynamodb.listen.is_some() && dynamodb.memory_mib == 0 {
+            let (value, why) = part(4, 16, 4096, DYNAMODB_MIB);
+            dynamodb.memory_mib = take("dynamodb.memory_mib", value, why);
+        }
+        if dynamodb.listen.is_some() && dynamodb.connections == 0 {
+            let value = mib.map_or(DYNAMODB_CONNECTIONS, |mib| (2 * mib).clamp(128, 16_384));
+            let why = format!("2 for each MiB of a memory limit, 128 to 16384, or {DYNAMODB_CONNECTIONS} without one");
+            dynamodb.connections = take("dynamodb.connections", value, why) as usize;
         }
         let limit = |processors: usize| format!("{processors} processors are its limit");
         if storage.readers == 0 {

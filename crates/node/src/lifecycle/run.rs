@@ -9,6 +9,7 @@ use dynamo_process::metrics::Metrics;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_table::Tables;
 use dynamo_version::ContextCodec;
+use futures_util::future::OptionFuture;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
@@ -25,6 +26,7 @@ use crate::{
         ring_mark::RingMark,
     },
     config::{Config, EngineKind, MemberConfig},
+    dynamodb::{self, NodeApi},
     handoff::{self, HandoffInbox},
     lifecycle::{
         drain::Drain,
@@ -46,7 +48,7 @@ use crate::{
         ring::RingService,
     },
     store::LocalStore,
-    system::clock::Clock,
+    system::{clock::Clock, files_open::FilesOpen},
     tables::{self, NodeTables},
     telemetry::metrics::NodeMetrics,
     tls::{self, NodeTls, Signer},
@@ -131,6 +133,7 @@ struct Listeners {
     client: TcpListener,
     peer: TcpListener,
     http: TcpListener,
+    dynamodb: Option<dynamodb::Listener>,
 }
 
 impl Listeners {
@@ -140,6 +143,7 @@ impl Listeners {
             client: listen("node.client_listen", &node.client_listen).await?,
             peer: listen("node.peer_listen", &node.peer_listen).await?,
             http: listen("node.http_listen", &node.http_listen).await?,
+            dynamodb: dynamodb::Listener::bind(config).await?,
         })
     }
 }
@@ -277,11 +281,17 @@ impl Assembly {
             }
         }
 
+        let api = NodeApi::new(node.clone(), membership.clone());
+        tasks.spawn(api.clone().run_janitor(end.clone()));
+        let files = FilesOpen::here().without(listeners.dynamodb.as_ref().map_or(0, |port| port.connections));
+        let dynamodb = listeners.dynamodb.map(|port| port.serve(config, api, tls.as_ref(), &mut tasks, end.clone()));
+
         let mut servers = JoinSet::new();
         let (readiness, health) = Readiness::starting().await;
         let readiness = Arc::new(readiness);
         let (sessions, links) = (GracefulClose::default(), GracefulClose::default());
         let clients = Clients {
+            files,
             limits: config.limits.clone(),
             node: node.clone(),
             membership: membership.clone(),
@@ -316,6 +326,7 @@ impl Assembly {
             _ = stop.wait_for(|stop| *stop) => {}
         }
         node.requests.open();
+        dynamodb.iter().for_each(|port| port.open());
         if readiness.is_starting().await {
             node.tables.open();
             membership.announce(Phase::Serving).await;
@@ -347,8 +358,9 @@ impl Assembly {
         let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
         node.tables.hand_over(tokio::time::Instant::now() + Duration::from_millis(config.timeouts.drain_ms)).await;
         node.requests.stop();
-        let drained = drain(&node, Duration::from_millis(config.timeouts.drain_ms));
-        tokio::join!(drained, sessions.end(CLOSE_WAIT));
+        let patience = Duration::from_millis(config.timeouts.drain_ms);
+        let calls = OptionFuture::from(dynamodb.as_ref().map(|port| port.close(patience)));
+        tokio::join!(drain(&node, patience), calls, sessions.end(CLOSE_WAIT));
         // Only now: clients' requests may have needed peers, and the requests of peers are answered by now.
         links.end(CLOSE_WAIT).await;
         servers.shutdown().await;

@@ -68,22 +68,15 @@ pub trait Framed: Send + Sync + 'static {
 pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
 
 /// The connections of one port, at most `limit` at a time. Each further one is accepted and closed at once, so that
-/// its client learns of the limit now. In a full backlog it would wait for a timeout. A connection is returned here
-/// once its first bytes show HTTP, after the TLS handshake if there is one. Until then it counts towards the limit.
-pub fn incoming(
-    listener: TcpListener,
-    port: &'static str,
-    limit: usize,
-    tls: Option<Acceptor>,
-    frames: impl Framed,
-) -> Incoming {
+/// its client learns of the limit now. In a full backlog it would wait for a timeout.
+pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl Stream<Item = Connection> + Send {
     describe_gauge!("dynamo_connections", "Open connections, by port");
     describe_counter!("dynamo_connections_refused_total", "Connections closed at once because the port had its limit");
     let (open, refused) =
         (gauge!("dynamo_connections", "port" => port), counter!("dynamo_connections_refused_total", "port" => port));
     let places = Arc::new(Semaphore::new(limit));
     let accepted = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE));
-    let admitted = accepted.filter_map(move |accepted| {
+    accepted.filter_map(move |accepted| {
         let admitted = accepted.map(|stream| admit(stream, &places, &open, &refused));
         async move {
             match admitted {
@@ -102,11 +95,21 @@ pub fn incoming(
                 }
             }
         }
-    });
-    let door = Arc::new(Door::new(port, tls, frames));
+    })
+}
+
+/// The [`accepted`] connections whose first bytes show HTTP, after the TLS handshake if there is one.
+pub fn incoming(
+    listener: TcpListener,
+    port: &'static str,
+    limit: usize,
+    tls: Option<Acceptor>,
+    frames: impl Framed,
+) -> Incoming {
+    let door = Arc::new(Door { handshakes: Handshakes::new(port, tls), frames });
     // Each connection starts in a task of its own, at most `limit` of them. So all cores take part, and a slow client
     // delays no other.
-    let begin = (Box::pin(admitted), JoinSet::new());
+    let begin = (Box::pin(accepted(listener, port, limit)), JoinSet::new());
     Box::pin(stream::unfold(begin, move |(mut admitted, mut inside)| {
         let door = door.clone();
         async move {
@@ -127,40 +130,19 @@ pub fn incoming(
 
 /// Handles the start of each connection of a port.
 struct Door<F> {
-    port: &'static str,
-    tls: Option<Acceptor>,
+    handshakes: Handshakes,
     frames: F,
-    failed: Counter,
-    told: Mutex<Option<Instant>>,
 }
 
 impl<F: Framed> Door<F> {
-    fn new(port: &'static str, tls: Option<Acceptor>, frames: F) -> Self {
-        describe_counter!(
-            "dynamo_tls_handshakes_failed_total",
-            "Connections that ended during the TLS handshake, by port"
-        );
-        let failed = counter!("dynamo_tls_handshakes_failed_total", "port" => port);
-        Self { port, tls, frames, failed, told: Mutex::new(None) }
-    }
-
     /// Does the TLS handshake, and serves connections over frames. Returns the other connections.
-    async fn enter(self: Arc<Self>, mut connection: Connection) -> Option<Connection> {
-        if let Some(tls) = &self.tls {
-            let from = connection.other_end();
-            match connection.shake(tls).await {
-                Ok(shaken) => connection = shaken,
-                Err(why) => {
-                    self.tell(from, why);
-                    return None;
-                }
-            }
-        }
+    async fn enter(self: Arc<Self>, connection: Connection) -> Option<Connection> {
+        let mut connection = self.handshakes.shake(connection).await?;
         let (is_framed, ahead) = is_ours(&mut connection).await.ok()?;
         if !is_framed {
             return Some(Connection { ahead, ..connection });
         }
-        let port = self.port;
+        let port = self.handshakes.port;
         if let Err(why) = self.serve(connection).await {
             tracing::debug!(target: "dynamo_node::connections", port, "a connection in frames has ended: {why}");
         }
@@ -187,6 +169,33 @@ impl<F: Framed> Door<F> {
                 Err(why)
             }
         }
+    }
+}
+
+/// Does the TLS handshakes of a port, and reports those that fail.
+pub struct Handshakes {
+    port: &'static str,
+    tls: Option<Acceptor>,
+    failed: Counter,
+    told: Mutex<Option<Instant>>,
+}
+
+impl Handshakes {
+    /// Without `tls`, connections stay as they are.
+    pub fn new(port: &'static str, tls: Option<Acceptor>) -> Self {
+        describe_counter!(
+            "dynamo_tls_handshakes_failed_total",
+            "Connections that ended during the TLS handshake, by port"
+        );
+        let failed = counter!("dynamo_tls_handshakes_failed_total", "port" => port);
+        Self { port, tls, failed, told: Mutex::new(None) }
+    }
+
+    /// The connection after its handshake. `None` if that failed.
+    pub async fn shake(&self, connection: Connection) -> Option<Connection> {
+        let Some(tls) = &self.tls else { return Some(connection) };
+        let from = connection.other_end();
+        connection.shake(tls).await.map_err(|why| self.tell(from, why)).ok()
     }
 
     fn tell(&self, from: Option<String>, why: NotIn) {

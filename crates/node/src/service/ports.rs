@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, gossip_server::GossipServer, kv_server::KvServer, ring_admin_server::RingAdminServer,
+    tables_server::TablesServer,
 };
 use tokio::net::TcpListener;
 use tonic::{service::Routes, transport::Server};
@@ -17,7 +18,7 @@ use crate::{
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
     service::{
         admin::AdminService, cluster_check, gossip::GossipService, kv::KvService, replica::ReplicaService,
-        ring::RingService, session::SessionService,
+        ring::RingService, session::SessionService, tables::TablesService,
     },
     system::files_open::FilesOpen,
     tls::{Acceptor, NodeTls, gated},
@@ -30,6 +31,8 @@ const CONNECTION_WINDOW: u32 = 16 << 20;
 pub struct Clients {
     /// Limits for requests.
     pub limits: LimitsConfig,
+    /// The file handles that the DynamoDB API leaves.
+    pub files: FilesOpen,
     /// Handles their requests.
     pub node: Arc<LocalNode>,
     /// Knows the other nodes.
@@ -48,7 +51,7 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, node, membership, ring, sessions, tls } = clients;
+    let Clients { limits, files, node, membership, ring, sessions, tls } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -57,9 +60,12 @@ pub async fn serve_clients(
     let kv = KvServer::new(KvService::new(node.clone(), membership.clone()))
         .max_decoding_message_size(limits.message_bytes)
         .max_encoding_message_size(PEER_MESSAGE_BYTES);
+    let tables = TablesServer::new(TablesService::new(node.clone(), membership.clone()))
+        .max_decoding_message_size(limits.message_bytes);
     let routes = Routes::new(health)
         .add_service(reflection)
         .add_service(kv)
+        .add_service(tables)
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
         .add_service(RingAdminServer::new(ring));
     let cluster = node.cluster.name.clone();
@@ -69,7 +75,7 @@ pub async fn serve_clients(
         None => (routes, None),
         Some((tls, metrics)) => (gated(routes, &tls, metrics), Some(tls.for_clients())),
     };
-    let places = FilesOpen::here().for_clients(limits.connections);
+    let places = files.for_clients(limits.connections);
     let incoming = incoming(listener, "client", places, acceptor, frames);
     server().add_routes(cluster_check::checked(routes, &cluster)).serve_with_incoming(incoming).await
 }

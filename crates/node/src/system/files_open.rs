@@ -41,6 +41,16 @@ impl FilesOpen {
         Self { engine, from_peers, clients }
     }
 
+    /// How many connections the DynamoDB API gets: what the clients' port leaves, but at least a tenth of the handles.
+    pub fn for_dynamodb(self, configured: usize, on_clients_port: usize) -> usize {
+        self.clients.saturating_sub(on_clients_port).max(self.clients.div_ceil(10)).min(configured)
+    }
+
+    /// What is left if another port has this many of the clients' handles.
+    pub fn without(self, taken: usize) -> Self {
+        Self { clients: self.clients.saturating_sub(taken).max(1), ..self }
+    }
+
     /// How many connections of clients are allowed, if `configured` is the configured limit.
     pub fn for_clients(self, configured: usize) -> usize {
         if self.clients < configured {

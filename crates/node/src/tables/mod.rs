@@ -62,6 +62,11 @@ impl NodeTables {
         self.serving.store(true, Ordering::Relaxed);
     }
 
+    /// Whether the node has started, and is not about to stop.
+    pub fn is_serving(&self) -> bool {
+        self.serving.load(Ordering::Relaxed)
+    }
+
     /// Passes this node's partitions to other leaders, as far as there are any, until the deadline.
     pub async fn hand_over(&self, until: Instant) {
         self.serving.store(false, Ordering::Relaxed);

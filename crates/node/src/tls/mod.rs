@@ -53,6 +53,7 @@ struct Loaded {
     material: Material,
     clients: Arc<ServerConfig>,
     peers: Arc<ServerConfig>,
+    dynamodb: Arc<ServerConfig>,
     links: Arc<ClientConfig>,
 }
 
@@ -252,13 +253,14 @@ fn made_of(material: Material, settings: &TlsConfig, cluster: &str, me: &str) ->
     Ok(Loaded {
         clients: Arc::new(server::config(&material, certificates)?),
         peers: Arc::new(server::config(&material, server::Certificates::Required)?),
+        dynamodb: Arc::new(server::http1_config(&material)?),
         links: Arc::new(client::of_node(&material)?),
         material,
     })
 }
 
 /// Why a certificate would be refused at that time.
-fn wrong_at(material: &Material, now_s: i64) -> Option<&'static str> {
+pub fn wrong_at(material: &Material, now_s: i64) -> Option<&'static str> {
     if now_s > material.not_after_s {
         Some("the certificate has expired, and nobody takes it: replace it")
     } else if now_s < material.not_before_s {
@@ -268,7 +270,8 @@ fn wrong_at(material: &Material, now_s: i64) -> Option<&'static str> {
     }
 }
 
-fn now_s() -> i64 {
+/// Seconds since the Unix epoch.
+pub fn now_s() -> i64 {
     i64::try_from(Clock::wall_ms() / 1000).unwrap_or(i64::MAX)
 }
 

@@ -53,26 +53,35 @@ pub enum NotIn {
 /// Does the TLS handshakes of a port.
 #[derive(Clone)]
 pub struct Acceptor {
-    tls: Arc<NodeTls>,
-    peers: bool,
+    config: Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>,
+    /// If set, only the nodes of this cluster are accepted.
+    nodes_of: Option<String>,
 }
 
 impl NodeTls {
     /// For the peers' port, which only nodes of this cluster may use.
     pub fn for_peers(self: &Arc<Self>) -> Acceptor {
-        Acceptor { tls: self.clone(), peers: true }
+        let tls = self.clone();
+        Acceptor { nodes_of: Some(self.cluster.clone()), ..Acceptor::new(move || tls.loaded.load().peers.clone()) }
     }
 
     /// For the clients' port. What a caller may do there is checked with each request.
     pub fn for_clients(self: &Arc<Self>) -> Acceptor {
-        Acceptor { tls: self.clone(), peers: false }
+        let tls = self.clone();
+        Acceptor::new(move || tls.loaded.load().clients.clone())
+    }
+
+    /// For the DynamoDB API, whose callers sign their requests and show no certificate.
+    pub fn for_dynamodb(self: &Arc<Self>) -> Acceptor {
+        let tls = self.clone();
+        Acceptor::new(move || tls.loaded.load().dynamodb.clone())
     }
 }
 
 impl Acceptor {
-    fn config(&self) -> Arc<ServerConfig> {
-        let loaded = self.tls.loaded.load();
-        if self.peers { loaded.peers.clone() } else { loaded.clients.clone() }
+    /// `config` is asked for each connection, so the certificate can change.
+    pub fn new(config: impl Fn() -> Arc<ServerConfig> + Send + Sync + 'static) -> Self {
+        Self { config: Arc::new(config), nodes_of: None }
     }
 
     /// Does the handshake. Returns the connection inside TLS, and its caller.
@@ -80,7 +89,7 @@ impl Acceptor {
     /// # Errors
     /// Why the connection was not accepted.
     pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, Speaker), NotIn> {
-        let shaking = TlsAcceptor::from(self.config()).accept(stream).into_fallible();
+        let shaking = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
         let shaken = tokio::time::timeout(PATIENCE, shaking).await;
         let shaken = shaken.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
         let stream = match shaken {
@@ -93,8 +102,9 @@ impl Acceptor {
         };
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let names: Arc<[Name]> = shown.map(names_of).unwrap_or_default().into();
-        let cluster = &self.tls.cluster;
-        if self.peers && !names.iter().any(|name| name.is_node(cluster, |_| true)) {
+        if let Some(cluster) = &self.nodes_of
+            && !names.iter().any(|name| name.is_node(cluster, |_| true))
+        {
             let shown: Vec<String> = names.iter().map(Name::to_string).collect();
             let why = format!("a certificate for {shown:?} does not belong to a node of cluster {cluster:?}");
             return Err(NotIn::Refused(why));

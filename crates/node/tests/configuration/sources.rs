@@ -49,7 +49,7 @@ fn every_key_can_be_given_by_variable_and_by_flag() {
         // The whole may not be a valid configuration for a node, but no source is blamed.
         for problems in [load(None, [(variable(&key), text.clone())], &[]), load(None, [], &[flag(&key, &text)])] {
             for problem in problems.unwrap_err().problems {
-                let required = ["node.name: ", "cluster.members: ", "tls.mode: say tls"];
+                let required = ["node.name: ", "cluster.members: ", "tls.mode: say tls", "dynamodb.keys_dir: say"];
                 assert!(required.iter().any(|key| problem.starts_with(key)), "{key}={text}: {problem}");
             }
         }

@@ -30,13 +30,25 @@ pub fn config(material: &Material, certificates: Certificates) -> Result<ServerC
         Certificates::Asked => verifier.allow_unauthenticated().build(),
     }
     .map_err(|error| error.to_string())?;
+    build(material, verifier, HTTP2)
+}
+
+/// The configuration for a port that speaks HTTP/1.1, and asks for no certificates.
+///
+/// # Errors
+/// As for [`config`].
+pub fn http1_config(material: &Material) -> Result<ServerConfig, String> {
+    build(material, WebPkiClientVerifier::no_client_auth(), b"http/1.1")
+}
+
+fn build(material: &Material, verifier: Arc<dyn ClientCertVerifier>, protocol: &[u8]) -> Result<ServerConfig, String> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(verifier)
         .with_single_cert(material.chain.clone(), material.key.clone_key())
         .map_err(|error| error.to_string())?;
-    config.alpn_protocols = vec![HTTP2.to_vec()];
+    config.alpn_protocols = vec![protocol.to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(config)

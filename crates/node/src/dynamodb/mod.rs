@@ -1,0 +1,25 @@
+//! Serves the DynamoDB API on a port of its own (docs/using/DYNAMODB.md). [`dynamo_dynamodb`] knows what the calls
+//! mean. This module gives it HTTP, credentials, memory and this node's tables.
+//!
+//! | module | what it is for |
+//! | --- | --- |
+//! | `port`, `write_deadline` | connections, and their end when the node stops |
+//! | `exchange`, `body` | one HTTP request and its answer |
+//! | `budget` | bounds the memory of all requests |
+//! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
+//! | `backend` | runs calls and the janitor on the tables |
+//! | `observe` | metrics |
+
+mod access_keys;
+mod backend;
+mod body;
+mod budget;
+mod credentials;
+mod exchange;
+mod key_file;
+mod observe;
+mod port;
+mod write_deadline;
+
+pub use backend::NodeApi;
+pub use port::Listener;

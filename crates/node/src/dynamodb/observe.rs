@@ -1,0 +1,154 @@
+//! The metrics of the DynamoDB API, by table.
+//!
+//! The number of series is bounded. Only a table that exists gets a label, and only the first [`TABLES_MAX`] do.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use dynamo_dynamodb::{Outcome, Swept};
+use metrics::{
+    Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
+use parking_lot::{Mutex, RwLock};
+
+const TABLES_MAX: usize = 100;
+/// The label of calls without an existing table, or without a known operation. No table can have such a name.
+const NONE: &str = "(none)";
+/// The label of all tables beyond the limit.
+const OTHER: &str = "(other)";
+
+pub(super) struct ApiMetrics {
+    tables: RwLock<HashMap<Arc<str>, Arc<Series>>>,
+    none: Series,
+    other: Arc<Series>,
+    pub reserved: Gauge,
+}
+
+impl ApiMetrics {
+    pub fn new() -> Self {
+        describe_counter!("dynamo_dynamodb_requests_total", "Calls of the DynamoDB API, by table and operation");
+        describe_histogram!("dynamo_dynamodb_request_seconds", "Time from a call's headers to its answer");
+        describe_counter!("dynamo_dynamodb_throttled_total", "Calls answered with ThrottlingException");
+        describe_counter!("dynamo_dynamodb_conditions_failed_total", "Writes whose condition did not hold");
+        describe_counter!("dynamo_dynamodb_errors_total", "Calls answered with another error, by its type");
+        describe_counter!("dynamo_dynamodb_expired_items_total", "Expired items that this node has deleted");
+        describe_gauge!("dynamo_dynamodb_expiry_backlog_items", "Estimated expired items that are not deleted yet");
+        describe_gauge!("dynamo_dynamodb_reserved_bytes", "Memory that calls have reserved, of dynamodb.memory_mib");
+        let (none, other) = (Series::new(NONE.into()), Arc::new(Series::new(OTHER.into())));
+        // Dashboards find each metric before the first call.
+        let _ = none.operation(NONE);
+        none.errors("InternalServerError").increment(0);
+        Self { tables: RwLock::default(), none, other, reserved: gauge!("dynamo_dynamodb_reserved_bytes") }
+    }
+
+    fn of(&self, table: &Arc<str>) -> Arc<Series> {
+        if let Some(series) = self.tables.read().get(table) {
+            return series.clone();
+        }
+        let mut tables = self.tables.write();
+        if tables.len() >= TABLES_MAX {
+            return self.other.clone();
+        }
+        tables.entry(table.clone()).or_insert_with(|| Arc::new(Series::new(table.clone()))).clone()
+    }
+
+    /// A batch counts once for each of its tables.
+    pub fn answered(&self, operation: Option<&'static str>, outcome: &Outcome, took: Duration) {
+        let (operation, error) = (operation.unwrap_or(NONE), outcome.result.as_ref().err().map(|error| error.name()));
+        if outcome.tables.is_empty() {
+            self.none.answered(operation, error, took);
+        }
+        outcome.tables.iter().for_each(|table| self.of(table).answered(operation, error, took));
+    }
+
+    pub fn swept(&self, swept: &Swept) {
+        swept.expired.iter().for_each(|(table, items)| self.of(table).expired.increment(*items));
+        let mut backlogs = HashMap::<Arc<str>, u64>::new();
+        for (table, items) in &swept.backlog {
+            *backlogs.entry(self.of(table).table.clone()).or_default() += items;
+        }
+        // A table that is not listed was deleted, or has no TTL.
+        for series in self.tables.read().values().chain([&self.other]) {
+            series.backlog.set(backlogs.get(&series.table).map_or(0.0, |items| *items as f64));
+        }
+    }
+
+    /// The tables with a label that a throttled request names. There is no memory to parse all of the request.
+    pub fn known_tables_in(&self, body: &[u8]) -> Vec<Arc<str>> {
+        #[derive(serde::Deserialize)]
+        struct Named<'a> {
+            #[serde(rename = "TableName")]
+            table: &'a str,
+        }
+        let Ok(Named { table }) = serde_json::from_slice(body) else { return Vec::new() };
+        self.tables.read().get(table).map(|series| series.table.clone()).into_iter().collect()
+    }
+}
+
+/// The series with one value of the label `table`.
+struct Series {
+    table: Arc<str>,
+    operations: Mutex<HashMap<&'static str, (Counter, Histogram)>>,
+    throttled: Counter,
+    conditions_failed: Counter,
+    expired: Counter,
+    backlog: Gauge,
+}
+
+impl Series {
+    fn new(table: Arc<str>) -> Self {
+        let labels = [("table", table.clone())];
+        Self {
+            table,
+            operations: Mutex::default(),
+            throttled: counter!("dynamo_dynamodb_throttled_total", &labels),
+            conditions_failed: counter!("dynamo_dynamodb_conditions_failed_total", &labels),
+            expired: counter!("dynamo_dynamodb_expired_items_total", &labels),
+            backlog: gauge!("dynamo_dynamodb_expiry_backlog_items", &labels),
+        }
+    }
+
+    fn operation(&self, name: &'static str) -> (Counter, Histogram) {
+        let register = || {
+            let labels = [("table", self.table.clone()), ("operation", name.into())];
+            let requests = counter!("dynamo_dynamodb_requests_total", &labels);
+            (requests, histogram!("dynamo_dynamodb_request_seconds", &labels))
+        };
+        self.operations.lock().entry(name).or_insert_with(register).clone()
+    }
+
+    fn errors(&self, name: &'static str) -> Counter {
+        counter!("dynamo_dynamodb_errors_total", "table" => self.table.clone(), "error" => name)
+    }
+
+    fn answered(&self, operation: &'static str, error: Option<&'static str>, took: Duration) {
+        let (requests, seconds) = self.operation(operation);
+        requests.increment(1);
+        seconds.record(took);
+        match error {
+            None => {}
+            Some("ThrottlingException") => self.throttled.increment(1),
+            Some("ConditionalCheckFailedException") => self.conditions_failed.increment(1),
+            Some(name) => self.errors(name).increment(1),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metrics_exporter_prometheus::PrometheusBuilder;
+
+    use super::*;
+
+    #[test]
+    fn tables_beyond_the_limit_share_one_label() {
+        let recorder = PrometheusBuilder::new().build_recorder();
+        let tables: Vec<_> = (0..TABLES_MAX + 7).map(|number| (format!("table-{number}").into(), 1)).collect();
+        let swept = Swept { pause_ms: 0, expired: tables.clone(), backlog: tables };
+        metrics::with_local_recorder(&recorder, || ApiMetrics::new().swept(&swept));
+        let text = recorder.handle().render();
+        assert_eq!(text.matches("expired_items_total{table=\"table-").count(), TABLES_MAX);
+        for name in ["expired_items_total", "expiry_backlog_items"] {
+            assert!(text.contains(&format!("{name}{{table=\"(other)\"}} 7\n")), "{text}");
+        }
+    }
+}

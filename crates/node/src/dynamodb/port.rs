@@ -1,0 +1,180 @@
+//! The port of the DynamoDB API: HTTP/1.1 connections, with or without TLS, and their end when the node stops.
+
+use std::{
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use dynamo_dynamodb::ApiError;
+use futures_util::{FutureExt, Stream, StreamExt};
+use hyper::{server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::{net::TcpListener, sync::watch, task::JoinSet};
+
+use super::{NodeApi, budget::Budget, credentials::Credentials, write_deadline::WriteDeadline};
+use crate::{
+    config::Config,
+    net::{
+        connections::{Connection, Handshakes, accepted},
+        listen::listen,
+    },
+    system::files_open::FilesOpen,
+    tls::NodeTls,
+};
+
+/// The port's name in metrics and logs.
+const NAME: &str = "dynamodb";
+/// A connection's buffer for reading. A request's headers have to fit into it.
+const BUFFER_BYTES: usize = 32 << 10;
+
+/// A port that is bound and not served yet.
+pub struct Listener {
+    socket: TcpListener,
+    credentials: Arc<Credentials>,
+    /// The most connections that it accepts.
+    pub connections: usize,
+}
+
+impl Listener {
+    /// Loads the credentials, and binds the port. Returns `None` if the API is off.
+    ///
+    /// # Errors
+    /// The port or a file can't be used.
+    pub async fn bind(config: &Config) -> anyhow::Result<Option<Self>> {
+        let Some(address) = &config.dynamodb.listen else { return Ok(None) };
+        let credentials = Credentials::load(&config.dynamodb)?;
+        let socket = listen("dynamodb.listen", address).await?;
+        let connections = FilesOpen::here().for_dynamodb(config.dynamodb.connections, config.limits.connections);
+        tracing::info!(target: "dynamo_node::dynamodb", address, connections, "listening for the DynamoDB API");
+        Ok(Some(Self { socket, credentials, connections }))
+    }
+
+    /// Serves the port in `tasks`, until `end` turns true. It answers 503 until [`Port::open`].
+    pub fn serve(
+        self,
+        config: &Config,
+        api: Arc<NodeApi>,
+        tls: Option<&Arc<NodeTls>>,
+        tasks: &mut JoinSet<()>,
+        mut end: watch::Receiver<bool>,
+    ) -> Arc<Port> {
+        let Self { socket, credentials, connections } = self;
+        let port = Arc::new(Port {
+            api,
+            budget: Budget::new((config.dynamodb.memory_mib as usize) << 20),
+            handshakes: Handshakes::new(NAME, credentials.acceptor().or_else(|| tls.map(NodeTls::for_dynamodb))),
+            credentials: credentials.clone(),
+            idle: Duration::from_millis(config.dynamodb.idle_ms),
+            transfer: Duration::from_millis(config.dynamodb.transfer_ms),
+            is_open: AtomicBool::new(false),
+            closing: watch::Sender::new(false),
+        });
+        let (served, reload) = (port.clone(), Duration::from_millis(config.tls.reload_ms));
+        tasks.spawn(async move {
+            tokio::select! {
+                () = served.accept(accepted(socket, NAME, connections)) => {}
+                () = served.sample_memory() => {}
+                () = credentials.watch(reload) => {}
+                _ = end.wait_for(|end| *end) => {}
+            }
+        });
+        port
+    }
+}
+
+/// What the connections of the port share.
+pub struct Port {
+    pub(super) api: Arc<NodeApi>,
+    pub(super) budget: Budget,
+    pub(super) credentials: Arc<Credentials>,
+    pub(super) transfer: Duration,
+    idle: Duration,
+    handshakes: Handshakes,
+    is_open: AtomicBool,
+    /// Turns true when the node stops. Each connection and each call holds a receiver.
+    closing: watch::Sender<bool>,
+}
+
+impl Port {
+    /// Takes calls from now on.
+    pub fn open(&self) {
+        self.is_open.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes no more connections and calls. Waits until the calls that have begun are finished and answered.
+    pub async fn close(&self, patience: Duration) {
+        self.is_open.store(false, Ordering::Relaxed);
+        self.closing.send_replace(true);
+        if tokio::time::timeout(patience, self.closing.closed()).await.is_err() {
+            tracing::warn!(
+                target: "dynamo_node::dynamodb",
+                "calls were not finished in time (timeouts.drain_ms); their clients see the connection close"
+            );
+        }
+    }
+
+    pub(super) fn check_open(&self) -> Result<(), ApiError> {
+        let why = "the node is starting or stopping: nothing was read or written; try again, or ask another node";
+        if self.is_open.load(Ordering::Relaxed) { Ok(()) } else { Err(ApiError::unavailable(why)) }
+    }
+
+    async fn sample_memory(&self) {
+        loop {
+            self.api.metrics.reserved.set(self.budget.reserved_bytes() as f64);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn accept(self: &Arc<Self>, incoming: impl Stream<Item = Connection>) {
+        let (mut incoming, mut closing) = (Box::pin(incoming), self.closing.subscribe());
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                Some(connection) = incoming.next() => {
+                    connections.spawn(self.clone().serve(connection, closing.clone()));
+                }
+                Some(_) = connections.join_next() => {}
+                () = closing.wait_for(|closing| *closing).map(drop) => break,
+            }
+        }
+        drop((incoming, closing));
+        while connections.join_next().await.is_some() {}
+    }
+
+    async fn serve(self: Arc<Self>, connection: Connection, mut closing: watch::Receiver<bool>) {
+        let connection = tokio::select! {
+            connection = self.handshakes.shake(connection) => connection,
+            _ = closing.wait_for(|closing| *closing) => None,
+        };
+        let Some(connection) = connection else { return };
+        let service = service_fn(|request| {
+            let (port, begun) = (self.clone(), self.closing.subscribe());
+            // A task of its own outlives the connection, so a client that leaves does not cut a batch in half.
+            tokio::spawn(async move {
+                let _begun = begun;
+                port.exchange(request).await
+            })
+        });
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(self.idle).max_buf_size(BUFFER_BYTES).half_close(true);
+        // Otherwise hyper may copy an answer into its own buffer, which the budget does not count.
+        http.writev(true);
+        let socket = TokioIo::new(WriteDeadline::new(connection, self.transfer));
+        let mut served = pin!(http.serve_connection(socket, service));
+        let ended = tokio::select! {
+            biased;
+            ended = &mut served => ended,
+            () = closing.wait_for(|closing| *closing).map(drop) => {
+                served.as_mut().graceful_shutdown();
+                served.await
+            }
+        };
+        if let Err(error) = ended {
+            tracing::debug!(target: "dynamo_node::dynamodb", %error, "a connection has ended");
+        }
+    }
+}

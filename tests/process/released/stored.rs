@@ -58,6 +58,8 @@ fn opens_whole(old: &Path, flags: &[&str]) {
     // A context from the release still covers the same versions.
     run(new, &cluster, &["put", "read", "after", "--context", &context, "-w", "3"]);
     assert_eq!(run(new, &cluster, &["get", "read", "-r", "3"]), "after");
+    // Each node has gained the DynamoDB API.
+    assert!(cluster.described()["nodes"].as_array().unwrap().iter().all(|node| node["dynamodb"].is_string()));
     // The disks keep their incarnations. None is taken for a new disk or an old copy.
     for node in cluster.described()["nodes"].as_array().unwrap() {
         let log = fs::read_to_string(Path::new(node["dir"].as_str().unwrap()).join("log")).unwrap();

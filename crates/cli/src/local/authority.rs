@@ -68,6 +68,8 @@ impl<'a> Authority<'a> {
         let uri = Name::new(self.cluster, role, name).to_string().try_into().map_err(io::Error::other)?;
         params.subject_alt_names.push(SanType::URI(uri));
         params.distinguished_name.push(DnType::CommonName, name);
+        // Python 3.13 and later refuse a certificate without it.
+        params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(io::Error::other)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(io::Error::other)?;
         let both = format!("{}{}", key.serialize_pem(), certificate.pem());

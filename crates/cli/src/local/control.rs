@@ -58,6 +58,9 @@ pub struct Row {
     pub pid: u32,
     /// Its address for clients.
     pub endpoint: String,
+    /// The URL of its DynamoDB API, unless that is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dynamodb: Option<String>,
     /// Its directory.
     pub dir: String,
 }
@@ -205,7 +208,7 @@ mod tests {
 
     fn row() -> Row {
         let (id, zone) = ("node-2".into(), "zone-b".into());
-        Row { id, zone, pid: 7, endpoint: "127.0.0.1:7401".into(), dir: "d".into() }
+        Row { id, zone, pid: 7, endpoint: "127.0.0.1:7401".into(), dynamodb: None, dir: "d".into() }
     }
 
     #[test]

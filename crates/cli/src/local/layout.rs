@@ -69,7 +69,8 @@ impl NodePlan {
     }
 }
 
-fn address(port: u16) -> String {
+/// The address of a port on loopback.
+pub fn address(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 

@@ -3,6 +3,7 @@
 //! - [`settings`]: the settings with which the directory was created
 //! - [`roster`]: the nodes of the cluster
 //! - [`layout`]: the files and ports
+//! - [`dynamodb`]: the ports of the DynamoDB API
 //! - [`node_process`]: the process of one node
 //! - [`supervisor`]: all processes
 //! - [`control`]: how `restart-node` and similar commands reach the supervisor
@@ -12,6 +13,7 @@
 
 pub mod authority;
 pub mod control;
+pub mod dynamodb;
 pub mod layout;
 pub mod node_process;
 pub mod probe;

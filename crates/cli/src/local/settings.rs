@@ -1,5 +1,5 @@
 //! The settings with which a local cluster was created, in DIR/cluster.yaml, and the configuration files of its nodes.
-//! Besides the saved plans (`change::file`), this is the only module of the command line that uses YAML.
+//! Only this module and the saved plans (`change::file`) write YAML in the command line.
 
 use std::{
     fs, io,
@@ -13,7 +13,7 @@ use serde_yaml::{Mapping, Value};
 
 use super::{
     authority::Authority,
-    layout::{Layout, NodePlan, Readers, write_atomically},
+    layout::{Layout, NodePlan, Readers, address, write_atomically},
     roster::{Added, Left, Replacing},
 };
 use crate::failure::Failure;
@@ -264,6 +264,8 @@ struct Member<'a> {
 pub struct Flags {
     /// `--durability`
     pub durability: String,
+    /// `--dynamodb-port`
+    pub dynamodb_port: Option<u16>,
     /// `--set`: `section.key=value`
     pub sets: Vec<String>,
 }
@@ -273,7 +275,13 @@ pub struct Flags {
 ///
 /// # Errors
 /// A `--set` has the wrong form, or the certificates can't be created.
-pub fn node_yaml(settings: &Settings, layout: &Layout, plan: &NodePlan, flags: &Flags) -> Result<String, Failure> {
+pub fn node_yaml(
+    settings: &Settings,
+    layout: &Layout,
+    plan: &NodePlan,
+    dynamodb_port: u16,
+    flags: &Flags,
+) -> Result<String, Failure> {
     let founders = settings.founders(layout);
     let members: Vec<Member> = founders
         .iter()
@@ -297,6 +305,7 @@ pub fn node_yaml(settings: &Settings, layout: &Layout, plan: &NodePlan, flags: &
             "name": plan.id, "zone": plan.zone, "data_dir": plan.dir.join("data"),
             "client_listen": plan.client(), "peer_listen": plan.peer(), "http_listen": plan.http(),
         },
+        "dynamodb": { "listen": address(dynamodb_port) },
         "storage": { "durability": flags.durability },
         "runtime": { "threads": Machine::here().threads_each(present.len()) },
         "log": { "format": "text", "level": "info" },
@@ -313,6 +322,10 @@ pub fn node_yaml(settings: &Settings, layout: &Layout, plan: &NodePlan, flags: &
     let mut document = serde_yaml::to_value(document).expect("plain data can be converted");
     for set in &flags.sets {
         apply_set(&mut document, set)?;
+    }
+    // A local cluster accepts any access key, unless it was given keys.
+    if document["dynamodb"].is_mapping() && ["keys_dir", "auth"].iter().all(|key| document["dynamodb"][key].is_null()) {
+        document["dynamodb"]["auth"] = "none".into();
     }
     Ok(serde_yaml::to_string(&document).expect("plain data can be written"))
 }
@@ -422,7 +435,13 @@ mod tests {
 
     fn written(layout: &Layout, settings: &Settings, plan: &NodePlan, sets: &[&str]) -> Result<Value, Failure> {
         let sets = sets.iter().map(|&set| set.to_owned()).collect();
-        let text = node_yaml(settings, layout, plan, &Flags { durability: "fsync".into(), sets })?;
+        let text = node_yaml(
+            settings,
+            layout,
+            plan,
+            61_400,
+            &Flags { durability: "fsync".into(), dynamodb_port: None, sets },
+        )?;
         Ok(serde_yaml::from_str(&text).unwrap())
     }
 
@@ -450,9 +469,9 @@ mod tests {
         let layout = layout(&dir);
         let settings = Settings::make(&Asked::default()).with_added(Some("attic".into()), 2, |_| true).unwrap();
         let settings = settings.without("node-1", "x".into());
-        let flags = Flags { durability: "fsync".into(), sets: Vec::new() };
+        let flags = Flags { durability: "fsync".into(), ..Flags::default() };
         for plan in settings.present(&layout) {
-            let text = node_yaml(&settings, &layout, &plan, &flags).unwrap();
+            let text = node_yaml(&settings, &layout, &plan, 61_400, &flags).unwrap();
             let config = dynamo_node::config::load(Some(("node.yaml", &text)), [], &[]).unwrap();
             assert_eq!(config.cluster.members.len(), 5);
             assert_eq!(config.cluster.seeds.len(), 4, "all that are there but itself");

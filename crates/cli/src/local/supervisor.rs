@@ -1,7 +1,7 @@
 //! Starts all nodes of a local cluster, watches them, and stops them. Requests of other commands are in
 //! [`super::requests`].
 
-use std::{convert::Infallible, fs, io, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, fs, io, path::PathBuf, time::Duration};
 
 use indicatif::ProgressBar;
 use rustix::process::Signal;
@@ -14,7 +14,8 @@ use tokio::{
 
 use super::{
     control::{Asked, Reply, Row},
-    layout::{Layout, NodePlan, Readers, write_atomically},
+    dynamodb::{self, Endpoint},
+    layout::{Layout, NodePlan, Readers, address, write_atomically},
     node_process::NodeProcess,
     roster::id_of,
     settings::{Flags, Settings, node_yaml},
@@ -43,6 +44,7 @@ pub(super) enum Then {
 pub(super) struct Node {
     pub(super) plan: NodePlan,
     pub(super) process: NodeProcess,
+    dynamodb: Option<Endpoint>,
     /// Whether it has been ready once.
     pub(super) serves: bool,
     /// Whether it is being stopped. Then its end is not reported.
@@ -56,6 +58,7 @@ impl Node {
             zone: self.plan.zone.clone(),
             pid: self.process.pid,
             endpoint: self.plan.client(),
+            dynamodb: self.dynamodb.as_ref().map(|endpoint| endpoint.url.clone()),
             dir: self.plan.dir.display().to_string(),
         }
     }
@@ -66,6 +69,8 @@ pub struct Supervisor {
     pub(super) layout: Layout,
     pub(super) settings: Settings,
     flags: Flags,
+    /// Each node's port for the DynamoDB API.
+    dynamodb_ports: BTreeMap<String, u16>,
     pub(super) nodes: Vec<Node>,
     pub(super) sender: mpsc::Sender<Event>,
     events: mpsc::Receiver<Event>,
@@ -81,30 +86,52 @@ impl Supervisor {
         settings.tidy(&layout)?;
         let (sender, events) = mpsc::channel(EVENTS_WAITING);
         let plans = settings.present(&layout);
-        let mut supervisor = Self { layout, settings, flags, nodes: Vec::new(), sender, events };
+        let mut supervisor =
+            Self { layout, settings, flags, dynamodb_ports: BTreeMap::new(), nodes: Vec::new(), sender, events };
         // All configurations are written before the first start, so that a wrong `--set` starts nothing.
-        plans.iter().try_for_each(|plan| supervisor.configure(plan))?;
+        plans.iter().try_for_each(|plan| supervisor.configure(plan).map(drop))?;
         plans.into_iter().try_for_each(|plan| supervisor.launch(plan))?;
         Ok(supervisor)
     }
 
-    fn configure(&self, plan: &NodePlan) -> Result<(), Failure> {
-        let text = node_yaml(&self.settings, &self.layout, plan, &self.flags)?;
+    /// Chooses the port for the DynamoDB API of a node that does not run. A restarted node keeps its port.
+    fn dynamodb_port(&mut self, plan: &NodePlan) -> Result<u16, Failure> {
+        if let Some(port) = self.dynamodb_ports.get(&plan.id) {
+            return Ok(*port);
+        }
+        let choices: Vec<u16> = match self.flags.dynamodb_port {
+            Some(first) => first.checked_add(plan.port.abs_diff(self.settings.port)).into_iter().collect(),
+            None => dynamodb::choices(plan.port).collect(),
+        };
+        let present = self.settings.present(&self.layout);
+        self.dynamodb_ports.retain(|id, _| present.iter().any(|plan| plan.id == *id));
+        let others = present.iter().flat_map(|plan| [plan.client(), plan.peer(), plan.http()]);
+        let planned: Vec<String> = others.chain(self.dynamodb_ports.values().copied().map(address)).collect();
+        let port = dynamodb::first_free(&plan.id, &choices, &planned)?;
+        self.dynamodb_ports.insert(plan.id.clone(), port);
+        Ok(port)
+    }
+
+    /// Writes a node's configuration, and returns its text.
+    fn configure(&mut self, plan: &NodePlan) -> Result<String, Failure> {
+        let dynamodb_port = self.dynamodb_port(plan)?;
+        let text = node_yaml(&self.settings, &self.layout, plan, dynamodb_port, &self.flags)?;
         let write = || {
             fs::create_dir_all(&plan.dir)?;
             write_atomically(&plan.config(), text.as_bytes(), Readers::Owner)
         };
-        write().map_err(|error| Failure::file(format!("can't write {}", plan.config().display()), &error))
+        write().map_err(|error| Failure::file(format!("can't write {}", plan.config().display()), &error))?;
+        Ok(text)
     }
 
     /// Starts a process for a node. It replaces the former one.
     pub(super) fn launch(&mut self, plan: NodePlan) -> Result<(), Failure> {
         // Written again each time, because the list of nodes that it can ask has changed.
-        self.configure(&plan)?;
+        let dynamodb = Endpoint::of(&self.configure(&plan)?);
         let process = NodeProcess::start(&plan)?;
         match self.node(&plan.id) {
             Some(node) => (node.process, node.stopping) = (process, false),
-            None => self.nodes.push(Node { plan, process, serves: false, stopping: false }),
+            None => self.nodes.push(Node { plan, process, dynamodb, serves: false, stopping: false }),
         }
         Ok(())
     }
@@ -177,6 +204,11 @@ impl Supervisor {
     /// The nodes for `cluster.json`.
     pub fn rows(&self) -> Vec<Row> {
         self.nodes.iter().filter(|node| node.serves).map(Node::row).collect()
+    }
+
+    /// The DynamoDB API of the first node that serves.
+    pub fn dynamodb(&self) -> Option<&Endpoint> {
+        self.nodes.iter().find(|node| node.serves)?.dynamodb.as_ref()
     }
 
     /// Reports nodes that end, and handles requests, for ever.

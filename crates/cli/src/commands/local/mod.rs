@@ -34,6 +34,7 @@ Examples:
   dynamo local                                  # five nodes in three zones, data in .dynamo
   dynamo local --nodes 3 --dir /tmp/small --port 7500
   dynamo local --durability interval --set limits.value_bytes=65536
+  dynamo local --set dynamodb.keys_dir=keys     # the DynamoDB API accepts only these access keys
   dynamo local kill-node node-2                 # from another terminal, as kill -9 does
   dynamo local restart-node node-2
   dynamo local add-node                         # a sixth node, which joins the ring
@@ -41,9 +42,10 @@ Examples:
   dynamo local --tls --dir /tmp/safe            # with an authority of its own
   dynamo get k --profile /tmp/safe/profile.json
 
-Every node is a process of its own on 127.0.0.1, with three ports: for clients from --port on, for its peers 1000 \
+Every node is a process of its own on 127.0.0.1, with four ports: for clients from --port on, for its peers 1000 \
     above, \
-for /metrics, /healthz and /readyz 2000 above. Once all are ready, DIR/cluster.json names them. Ctrl-C stops them all; \
+for /metrics, /healthz and /readyz 2000 above, and one for the DynamoDB API. \
+Once all are ready, DIR/cluster.json names them. Ctrl-C stops them all; \
 the same DIR again reopens the same data, with the settings it was made with.";
 
 /// Runs a whole cluster on this machine until Ctrl-C
@@ -63,6 +65,9 @@ pub struct Command {
     /// Client port of the first node [default: 7400, or as DIR was made]
     #[arg(long)]
     port: Option<u16>,
+    /// Port of the first node's DynamoDB API [default: 61400, or another one above 61000 with --port]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    dynamodb_port: Option<u16>,
     /// When a write is acknowledged
     #[arg(long, value_enum, default_value_t)]
     durability: Durability,
@@ -72,7 +77,8 @@ pub struct Command {
     /// Q, into how many partitions the ring is cut, a power of two [default: 256, or as DIR was made]
     #[arg(long)]
     partitions: Option<u32>,
-    /// Use TLS with a certificate authority kept in DIR; only users who can read DIR can connect
+    /// Use TLS with a certificate authority kept in DIR; only users who can read DIR can connect, except to the
+    /// DynamoDB API, which has access keys
     #[arg(long)]
     tls: bool,
     /// Any other setting of the nodes, as in their YAML file; may be given often
@@ -169,7 +175,8 @@ impl Command {
         let settings = Settings::open(&layout, &asked)?;
         check_ports(&settings.present(&layout))?;
         settings.save(&layout)?;
-        let flags = Flags { durability: self.durability.name().to_owned(), sets: self.sets };
+        let flags =
+            Flags { durability: self.durability.name().to_owned(), dynamodb_port: self.dynamodb_port, sets: self.sets };
         // Before the first node starts, so that a signal during the start leaves no nodes behind.
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let (port, replicas) = (settings.port, settings.replication);
@@ -225,6 +232,9 @@ fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8) {
             "\nN is {replicas}: this many nodes store each key, also when nodes are added. Use --replication with a \
              new DIR to choose another N."
         );
+    }
+    if let Some(endpoint) = supervisor.dynamodb() {
+        dynamo_output::outln!("\n{}", endpoint.advice(layout));
     }
     let endpoint = match port {
         _ if layout.caller().is_some() => format!(" --profile {}", called::word(layout.given().join("profile.json"))),

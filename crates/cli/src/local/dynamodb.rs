@@ -1,0 +1,93 @@
+//! The DynamoDB API of a local cluster: each node's port, and what the user is told.
+//!
+//! A cluster may use all 3,000 ports from `--port` on, and the next cluster may begin right above. So the API's ports
+//! are in a range of their own. DIR/cluster.yaml does not have them, because release 0.1 refuses unknown keys there.
+
+use std::net::TcpListener;
+
+use serde_yaml::Value;
+
+use super::layout::{Layout, address};
+use crate::{args::LOCAL_PORT, failure::Failure};
+
+/// The range begins above the ports that Linux gives to outgoing connections.
+const FIRST: i32 = 61_000;
+/// Its length is a prime, so that clusters whose ports are a round number apart get different parts of it.
+const LENGTH: i32 = 4463;
+/// The port of the default cluster's first node.
+const DEFAULT: i32 = 61_400;
+/// The step to the next choice if a port is taken. It passes the other nodes of the cluster that has the port.
+const STEP: i32 = 137;
+
+/// The ports for the node with this client port, the best first.
+pub fn choices(client_port: u16) -> impl Iterator<Item = u16> {
+    let best = DEFAULT - FIRST + i32::from(client_port) - i32::from(LOCAL_PORT);
+    (0..LENGTH).map(move |step| (FIRST + (best + step * STEP).rem_euclid(LENGTH)) as u16)
+}
+
+/// The first of `choices` that is free, and not among the `planned` addresses of nodes that may not listen yet.
+///
+/// # Errors
+/// There is none.
+pub fn first_free(id: &str, choices: &[u16], planned: &[String]) -> Result<u16, Failure> {
+    let is_free = |port: &u16| !planned.contains(&address(*port)) && TcpListener::bind(address(*port)).is_ok();
+    choices.iter().copied().find(is_free).ok_or_else(|| {
+        let wanted = choices.first().map_or_else(|| "a port above 65535".to_owned(), |port| address(*port));
+        Failure::usage(format!(
+            "can't listen on {wanted} ({id} for the DynamoDB API). Nothing was started. Stop what listens there, or \
+             choose other ports with --dynamodb-port"
+        ))
+    })
+}
+
+/// How a node serves the API.
+#[derive(Debug, Clone)]
+pub struct Endpoint {
+    /// What an SDK takes as its endpoint.
+    pub url: String,
+    any_key: bool,
+    /// Whether the directory's own authority has signed the certificate.
+    local_authority: bool,
+}
+
+impl Endpoint {
+    /// Reads a node's configuration, which `--set` may have changed. `None` if the API is off.
+    pub fn of(node_yaml: &str) -> Option<Self> {
+        let config: Value = serde_yaml::from_str(node_yaml).ok()?;
+        let section = &config["dynamodb"];
+        let (tls, own_certificate) = (config["tls"]["mode"] == "tls", !section["certificate_file"].is_null());
+        let scheme = if tls || own_certificate { "https" } else { "http" };
+        let url = format!("{scheme}://{}", section["listen"].as_str()?);
+        Some(Self { url, any_key: section["auth"] == "none", local_authority: tls && !own_certificate })
+    }
+
+    /// Tells the user how to connect.
+    pub fn advice(&self, layout: &Layout) -> String {
+        let url = &self.url;
+        let (accepts, keys) = match self.any_key {
+            true => ("any access key", r#", aws_access_key_id="local", aws_secret_access_key="local""#),
+            false => ("the access keys in dynamodb.keys_dir", ""),
+        };
+        let verify = if self.local_authority { format!(", verify={:?}", layout.ca()) } else { String::new() };
+        format!(
+            "The DynamoDB API is at {url}, and accepts {accepts}. In Python:\n  \
+             boto3.resource(\"dynamodb\", endpoint_url=\"{url}\", region_name=\"us-east-1\"{keys}{verify})"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn clusters_beside_each_other_get_different_ports_far_from_their_others() {
+        let best = |port| choices(port).next().unwrap();
+        assert_eq!([7400, 7401, 7500].map(best), [61_400, 61_401, 61_500]);
+        let grown: BTreeSet<u16> = (7400..8400).chain(10_400..11_400).map(best).collect();
+        assert_eq!(grown.len(), 2000);
+        assert!([1, u16::MAX].into_iter().flat_map(choices).all(|port| port >= 61_000));
+    }
+}

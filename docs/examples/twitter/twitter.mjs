@@ -1,0 +1,124 @@
+// A Twitter-like application in one table, with the JavaScript SDK. README.md has the model, and how to run it.
+
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { ConditionalCheckFailedException, DynamoDB, waitUntilTableExists } from "@aws-sdk/client-dynamodb";
+import { DynamoDBDocument } from "@aws-sdk/lib-dynamodb";
+
+// Without an endpoint, the SDK would go to AWS.
+const endpoint = process.env.AWS_ENDPOINT_URL_DYNAMODB;
+if (!endpoint) {
+  console.error("Set AWS_ENDPOINT_URL_DYNAMODB to the endpoint that `dynamo local` prints.");
+  process.exit(1);
+}
+const client = new DynamoDB({ endpoint });
+const db = DynamoDBDocument.from(client);
+const TableName = `twitter-${randomUUID()}`;
+
+/** Returns false if the handle is taken. */
+async function signUp(user, name) {
+  const Item = { PK: `USER#${user}`, SK: "PROFILE", name, tweets: 0 };
+  try {
+    await db.put({ TableName, Item, ConditionExpression: "attribute_not_exists(PK)" });
+    return true;
+  } catch (error) {
+    if (error instanceof ConditionalCheckFailedException) return false;
+    throw error;
+  }
+}
+
+async function profile(user) {
+  return (await db.get({ TableName, Key: { PK: `USER#${user}`, SK: "PROFILE" }, ConsistentRead: true })).Item;
+}
+
+async function follow(follower, user) {
+  await db.put({ TableName, Item: { PK: `USER#${user}`, SK: `FOLLOWER#${follower}`, follower } });
+}
+
+async function followers(user) {
+  const all = [];
+  let found;
+  do {
+    found = await page(user, "FOLLOWER#", found?.LastEvaluatedKey);
+    all.push(...found.Items.map((item) => item.follower));
+  } while (found.LastEvaluatedKey);
+  return all;
+}
+
+/** Stores the tweet, and copies it to the timeline of each follower. */
+async function tweet(author, text) {
+  const counted = await db.update({
+    TableName,
+    Key: { PK: `USER#${author}`, SK: "PROFILE" },
+    UpdateExpression: "ADD tweets :one",
+    ConditionExpression: "attribute_exists(PK)",
+    ExpressionAttributeValues: { ":one": 1 },
+    ReturnValues: "UPDATED_NEW",
+  });
+  const id = `${Date.now()}#${author}#${String(counted.Attributes.tweets).padStart(10, "0")}`;
+  await db.put({ TableName, Item: { PK: `USER#${author}`, SK: `TWEET#${id}`, author, text } });
+  const readers = await followers(author);
+  await putAll(readers.map((reader) => ({ PK: `USER#${reader}`, SK: `TIMELINE#${id}`, author, text })));
+}
+
+async function putAll(items) {
+  const waiting = items.map((Item) => ({ PutRequest: { Item } }));
+  while (waiting.length > 0) {
+    const { UnprocessedItems } = await db.batchWrite({ RequestItems: { [TableName]: waiting.splice(0, 25) } });
+    if (UnprocessedItems?.[TableName]) {
+      waiting.push(...UnprocessedItems[TableName]);
+      await sleep(100);
+    }
+  }
+}
+
+/** Up to 20 of a user's items of one kind, newest first. The next page begins after `LastEvaluatedKey`. */
+function page(user, prefix, after) {
+  return db.query({
+    TableName,
+    KeyConditionExpression: "PK = :user AND begins_with(SK, :prefix)",
+    ExpressionAttributeValues: { ":user": `USER#${user}`, ":prefix": prefix },
+    ScanIndexForward: false,
+    Limit: 20,
+    ConsistentRead: true,
+    ExclusiveStartKey: after,
+  });
+}
+
+function show(title, { Items }) {
+  console.log(`${title}: ${Items.length} tweets, from '${Items[0].text}' back to '${Items.at(-1).text}'`);
+}
+
+async function demonstrate() {
+  for (const name of ["Alice", "Bob", "Carol", "Alice"]) {
+    const user = name.toLowerCase();
+    console.log(`@${user}`, (await signUp(user, name)) ? "signed up" : "is taken");
+  }
+  await Promise.all([follow("bob", "alice"), follow("carol", "alice"), follow("carol", "bob")]);
+  for (let number = 1; number <= 24; number++) await tweet("alice", `note ${number}`);
+  await tweet("bob", "hello");
+
+  const [alice, readers] = await Promise.all([profile("alice"), followers("alice")]);
+  console.log(`${alice.name} has ${alice.tweets} tweets, and is followed by ${readers.sort().join(" and ")}`);
+  show("@alice wrote", await page("alice", "TWEET#"));
+  const newest = await page("carol", "TIMELINE#");
+  show("@carol reads", newest);
+  show("@carol reads on", await page("carol", "TIMELINE#", newest.LastEvaluatedKey));
+}
+
+await client.createTable({
+  TableName,
+  KeySchema: [
+    { AttributeName: "PK", KeyType: "HASH" },
+    { AttributeName: "SK", KeyType: "RANGE" },
+  ],
+  AttributeDefinitions: ["PK", "SK"].map((AttributeName) => ({ AttributeName, AttributeType: "S" })),
+  BillingMode: "PAY_PER_REQUEST",
+});
+try {
+  await waitUntilTableExists({ client, maxWaitTime: 60 }, { TableName });
+  await demonstrate();
+} finally {
+  await client.deleteTable({ TableName });
+}

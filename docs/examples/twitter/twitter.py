@@ -1,0 +1,107 @@
+"""A Twitter-like application in one table, with boto3. README.md has the model, and how to run it."""
+
+import os
+import sys
+import time
+import uuid
+
+import boto3
+from boto3.dynamodb.conditions import Attr, Key
+
+
+class Twitter:
+    def __init__(self, table):
+        self.table = table
+
+    def sign_up(self, user, name):
+        """Returns False if the handle is taken."""
+        profile = {"PK": f"USER#{user}", "SK": "PROFILE", "name": name, "tweets": 0}
+        try:
+            self.table.put_item(Item=profile, ConditionExpression=Attr("PK").not_exists())
+        except self.table.meta.client.exceptions.ConditionalCheckFailedException:
+            return False
+        return True
+
+    def profile(self, user):
+        return self.table.get_item(Key={"PK": f"USER#{user}", "SK": "PROFILE"}, ConsistentRead=True)["Item"]
+
+    def follow(self, follower, user):
+        self.table.put_item(Item={"PK": f"USER#{user}", "SK": f"FOLLOWER#{follower}", "follower": follower})
+
+    def followers(self, user):
+        after = None
+        while True:
+            items, after = self.page(user, "FOLLOWER#", after)
+            yield from (item["follower"] for item in items)
+            if not after:
+                return
+
+    def tweet(self, user, text):
+        """Stores the tweet, and copies it to the timeline of each follower."""
+        counted = self.table.update_item(
+            Key={"PK": f"USER#{user}", "SK": "PROFILE"},
+            UpdateExpression="ADD tweets :one",
+            ConditionExpression="attribute_exists(PK)",
+            ExpressionAttributeValues={":one": 1},
+            ReturnValues="UPDATED_NEW",
+        )
+        tweet_id = f"{time.time_ns() // 1_000_000}#{user}#{int(counted['Attributes']['tweets']):010}"
+        tweet = {"author": user, "text": text}
+        self.table.put_item(Item={"PK": f"USER#{user}", "SK": f"TWEET#{tweet_id}", **tweet})
+        with self.table.batch_writer() as batch:
+            for follower in self.followers(user):
+                batch.put_item(Item={"PK": f"USER#{follower}", "SK": f"TIMELINE#{tweet_id}", **tweet})
+
+    def page(self, user, prefix, after=None):
+        """Up to 20 of a user's items of one kind, newest first, and the key at which the next page begins."""
+        answer = self.table.query(
+            KeyConditionExpression=Key("PK").eq(f"USER#{user}") & Key("SK").begins_with(prefix),
+            ScanIndexForward=False,
+            Limit=20,
+            ConsistentRead=True,
+            **({"ExclusiveStartKey": after} if after else {}),
+        )
+        return answer["Items"], answer.get("LastEvaluatedKey")
+
+
+def show(title, tweets):
+    print(f"{title}: {len(tweets)} tweets, from '{tweets[0]['text']}' back to '{tweets[-1]['text']}'")
+
+
+def demonstrate(twitter):
+    for user in ["alice", "bob", "carol", "alice"]:
+        print(f"@{user}", "signed up" if twitter.sign_up(user, user.title()) else "is taken")
+    for follower, user in [("bob", "alice"), ("carol", "alice"), ("carol", "bob")]:
+        twitter.follow(follower, user)
+    for number in range(1, 25):
+        twitter.tweet("alice", f"note {number}")
+    twitter.tweet("bob", "hello")
+
+    alice, followers = twitter.profile("alice"), sorted(twitter.followers("alice"))
+    print(f"{alice['name']} has {alice['tweets']} tweets, and is followed by {' and '.join(followers)}")
+    show("@alice wrote", twitter.page("alice", "TWEET#")[0])
+    newest, after = twitter.page("carol", "TIMELINE#")
+    show("@carol reads", newest)
+    show("@carol reads on", twitter.page("carol", "TIMELINE#", after)[0])
+
+
+def main():
+    # Without an endpoint, boto3 would go to AWS.
+    endpoint = os.environ.get("AWS_ENDPOINT_URL_DYNAMODB")
+    if not endpoint:
+        sys.exit("Set AWS_ENDPOINT_URL_DYNAMODB to the endpoint that `dynamo local` prints.")
+    table = boto3.resource("dynamodb", endpoint_url=endpoint).create_table(
+        TableName=f"twitter-{uuid.uuid4()}",
+        KeySchema=[{"AttributeName": "PK", "KeyType": "HASH"}, {"AttributeName": "SK", "KeyType": "RANGE"}],
+        AttributeDefinitions=[{"AttributeName": name, "AttributeType": "S"} for name in ["PK", "SK"]],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    try:
+        table.wait_until_exists()
+        demonstrate(Twitter(table))
+    finally:
+        table.delete()
+
+
+if __name__ == "__main__":
+    main()

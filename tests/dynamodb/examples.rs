@@ -1,0 +1,51 @@
+//! Runs the examples and the commands of docs/using/DYNAMODB.md as they are written.
+
+use std::{env, fs, process::Command};
+
+use crate::harness::{client, cluster, endpoints, installed, ok, python, repository, run};
+
+/// The code blocks of a page that have this mark.
+fn blocks(page: &str, mark: &str) -> String {
+    let page = fs::read_to_string(repository(page)).unwrap();
+    page.split(&format!("```{mark}\n")).skip(1).map(|rest| rest.split_once("```").unwrap().0).collect()
+}
+
+#[test]
+fn the_twitter_example_prints_what_its_page_shows_with_boto3() {
+    let Some(python) = python() else { return };
+    let cluster = cluster(3, &[]);
+    let printed = ok(client(python, &endpoints(&cluster)[0]).arg(repository("docs/examples/twitter/twitter.py")));
+    assert_eq!(printed, blocks("docs/examples/twitter/README.md", "text"));
+}
+
+#[test]
+fn the_twitter_example_prints_what_its_page_shows_with_javascript() {
+    let package = include_str!("../../docs/examples/twitter/package.json");
+    let sdk = installed("javascript", package, |folder| {
+        fs::write(folder.join("package.json"), package).unwrap();
+        let install = ["install", "--ignore-scripts", "--no-audit", "--no-fund"];
+        run(Command::new("npm").args(install).current_dir(folder)).map(drop)
+    });
+    let Some(sdk) = sdk else { return };
+    let cluster = cluster(3, &[]);
+    let example = fs::File::open(repository("docs/examples/twitter/twitter.mjs")).unwrap();
+    let mut node = client("node", &endpoints(&cluster)[1]);
+    let printed = ok(node.arg("--input-type=module").stdin(example).current_dir(sdk));
+    assert_eq!(printed, blocks("docs/examples/twitter/README.md", "text"));
+}
+
+#[test]
+fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
+    let Some(python) = python() else { return };
+    let cluster = cluster(1, &[]);
+    let endpoint = &endpoints(&cluster)[0];
+    let path = format!("{}:{}", python.parent().unwrap().display(), env::var("PATH").unwrap());
+    let commands = blocks("docs/using/DYNAMODB.md", "sh aws");
+    let printed = ok(client("bash", endpoint).env("PATH", path).args(["-euc", &commands]));
+    assert!(["ACTIVE", "So What", r#""N": "1""#].iter().all(|part| printed.contains(part)), "{printed}");
+
+    let said = || fs::read_to_string(cluster.dir().with_file_name("supervisor.log")).unwrap();
+    cluster.until("the cluster says that it is ready", || said().contains("Ready."));
+    let line = said().lines().find(|line| line.contains("boto3.") && line.contains(endpoint)).unwrap().to_owned();
+    ok(client(python, endpoint).args(["-c", &format!("import boto3; list({line}.tables.all())")]));
+}

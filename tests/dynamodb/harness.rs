@@ -1,0 +1,105 @@
+//! Starts local clusters, installs the SDKs, and runs clients that know nothing but a cluster's endpoint.
+
+use std::{
+    env,
+    ffi::OsStr,
+    fs::{self, File},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+pub use crate::cluster::Cluster;
+
+/// Starts a cluster with few partitions. `flags` are further flags of `dynamo local`.
+pub fn cluster(nodes: usize, flags: &[&str]) -> Cluster {
+    Cluster::start(nodes, &[&["--partitions", "8"], flags].concat())
+}
+
+/// The URL of each node's DynamoDB API.
+pub fn endpoints(cluster: &Cluster) -> Vec<String> {
+    let described = cluster.described();
+    described["nodes"].as_array().unwrap().iter().map(|node| node["dynamodb"].as_str().unwrap().to_owned()).collect()
+}
+
+/// A file or folder of the repository.
+pub fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
+}
+
+/// A command for a client of this endpoint. It has dummy keys, and none of the user's AWS settings or proxies.
+pub fn client(program: impl AsRef<OsStr>, endpoint: &str) -> Command {
+    let mut command = Command::new(program);
+    let kept = env::vars_os().filter(|(name, _)| ["PATH", "HOME", "TMPDIR"].iter().any(|kept| name == kept));
+    command.stdin(Stdio::null()).env_clear().envs(kept).envs([
+        ("AWS_ENDPOINT_URL", endpoint),
+        ("AWS_ENDPOINT_URL_DYNAMODB", endpoint),
+        ("AWS_ACCESS_KEY_ID", "local"),
+        ("AWS_SECRET_ACCESS_KEY", "local"),
+        ("AWS_REGION", "us-east-1"),
+        ("AWS_DEFAULT_REGION", "us-east-1"),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+        ("AWS_CONFIG_FILE", "/dev/null"),
+        ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"),
+        ("PYTHONUTF8", "1"),
+    ]);
+    command.env("PYTHONPYCACHEPREFIX", cache().join("bytecode"));
+    command
+}
+
+/// Runs a command. Returns its standard output, or all that it printed if it failed.
+pub fn run(command: &mut Command) -> Result<String, String> {
+    let output = command.output().map_err(|error| format!("{:?} can't be started: {error}", command.get_program()))?;
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    if output.status.success() { Ok(out) } else { Err(format!("{command:?}: {}\n{out}{err}", output.status)) }
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+pub fn ok(command: &mut Command) -> String {
+    run(command).unwrap_or_else(|why| panic!("{why}"))
+}
+
+fn cache() -> PathBuf {
+    let named = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let cache = named("XDG_CACHE_HOME").or_else(|| Some(named("HOME")?.join(".cache")));
+    cache.unwrap_or_else(env::temp_dir).join("dynamo-sdks")
+}
+
+/// A cached folder that `install` fills, once for each `recipe`. If that fails, prints a message and returns None.
+pub fn installed(name: &str, recipe: &str, install: impl FnOnce(&Path) -> Result<(), String>) -> Option<PathBuf> {
+    let name = format!("{name}-{:016x}", xxhash_rust::xxh3::xxh3_64(recipe.as_bytes()));
+    let folder = cache().join(&name);
+    fs::create_dir_all(cache()).unwrap();
+    let lock = File::create(cache().join(format!("{name}.lock"))).unwrap();
+    lock.lock().unwrap();
+    let mark = folder.join(".installed");
+    if !mark.exists() {
+        let _ = fs::remove_dir_all(&folder);
+        fs::create_dir(&folder).unwrap();
+        if let Err(why) = install(&folder) {
+            let message = format!("NOT RUN: {name} can't be installed: {why}");
+            assert!(env::var("DYNAMO_REQUIRE_SDKS").as_deref() != Ok("1"), "{message}");
+            eprintln!("{message}");
+            return None;
+        }
+        fs::write(mark, "").unwrap();
+    }
+    Some(folder)
+}
+
+/// A Python with boto3, and the AWS CLI beside it.
+pub fn python() -> Option<PathBuf> {
+    python_with(include_str!("requirements.txt"))
+}
+
+/// The Python of a virtual environment. `requirements` is the text of a requirements file.
+pub fn python_with(requirements: &str) -> Option<PathBuf> {
+    // A virtual environment works only with the interpreter that made it.
+    let interpreter = run(Command::new("python3").arg("-VV")).unwrap_or_default();
+    let folder = installed("python", &(interpreter + requirements), |folder| {
+        run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
+        fs::write(folder.join("requirements.txt"), requirements).unwrap();
+        let install = ["install", "--quiet", "--no-compile", "--disable-pip-version-check", "-r", "requirements.txt"];
+        run(Command::new(folder.join("bin/pip")).args(install).current_dir(folder)).map(drop)
+    })?;
+    Some(folder.join("bin/python"))
+}

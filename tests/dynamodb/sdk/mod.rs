@@ -1,0 +1,87 @@
+//! Tests with boto3. Each starts a cluster here, and runs a function of `access.py` or `items.py` against it.
+
+use std::{fs, path::Path};
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+
+use crate::{
+    cluster::DYNAMO,
+    harness::{client, cluster, endpoints, ok, python, repository},
+};
+
+/// Runs `module.function`. The nodes and the function find `files` in the same folder, `$FILES` in the flags.
+fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
+    let Some(python) = python() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    files(dir.path());
+    let flags: Vec<_> = flags.iter().map(|flag| flag.replace("$FILES", dir.path().to_str().unwrap())).collect();
+    let cluster = cluster(nodes, &flags.iter().map(String::as_str).collect::<Vec<_>>());
+    let (module, _) = function.split_once('.').unwrap();
+    let mut command = client(python, &endpoints(&cluster)[0]);
+    command.args(["-c", &format!("import {module}; {function}()")]).current_dir(repository("tests/dynamodb/sdk"));
+    print!("{}", ok(command.env("DYNAMO", DYNAMO).env("CLUSTER", cluster.dir()).env("FILES", dir.path())));
+}
+
+fn no_files(_: &Path) {}
+
+const RELOAD: &str = "--set=tls.reload_ms=50";
+const KEYS: &[&str] = &["--set=dynamodb.keys_dir=$FILES", RELOAD];
+
+#[test]
+fn only_a_request_that_a_known_key_has_signed_is_served() {
+    check("access.signatures", 1, KEYS, no_files);
+}
+
+#[test]
+fn a_key_has_its_rights_and_no_others() {
+    check("access.rights", 1, KEYS, no_files);
+}
+
+#[test]
+fn keys_are_rotated_and_revoked_without_a_restart_and_no_secret_is_logged() {
+    check("access.rotation", 1, &[KEYS, &["--set=log.level=debug"]].concat(), no_files);
+}
+
+#[test]
+fn a_cluster_with_tls_shows_the_nodes_certificate() {
+    check("access.cluster_certificate", 1, &["--tls"], no_files);
+}
+
+/// Writes an authority to `NAME-ca.pem`, and a certificate of it with its key to `NAME.pem`.
+fn issue(dir: &Path, name: &str) {
+    let (mut authority, signing_key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    authority.distinguished_name.push(DnType::CommonName, name);
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    fs::write(dir.join(format!("{name}-ca.pem")), authority.self_signed(&signing_key).unwrap().pem()).unwrap();
+    let (mut leaf, key) = (CertificateParams::new(["127.0.0.1".to_owned()]).unwrap(), KeyPair::generate().unwrap());
+    leaf.use_authority_key_identifier_extension = true;
+    let certificate = leaf.signed_by(&key, &Issuer::new(authority, signing_key)).unwrap();
+    fs::write(dir.join(format!("{name}.pem")), certificate.pem() + &key.serialize_pem()).unwrap();
+}
+
+#[test]
+fn the_users_own_certificate_is_shown_and_replaced_without_a_restart() {
+    let flags = ["--set=dynamodb.certificate_file=$FILES/old.pem", "--set=dynamodb.key_file=$FILES/old.pem", RELOAD];
+    check("access.own_certificate", 1, &flags, |dir| ["old", "new"].iter().for_each(|name| issue(dir, name)));
+}
+
+#[test]
+fn the_largest_items_and_the_longest_keys_work_and_one_byte_more_is_refused() {
+    check("items.sizes", 3, &[], no_files);
+}
+
+#[test]
+fn an_unread_answer_holds_its_memory_and_other_calls_are_throttled() {
+    check("items.throttling", 1, &["--set=dynamodb.memory_mib=1", "--set=dynamodb.transfer_ms=600000"], no_files);
+}
+
+#[test]
+fn items_expire_and_the_others_stay() {
+    check("items.expiry", 3, &[], no_files);
+}
+
+#[test]
+fn conditional_counters_count_right_while_a_node_is_killed() {
+    check("items.counters", 3, &[], no_files);
+}

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use dynamo_item::{enum_codec, struct_codec};
 
 use super::Path;
-use crate::value::{Document, Literal, Type, Value, number, text};
+use crate::value::{Document, Literal, Type, Value, number};
 
 /// Steps in postfix order. A condition without steps always holds.
 #[derive(Debug, Default)]
@@ -99,12 +99,17 @@ impl Operand {
 
 pub(super) fn size(value: Value<'_>) -> Option<usize> {
     match value.kind {
-        Type::String => Some(text(value.payload).encode_utf16().count()),
+        Type::String => Some(value.payload.iter().map(utf16_units).sum()),
         Type::Binary => Some(value.payload.len()),
         Type::Map => Some(value.entries().count()),
         Type::Number | Type::Bool | Type::Null => None,
         Type::List | Type::StringSet | Type::NumberSet | Type::BinarySet => Some(value.elements().count()),
     }
+}
+
+/// DynamoDB measures strings in UTF-16. This is what one byte of UTF-8 adds to that length.
+fn utf16_units(byte: &u8) -> usize {
+    usize::from(byte & 0xc0 != 0x80) + usize::from(*byte >= 0xf0)
 }
 
 fn test(operator: Operator, operands: &[Operand], item: &Document) -> Option<bool> {

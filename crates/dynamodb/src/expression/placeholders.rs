@@ -12,7 +12,8 @@ use crate::{
 const SUBSTITUTED_BYTES_MAX: usize = 2 << 20;
 
 pub(crate) struct Placeholders<'a> {
-    names: &'a [(String, String)],
+    /// All uses of a name share its bytes.
+    names: Vec<(&'a String, Bytes)>,
     values: &'a [(String, Literal)],
     /// For the names, and then for the values.
     used: Vec<bool>,
@@ -31,6 +32,7 @@ impl<'a> Placeholders<'a> {
             ensure!(!name.is_empty(), "ExpressionAttributeNames contains invalid value: {fault} for key {key}");
         }
         values.iter().try_for_each(|(key, _)| check_key(key, ':', "Values"))?;
+        let names: Vec<_> = names.iter().map(|(key, name)| (key, name.clone().into())).collect();
         let used = vec![false; names.len() + values.len()];
         Ok(Placeholders { names, values, used, substituted_bytes: 0, has_expressions: false })
     }
@@ -57,11 +59,11 @@ impl<'a> Placeholders<'a> {
     }
 
     pub(super) fn name(&mut self, key: &str) -> Result<Bytes> {
-        let Some(at) = self.names.iter().position(|(own, _)| own == key) else {
+        let Some(at) = self.names.iter().position(|(own, _)| *own == key) else {
             refuse!("An expression attribute name used in the document path is not defined; attribute name: {key}");
         };
-        let name = &self.names[at].1;
-        self.count_use(at, name.len()).map(|()| name.clone().into())
+        let name = self.names[at].1.clone();
+        self.count_use(at, name.len()).map(|()| name)
     }
 
     pub(super) fn value(&mut self, key: &str) -> Result<Literal> {
@@ -81,7 +83,7 @@ impl<'a> Placeholders<'a> {
 
     /// Refuses placeholders that no expression has used.
     pub fn finish(self) -> Result<()> {
-        let keys = self.names.iter().map(|(key, _)| key).chain(self.values.iter().map(|(key, _)| key));
+        let keys = self.names.iter().map(|(key, _)| *key).chain(self.values.iter().map(|(key, _)| key));
         let mut unused: Vec<_> = keys.zip(&self.used).filter(|(_, used)| !**used).map(|(key, _)| &key[..]).collect();
         let Some(sigil) = unused.first().map(|key| &key[..1]) else { return Ok(()) };
         let kind = if sigil == "#" { "Names" } else { "Values" };

@@ -163,11 +163,6 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Says that no item can follow, so that the answer has no `LastEvaluatedKey`.
-    pub fn mark_as_last(&mut self) {
-        self.last = None;
-    }
-
     pub fn finish(mut self) -> Bytes {
         if !self.selection.only_counts {
             self.json.close(b']');

@@ -42,10 +42,6 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
         let Some(last) = last else { break };
         pass(last, &mut range);
     }
-    let equalities = tests.iter().filter(|test| test.operator == Operator::Equal).count();
-    if page.index.is_none() && equalities == table.schema.key_attributes().count() {
-        page.mark_as_last();
-    }
     Ok(page.finish())
 }
 

@@ -38,6 +38,9 @@ fn name_of(attribute: &Attribute) -> Result<String> {
 fn key_schema(elements: Option<&[Attribute]>) -> Result<(String, Option<String>)> {
     let elements = required(elements, "keySchema")?;
     check_count(elements.len(), "keySchema", 1..=2)?;
+    for (number, element) in (1..).zip(elements) {
+        one_of(element.key_type.as_deref(), &format!("keySchema.{number}.member.keyType"), &["HASH", "RANGE"])?;
+    }
     for (element, (position, kind)) in elements.iter().zip([("first", "HASH"), ("second", "RANGE")]) {
         let fits = element.key_type.as_deref() == Some(kind);
         ensure!(fits, "Invalid KeySchema: The {position} KeySchemaElement is not a {kind} key type");

@@ -111,3 +111,35 @@ fn a_lease_is_taken_once_with_the_older_parameters() {
     node.refuses("UpdateItem", take.clone(), "ConditionalCheckFailed");
     node.refuses("UpdateItem", with(take, json!({"ConditionExpression": "n = t"})), "Can not use both");
 }
+
+#[test]
+fn return_values_show_only_what_existed_and_was_named() {
+    let returned = |node: Node, update, which| {
+        node.ok("UpdateItem", with(request("UpdateExpression", update), json!({"ReturnValues": which})))
+    };
+    assert_eq!(returned(Node::with_table("N"), "SET n = :3", "ALL_OLD"), json!({}));
+    for (which, number) in [("UPDATED_OLD", "1"), ("UPDATED_NEW", "3")] {
+        let parts = json!({"l": {"L": [{"N": number}]}, "m": {"M": {"x": {"N": number}}}});
+        assert_eq!(returned(node_with_sample(), "SET l[1] = :3, m.x = :3", which)["Attributes"], parts);
+    }
+}
+
+#[test]
+fn values_without_an_order_and_reversed_bounds_are_refused() {
+    let node = node_with_sample();
+    for (filter, text) in [
+        ("n < :l", "operand type: L"),
+        ("n BETWEEN :3 AND :1", "requires upper bound"),
+        ("n BETWEEN :1 AND :a", "same data type"),
+    ] {
+        node.refuses("Scan", request("FilterExpression", filter), text);
+    }
+}
+
+#[test]
+fn not_contains_needs_the_attribute() {
+    let clause = json!({"ComparisonOperator": "NOT_CONTAINS", "AttributeValueList": [{"S": "b"}]});
+    for (name, count) in [("ss", 1), ("t", 0), ("nothing", 0)] {
+        assert_eq!(node_with_sample().ok("Scan", json!({"ScanFilter": {name: clause}}))["Count"], count);
+    }
+}

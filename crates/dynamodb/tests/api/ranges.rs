@@ -111,6 +111,8 @@ fn an_index_shows_its_projection_unless_the_query_asks_for_more() {
     node.put(item.clone());
     assert_eq!(node.ok("Query", query.clone())["Items"], json!([entry]));
     assert_eq!(node.ok("Query", with(query.clone(), json!({"Select": "ALL_ATTRIBUTES"})))["Items"], json!([item]));
+    let hidden = json!({"FilterExpression": "attribute_exists(v)", "ProjectionExpression": "v"});
+    assert_eq!(node.ok("Query", with(query.clone(), hidden))["Items"], json!([{"v": item["v"]}]));
     node.ok("UpdateItem", json!({"Key": key("a", 1), "UpdateExpression": "REMOVE i"}));
     assert_eq!(node.ok("Query", query)["Count"], 0);
 }

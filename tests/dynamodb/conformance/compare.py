@@ -1,0 +1,119 @@
+"""compare.py DYNOXIDE SEED...: sends the same random requests to AWS_ENDPOINT_URL and to dynoxide.
+
+The answers must be equal, except for the texts of errors and for orders that DynamoDB leaves open.
+"""
+
+import collections
+import contextlib
+import http.client
+import json
+import os
+import socket
+import subprocess
+import sys
+import time
+import urllib.parse
+
+from generate import Generator
+
+REQUESTS_PER_SEED = 500
+# Neither server has keys, so neither checks the signature's value.
+AUTHORIZATION = (
+    "AWS4-HMAC-SHA256 Credential=local/20270101/us-east-1/dynamodb/aws4_request, "
+    "SignedHeaders=host;x-amz-date;x-amz-target, Signature=" + "0" * 64
+)
+
+
+class Server:
+    def __init__(self, address):
+        self.connection = http.client.HTTPConnection(address, timeout=120)
+        self.message = None
+
+    def call(self, operation, request):
+        headers = {
+            "Authorization": AUTHORIZATION,
+            "Content-Type": "application/x-amz-json-1.0",
+            "X-Amz-Date": "20270101T000000Z",
+            "X-Amz-Target": f"DynamoDB_20120810.{operation}",
+        }
+        deadline = time.monotonic() + 60
+        while True:
+            self.connection.request("POST", "/", json.dumps(request).encode(), headers)
+            response = self.connection.getresponse()
+            answer = json.loads(response.read(), object_hook=with_sorted_sets)
+            # On a busy machine the cluster may hold an election. After a 503 nothing was written.
+            if response.status != 503 or time.monotonic() > deadline:
+                self.message = answer.pop("message", None) or answer.pop("Message", None)
+                return answer
+            time.sleep(0.1)
+
+    def answers(self, operation, request):
+        """All pages of the answer, in a form that can be compared."""
+        pages = [self.call(operation, request)]
+        while start := pages[-1].get("LastEvaluatedKey"):
+            pages.append(self.call(operation, {**request, "ExclusiveStartKey": start}))
+        for items in pages[0].get("Responses", {}).values():
+            items.sort(key=canonical)
+        if operation == "Scan" and "__type" not in pages[-1]:
+            counts = {name: sum(page[name] for page in pages) for name in ("Count", "ScannedCount")}
+            items = [item for page in pages for item in page.get("Items", [])]
+            return [{**counts, "Items": sorted(items, key=canonical)}]
+        return pages
+
+
+def canonical(value):
+    return json.dumps(value, sort_keys=True)
+
+
+def with_sorted_sets(value):
+    return {name: sorted(inner) if name in ("SS", "NS", "BS") else inner for name, inner in value.items()}
+
+
+@contextlib.contextmanager
+def dynoxide(program):
+    # Another process may take the port first.
+    for _ in range(10):
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = free.getsockname()[1]
+        command = [program, "--host", "127.0.0.1", "--port", str(port)]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
+            try:
+                if any("listening on http" in line for line in process.stderr):
+                    yield Server(f"127.0.0.1:{port}")
+                    return
+            finally:
+                process.kill()
+    sys.exit("dynoxide does not start")
+
+
+def compare(seed, servers, outcomes):
+    """Returns False if an election has left the outcome of a write unknown, so that the seed must run again."""
+    generator = Generator(seed)
+    for server in servers:
+        server.call("DeleteTable", {"TableName": generator.table})
+        assert "TableDescription" in server.call("CreateTable", generator.definition()), server.message
+    for number, (operation, request) in enumerate(generator.requests(REQUESTS_PER_SEED)):
+        ours, theirs = (server.answers(operation, request) for server in servers)
+        if "may or may not have happened" in (servers[0].message or ""):
+            return False
+        if ours != theirs:
+            sys.exit(
+                f"seed {seed}, request {number}: {operation} {canonical(request)}\n"
+                f"ours:     {canonical(ours)} {servers[0].message}\ndynoxide: {canonical(theirs)} {servers[1].message}"
+            )
+        outcomes[ours[0].get("__type", "#success").partition("#")[2]] += 1
+    return True
+
+
+def main(program, *seeds):
+    ours, outcomes = Server(urllib.parse.urlsplit(os.environ["AWS_ENDPOINT_URL"]).netloc), collections.Counter()
+    with dynoxide(program) as theirs:
+        for seed in seeds:
+            assert any(compare(int(seed), [ours, theirs], outcomes) for _ in range(3)), ours.message
+    total = sum(outcomes.values())
+    print(f"{total} requests agree: {dict(outcomes)}")
+    assert outcomes["success"] > total / 2, "most requests should succeed, or the comparison shows little"
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,48 @@
+//! Compares the API with what others have seen of DynamoDB: moto's tests, and the emulator dynoxide. Both come from
+//! their registries at the first run. docs/using/DYNAMODB-SUPPORT.md has the results.
+
+use std::{env, fs, process::Command};
+
+use crate::harness::{client, cluster, endpoints, installed, ok, python_with, repository, run};
+
+const REQUIREMENTS: &str = include_str!("requirements.txt");
+/// Built once, without optimisation. The prebuilt 1.2.1 on npm is older, and updates lists wrongly.
+const DYNOXIDE: &str = "dynoxide-rs@3.2.0";
+
+#[test]
+fn motos_tests_that_were_verified_on_aws_pass_except_for_the_listed_ones() {
+    let Some(python) = python_with(REQUIREMENTS) else { return };
+    let moto = REQUIREMENTS.lines().find(|line| line.starts_with("moto==")).unwrap();
+    // Only the source package has the tests.
+    let Some(source) = installed("moto-tests", moto, |folder| {
+        let download = ["-m", "pip", "download", "--quiet", "--no-deps", "--no-binary", "moto", moto];
+        run(Command::new(&python).args(download).current_dir(folder))?;
+        let name = moto.replace("==", "-");
+        let unpack = ["-xzf", &format!("{name}.tar.gz"), "--strip-components=1", &format!("{name}/tests")];
+        run(Command::new("tar").args(unpack).current_dir(folder)).map(drop)
+    }) else {
+        return;
+    };
+    // One node, because the tests expect that an eventually consistent read shows the last write.
+    let (cluster, script) = (cluster(1, &[]), repository("tests/dynamodb/conformance/run_moto.py"));
+    print!("{}", ok(client(python, &endpoints(&cluster)[0]).arg(script).current_dir(source)));
+}
+
+/// `DYNAMO_TEST_SEEDS` names other seeds, with spaces between them.
+#[test]
+fn random_requests_get_the_same_answers_as_from_dynoxide() {
+    let Some(python) = python_with(REQUIREMENTS) else { return };
+    let Some(folder) = installed("dynoxide", DYNOXIDE, |folder| {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["install", DYNOXIDE, "--locked", "--debug", "--root", ".", "--target-dir", "target"]);
+        cargo.args(["--no-default-features", "--features", "native-sqlite,http-server,cli"]);
+        run(cargo.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0").current_dir(folder))?;
+        fs::remove_dir_all(folder.join("target")).map_err(|error| error.to_string())
+    }) else {
+        return;
+    };
+    let (cluster, script) = (cluster(3, &[]), repository("tests/dynamodb/conformance/compare.py"));
+    let seeds = env::var("DYNAMO_TEST_SEEDS").unwrap_or_else(|_| "1 2 3 4 5 6".into());
+    let mut compare = client(python, &endpoints(&cluster)[0]);
+    print!("{}", ok(compare.arg(script).arg(folder.join("bin/dynoxide")).args(seeds.split_whitespace())));
+}

@@ -4,9 +4,10 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
+    "dynamo/v1/tables.proto",
     "dynamo/v1/ring.proto",
     "dynamo/v1/replica.proto",
     "dynamo/v1/gossip.proto",
@@ -14,9 +15,14 @@ const FILES: [&str; 5] = [
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let descriptors = protox::compile(FILES, ["proto"])?;
+    let mut descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("dynamo_descriptor.bin"), descriptors.encode_to_vec())?;
+    // `BucketMode` is a part of the client library's released API, and a new variant would break programs that match
+    // on it. So Rust has `Bucket::is_table` instead. Reflection and other languages see the value.
+    for known in descriptors.file.iter_mut().flat_map(|file| &mut file.enum_type) {
+        known.value.retain(|value| value.name() != "BUCKET_MODE_TABLE");
+    }
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
     Ok(())
 }

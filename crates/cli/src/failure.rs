@@ -14,6 +14,8 @@ pub enum Exit {
     /// There were not enough replicas, no node could be reached, or something broke. The same command may succeed
     /// later.
     Unavailable = 3,
+    /// The condition of a write did not hold. Nothing was changed.
+    ConditionFailed = 4,
 }
 
 /// Why a command failed.

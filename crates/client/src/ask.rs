@@ -110,7 +110,7 @@ impl Shared {
 
     /// Whether there is time for an attempt at `then`. A write at the last moment would be given up before its answer
     /// can arrive. The client would then not know whether it happened, while now it knows that it did not.
-    fn is_time_for_another(&self, kind: Kind, then: Instant, until: Instant) -> bool {
+    pub(crate) fn is_time_for_another(&self, kind: Kind, then: Instant, until: Instant) -> bool {
         let needed = if kind.reads() { Duration::ZERO } else { LAST_WRITE.min(self.config.timeout / 10) };
         until.saturating_duration_since(then) > needed
     }
@@ -257,7 +257,7 @@ impl Tries {
 }
 
 /// Between half the pause and all of it, so that requests that failed together do not return together.
-fn jittered(pause: Duration) -> Duration {
+pub(crate) fn jittered(pause: Duration) -> Duration {
     // Each `RandomState` has new keys. That is random enough here, without a dependency.
     let chance = RandomState::new().hash_one(0u8) % 512;
     pause / 2 + pause * chance as u32 / 1024

@@ -16,6 +16,8 @@ pub(crate) enum Kind {
     Get,
     Put,
     Delete,
+    /// A conditional write, or an add.
+    Write,
 }
 
 impl Kind {
@@ -24,6 +26,7 @@ impl Kind {
             Request::Get(_) => Self::Get,
             Request::Put(_) => Self::Put,
             Request::Delete(_) => Self::Delete,
+            Request::Write(_) => Self::Write,
         }
     }
 
@@ -38,6 +41,7 @@ impl Kind {
             Response::Get(_) => self == Self::Get,
             Response::Put(_) => self == Self::Put,
             Response::Delete(_) => self == Self::Delete,
+            Response::Write(_) => self == Self::Write,
             Response::Failure(_) => true,
             Response::End(_) => false,
         }

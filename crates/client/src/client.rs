@@ -6,10 +6,11 @@ use bytes::Bytes;
 use dynamo_ring::Ring;
 use dynamo_wire::v1::{DeleteRequest, GetRequest, PutRequest, session_request::Request, session_response::Response};
 use futures_util::{Stream, StreamExt, stream};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::{
-    ask::Shared,
+    ask::{Shared, jittered},
+    attempt::Kind,
     config::Config,
     error::{Code, Error},
     map::{Map, describe},
@@ -22,6 +23,8 @@ use crate::{
 const MANY: usize = 512;
 /// How often an update starts again if its write is refused because of what it had read.
 const UPDATE_ROUNDS: u32 = 3;
+/// The pause after another client has changed the item of an update. It doubles with each of the first six rounds.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(2);
 
 /// A client of one cluster. Cheap to clone; all clones share connections.
 #[derive(Clone)]
@@ -119,7 +122,8 @@ impl Client {
 
     /// Reads a key, merges all siblings into one value, and writes that with their context, like the paper's shopping
     /// cart (§4.4). The timeout of one request covers all of it. If the write is refused because of what was read, and
-    /// nothing was written, the update reads and merges again.
+    /// nothing was written, the update reads and merges again. In a table it does so until the time is over, so that
+    /// concurrent updates of one item take effect one after the other.
     ///
     /// # Errors
     /// See [`Code`]. If the write fails, nothing is lost: the siblings are unchanged, or merged.
@@ -133,8 +137,17 @@ impl Client {
         let mut round = 1;
         loop {
             let Found { values, context } = self.get_until(bucket, key.clone(), None, until).await?;
+            let in_table = dynamo_wire::is_table_context(&context);
             let put = Put { bucket: bucket.to_owned(), key: key.clone(), value: merge(values), context, w: None };
             match self.put_until(put, until).await {
+                Err(error) if in_table && error.code == Code::BadContext => {
+                    let pause = jittered(CONFLICT_PAUSE * (1 << round.min(6)));
+                    if !self.shared.is_time_for_another(Kind::Put, Instant::now() + pause, until) {
+                        return Err(error);
+                    }
+                    sleep(pause).await;
+                    round += 1;
+                }
                 Err(error)
                     if round < UPDATE_ROUNDS && matches!(error.code, Code::TooManySiblings | Code::BadContext) =>
                 {

@@ -14,7 +14,7 @@ pub enum Code {
     InvalidArgument,
     /// No such bucket. Nothing was written.
     UnknownBucket,
-    /// The context does not belong to this key. Nothing was written.
+    /// The context does not belong to this key, or the item of a table has changed since. Nothing was written.
     BadContext,
     /// Fewer than R or W replicas answered. A write may become visible later.
     NotEnoughReplicas,

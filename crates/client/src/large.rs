@@ -1,7 +1,13 @@
 //! Sends a large request as a gRPC call of its own. It may be larger than the node accepts, and would then end a
 //! session that it shares with other requests.
 
-use dynamo_wire::v1::{kv_client::KvClient, session_request::Request, session_response::Response};
+use dynamo_wire::v1::{
+    kv_client::KvClient,
+    session_request::Request,
+    session_response::Response,
+    tables_client::TablesClient,
+    write_request::{Change, Condition},
+};
 use tokio::time::timeout_at;
 use tonic::Status;
 
@@ -31,10 +37,7 @@ pub(crate) async fn ask(
     if bytes > REQUEST_BYTES {
         return Err(Failed::refused(too_large(bytes, "no node takes more than 64 MiB")));
     }
-    let client = KvClient::new(channel.clone())
-        .max_decoding_message_size(ANSWER_BYTES)
-        .max_encoding_message_size(REQUEST_BYTES + 1024);
-    match timeout_at(patience.to_answer, call(client, request)).await {
+    match timeout_at(patience.to_answer, call(channel, request)).await {
         Ok(Ok(response)) => Ok(response),
         Ok(Err(status)) => Err(failed(&status, node, kind, bytes)),
         Err(_) => Err(Failed::silent(node, kind)),
@@ -48,14 +51,23 @@ pub(crate) fn bytes_of(request: &Request) -> usize {
         Request::Get(get) => get.bucket.len() + get.key.len(),
         Request::Put(put) => put.bucket.len() + put.key.len() + put.value.len() + put.context.len(),
         Request::Delete(delete) => delete.bucket.len() + delete.key.len() + delete.context.len(),
+        Request::Write(write) => {
+            let value = if let Some(Change::Put(value)) = &write.change { value.len() } else { 0 };
+            let version = if let Some(Condition::IfVersion(version)) = &write.condition { version.len() } else { 0 };
+            write.bucket.len() + write.key.len() + value + version
+        }
     }
 }
 
-async fn call(mut client: KvClient<NodeChannel>, request: Request) -> Result<Response, Status> {
+async fn call(channel: &NodeChannel, request: Request) -> Result<Response, Status> {
+    let mut client = KvClient::new(channel.clone())
+        .max_decoding_message_size(ANSWER_BYTES)
+        .max_encoding_message_size(REQUEST_BYTES + 1024);
     Ok(match request {
         Request::Get(get) => Response::Get(client.get(get).await?.into_inner()),
         Request::Put(put) => Response::Put(client.put(put).await?.into_inner()),
         Request::Delete(delete) => Response::Delete(client.delete(delete).await?.into_inner()),
+        Request::Write(write) => Response::Write(TablesClient::new(channel.clone()).write(write).await?.into_inner()),
     })
 }
 

@@ -2,6 +2,7 @@
 //! retries.
 //!
 //! - [`Client`]: the requests
+//! - `tables`: conditional writes and counters
 //! - `ask`: sends a request to one node after the other, until one answers
 //! - `attempt`: decides whether a request may go to another node
 //! - `admin`: buckets, status and ring changes
@@ -32,6 +33,7 @@ mod one_connection;
 mod pending;
 mod requests;
 mod session;
+mod tables;
 
 pub use admin::ring::RingChanges;
 pub use client::Client;
@@ -40,3 +42,4 @@ pub use dynamo_tls::CallerFiles;
 pub use dynamo_version::text as context_text;
 pub use error::{Code, Error};
 pub use requests::{Delete, Found, Put, Written};
+pub use tables::{Added, Conditional, Version};

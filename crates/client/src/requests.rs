@@ -7,7 +7,7 @@ use bytes::Bytes;
 pub struct Found {
     /// The values. None: the key is absent or deleted. More than one: siblings, which have to be reconciled.
     pub values: Vec<Bytes>,
-    /// The context for the next put. Empty if the key was never written.
+    /// The context for the next put. Empty if the key was never written, except in a table.
     pub context: Bytes,
 }
 
@@ -20,7 +20,8 @@ pub struct Put {
     pub key: Bytes,
     /// The value.
     pub value: Bytes,
-    /// The context from a get or put of this key. Empty if the key was not read.
+    /// The context from a get or put of this key. Empty if the key was not read. In a table, a put with a context
+    /// fails if the item has changed since.
     pub context: Bytes,
     /// The number of replicas that have to acknowledge the write. `None`: the bucket's W.
     pub w: Option<u32>,

@@ -3,6 +3,10 @@
 //! This crate decides nothing. The crates that use the messages (`node`, `client`) convert them to the types of the
 //! protocol crates. Byte fields are [`bytes::Bytes`], so that a value is not copied between socket and engine.
 
+mod tables;
+
+pub use tables::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, is_table_context};
+
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
 pub const PEER_PROTOCOL: u32 = 3;

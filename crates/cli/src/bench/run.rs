@@ -231,6 +231,10 @@ impl Bench {
     }
 
     fn remember(&self, number: usize, context: Bytes) {
+        // In a table the context would be a condition, and writers of one key would refuse each other.
+        if dynamo_wire::is_table_context(&context) {
+            return;
+        }
         *self.contexts[number].lock().expect("no holder panics") = context;
     }
 }

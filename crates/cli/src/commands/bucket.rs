@@ -10,6 +10,7 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo bucket create sessions --mode last-write-wins
   dynamo bucket create ledger -r 2 -w 2 --strict
+  dynamo bucket create accounts --mode table
   dynamo bucket list
 
 A bucket's settings are fixed when it is created. Creating it again with the same ones succeeds; with others it is \
@@ -74,6 +75,8 @@ enum Mode {
     Siblings,
     /// The latest by hybrid logical clock is kept
     LastWriteWins,
+    /// They happen one after the other, and can have conditions. Needs a majority of a key's replicas
+    Table,
 }
 
 impl Command {
@@ -81,10 +84,11 @@ impl Command {
         match self.action {
             Action::Create { name, mode, r, w, strict, endpoint, output } => {
                 let mode = match mode {
-                    Mode::Siblings => v1::BucketMode::Siblings,
-                    Mode::LastWriteWins => v1::BucketMode::LastWriteWins,
+                    Mode::Siblings => v1::BucketMode::Siblings.into(),
+                    Mode::LastWriteWins => v1::BucketMode::LastWriteWins.into(),
+                    Mode::Table => v1::Bucket::table(&name).mode,
                 };
-                let bucket = v1::Bucket { name, mode: mode.into(), r: r.unwrap_or(0), w: w.unwrap_or(0), strict };
+                let bucket = v1::Bucket { name, mode, r: r.unwrap_or(0), w: w.unwrap_or(0), strict };
                 let (bucket, created) = endpoint.connect().await?.create_bucket(bucket).await?;
                 if output.json() {
                     let mut document = document(&bucket);
@@ -112,6 +116,7 @@ impl Command {
 
 fn mode(bucket: &v1::Bucket) -> &'static str {
     match bucket.mode() {
+        _ if bucket.is_table() => "table",
         v1::BucketMode::LastWriteWins => "last-write-wins",
         v1::BucketMode::Siblings | v1::BucketMode::Unspecified => "siblings",
     }

@@ -2,18 +2,20 @@
 
 use bytes::Bytes;
 use clap::Args;
-use dynamo_client::Delete;
+use dynamo_client::{Delete, Version};
 use dynamo_version::text;
 use serde_json::json;
 
+use super::conditional;
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
   dynamo delete greeting                       # reads it first and deletes all that it has read
   dynamo delete greeting --context CONTEXT     # deletes what that get saw, and nothing newer
+  dynamo delete lock --bucket jobs --if-version VERSION
 
-Exit code 1 when there is nothing to delete.";
+Exit code 1 when there is nothing to delete, and 4 when the condition does not hold.";
 
 /// Deletes a key
 #[derive(Debug, Args)]
@@ -26,6 +28,9 @@ pub struct Command {
     /// Context of the get that this supersedes; without it, the key is read first
     #[arg(long, allow_hyphen_values = true)]
     context: Option<String>,
+    /// In a table: delete only if the item still has this version
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["context", "r", "w"])]
+    if_version: Option<Version>,
     /// How many replicas have to answer the first read [default: the bucket's R]
     #[arg(
         short,
@@ -49,6 +54,10 @@ impl Command {
         let key = self.key.bytes()?;
         let client = self.endpoint.connect().await?;
         let bucket = self.bucket.bucket;
+        if let Some(version) = self.if_version {
+            let result = client.delete_if_version(&bucket, key.clone(), version).await?;
+            return conditional::report(&result, &bucket, &key, self.output);
+        }
         let context = match self.context {
             Some(_) => Bytes::from(given),
             None => {
@@ -57,7 +66,8 @@ impl Command {
                     let key = args::shown(&key);
                     return Err(Failure::not_found(format!("the key {key} is not there; nothing to delete")));
                 }
-                found.context
+                // In a table the context would be a condition, for which the user has not asked.
+                if found.version().is_some() { Bytes::new() } else { found.context }
             }
         };
         let delete = Delete { bucket: bucket.clone(), key: key.clone(), context, w: self.w };

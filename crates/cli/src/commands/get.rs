@@ -7,6 +7,7 @@ use clap::Args;
 use dynamo_version::text;
 use serde_json::{Value, json};
 
+use super::conditional::version_to_json;
 use crate::{args, failure::Exit, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -16,7 +17,10 @@ Examples:
   dynamo get greeting -o json        # {\"key\",\"bucket\",\"values\":[...],\"context\"}
 
 Concurrent writes leave siblings: each is printed on a line that begins with [1], [2] and so on. With -o json, a value \
-that is no UTF-8 is {\"base64\": \"...\"}. Exit code 1 when there is no value.";
+that is no UTF-8 is {\"base64\": \"...\"}. Exit code 1 when there is no value.
+
+For an item of a table, the version goes to standard error, or with -o json into \"version\". The read sees every \
+acknowledged write. With -r 1 it may see an older value, and needs no majority.";
 
 /// Reads a key
 #[derive(Debug, Args)]
@@ -44,7 +48,11 @@ impl Command {
         let client = self.endpoint.connect().await?;
         let found = client.get(&self.bucket.bucket, key.clone(), self.r).await?;
         if self.output.json() {
-            let printed = output::document(&document(&key, &self.bucket.bucket, &found.values, &found.context));
+            let mut document = document(&key, &self.bucket.bucket, &found.values, &found.context);
+            if dynamo_wire::is_table_context(&found.context) {
+                document["version"] = version_to_json(found.version().as_ref());
+            }
+            let printed = output::document(&document);
             // A missing key decides the exit code, even if the output could not be written.
             printed.or_else(|failure| if found.values.is_empty() { Ok(()) } else { Err(failure) })?;
         }
@@ -52,7 +60,13 @@ impl Command {
             [] => Err(Failure::not_found(format!("the key {} is not there", args::shown(&key)))),
             _ if self.output.json() => Ok(()),
             [value] if self.raw => output::raw(value),
-            [value] => output::raw(&[value, b"\n".as_slice()].concat()),
+            [value] => {
+                output::raw(&[value, b"\n".as_slice()].concat())?;
+                if let Some(version) = found.version() {
+                    dynamo_output::errln!("version: {version}");
+                }
+                Ok(())
+            }
             _ if self.raw => {
                 dynamo_output::errln!(
                     "error: {} has {} siblings; --raw prints one value only",

@@ -147,6 +147,8 @@ impl Writer {
             Some(Earlier { context: Some(context), .. }) => context.clone(),
             _ => insist(|| self.client.get(&self.bucket, record.key.clone(), None)).await.0?.context,
         };
+        // In a table the context would be a condition, on which a repeated write could fail.
+        let context = if dynamo_wire::is_table_context(&context) { Bytes::new() } else { context };
         let put = || Put {
             bucket: self.bucket.clone(),
             key: record.key.clone(),

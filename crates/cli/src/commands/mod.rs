@@ -4,6 +4,7 @@ mod bench;
 mod bucket;
 mod cart;
 mod completion;
+mod conditional;
 mod delete;
 mod get;
 mod load;
@@ -33,7 +34,8 @@ Exit codes:
   0  done, or found
   1  not found; a load or verify with failures; a node that must not be switched off yet
   2  wrong usage: flags, a bad key, context or bucket
-  3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now";
+  3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now
+  4  the condition of a put or delete did not hold";
 
 /// Runs a local Dynamo cluster, reads and writes keys, and manages the ring
 #[derive(Debug, Parser)]

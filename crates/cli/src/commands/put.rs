@@ -8,10 +8,11 @@ use std::{
 
 use bytes::Bytes;
 use clap::Args;
-use dynamo_client::Put;
+use dynamo_client::{Put, Version, Written};
 use dynamo_version::text;
 use serde_json::json;
 
+use super::conditional;
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -19,8 +20,14 @@ Examples:
   dynamo put greeting hello
   dynamo put photo < photo.jpg
   dynamo put greeting hej --context \"$(dynamo get greeting -o json | jq -r .context)\"
+  dynamo put lock alice --bucket jobs --if-absent
+  dynamo put lock bob --bucket jobs --if-version VERSION
+  dynamo put visits --bucket jobs --add 1
 
-A put without --context has read nothing: it supersedes nothing, and becomes a sibling of what is there.";
+A put without --context has read nothing: it supersedes nothing, and becomes a sibling of what is there.
+
+In a table (`dynamo bucket create jobs --mode table`), a put replaces the value and prints the new version. Exit code \
+4 when its condition does not hold.";
 
 /// Writes a value and prints the new context
 #[derive(Debug, Args)]
@@ -37,6 +44,16 @@ pub struct Command {
     /// Context of the get or put that this write supersedes
     #[arg(long, allow_hyphen_values = true)]
     context: Option<String>,
+    /// In a table: write only if the key is not there
+    #[arg(long, conflicts_with_all = ["context", "w"])]
+    if_absent: bool,
+    /// In a table: write only if the item still has this version
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["context", "w", "if_absent"])]
+    if_version: Option<Version>,
+    /// In a table: add to a counter, and print the sum. A missing key counts as 0
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    #[arg(conflicts_with_all = ["value", "context", "w", "if_absent", "if_version"])]
+    add: Option<i64>,
     /// How many replicas have to hold the write [default: the bucket's W]
     #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]
     w: Option<u32>,
@@ -47,31 +64,61 @@ pub struct Command {
 }
 
 impl Command {
-    pub async fn run(self) -> Result<(), Failure> {
+    pub async fn run(mut self) -> Result<(), Failure> {
         let context = Bytes::from(args::context(self.context.as_deref())?);
         let key = self.key.bytes()?;
-        let value = match self.value {
+        if let Some(amount) = self.add {
+            return self.add(key, amount).await;
+        }
+        let value = match self.value.take() {
             Some(value) if value != "-" => value.into_vec(),
             _ => standard_input().await?,
         };
         let client = self.endpoint.connect().await?;
-        let bucket = self.bucket.bucket;
-        let put = Put { bucket: bucket.clone(), key: key.clone(), value: value.into(), context, w: self.w };
-        let written = client.put(put).await?;
+        let bucket = &self.bucket.bucket;
+        let result = match self.if_version.take() {
+            Some(version) => client.put_if_version(bucket, key.clone(), value, version).await?,
+            None if self.if_absent => client.put_if_absent(bucket, key.clone(), value).await?,
+            None => {
+                let put = Put { bucket: bucket.clone(), key: key.clone(), value: value.into(), context, w: self.w };
+                return self.report(&key, &client.put(put).await?);
+            }
+        };
+        conditional::report(&result, bucket, &key, self.output)
+    }
+
+    async fn add(&self, key: Bytes, amount: i64) -> Result<(), Failure> {
+        let bucket = &self.bucket.bucket;
+        let added = self.endpoint.connect().await?.add(bucket, key.clone(), amount).await?;
+        if self.output.json() {
+            let (key, version) = (output::bytes_to_json(&key), added.version.to_string());
+            return output::document(
+                &json!({ "key": key, "bucket": bucket, "value": added.value, "version": version }),
+            );
+        }
+        output::line(added.value.to_string())
+    }
+
+    fn report(&self, key: &[u8], written: &Written) -> Result<(), Failure> {
+        let bucket = &self.bucket.bucket;
         if written.siblings > 1 {
             dynamo_output::errln!(
                 "note: {} now has {} siblings. `{} {}` shows them; put the merged value with that context",
-                args::shown(&key),
+                args::shown(key),
                 written.siblings,
                 self.endpoint.command("get"),
-                args::to_copy(&bucket, &key)
+                args::to_copy(bucket, key)
             );
         }
         let context = text::encode(&written.context);
         if self.output.json() {
-            return output::document(&json!({
-                "key": output::bytes_to_json(&key), "bucket": bucket, "context": context, "siblings": written.siblings
-            }));
+            let key = output::bytes_to_json(key);
+            let mut document =
+                json!({ "key": key, "bucket": bucket, "context": context, "siblings": written.siblings });
+            if let Some(version) = written.version() {
+                document["version"] = version.to_string().into();
+            }
+            return output::document(&document);
         }
         output::line(context)
     }

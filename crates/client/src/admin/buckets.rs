@@ -2,11 +2,16 @@
 //! as once.
 
 use dynamo_wire::v1::{
-    self, CreateBucketRequest, DescribeBucketRequest, ListBucketsRequest, admin_client::AdminClient,
+    self, CreateBucketRequest, CreateTableRequest, DescribeBucketRequest, ListBucketsRequest,
+    admin_client::AdminClient, tables_client::TablesClient,
 };
 use tonic::Response;
 
-use crate::{channel::NodeChannel, client::Client, error::Error};
+use crate::{
+    channel::NodeChannel,
+    client::Client,
+    error::{Code, Error},
+};
 
 impl Client {
     /// Creates a bucket. Returns its settings, and whether it is new. It may have existed already with the same
@@ -15,12 +20,36 @@ impl Client {
     /// # Errors
     /// The bucket exists with other settings, or its settings are invalid.
     pub async fn create_bucket(&self, bucket: v1::Bucket) -> Result<(v1::Bucket, bool), Error> {
+        if bucket.is_table() {
+            if (bucket.r, bucket.w) != (0, 0) {
+                let why = "a table always uses a majority of the replicas: nothing was created; leave R and W out";
+                return Err(Error::new(Code::InvalidArgument, why));
+            }
+            return self.create_table(&bucket.name).await;
+        }
         let request = CreateBucketRequest { bucket: Some(bucket) };
         let create = async |mut admin: AdminClient<NodeChannel>| {
             admin.create_bucket(request.clone()).await.map(Response::into_inner)
         };
         let response = self.admin(create).await?;
         Ok((response.bucket.unwrap_or_default(), response.created))
+    }
+
+    /// Creates a bucket of the mode `table`. Returns its settings, and whether it is new. After a cluster's first
+    /// table, its nodes can't go back to a release without tables.
+    ///
+    /// # Errors
+    /// A bucket of another mode has the name. For the first table also: a node is down, or has to be upgraded.
+    pub async fn create_table(&self, name: &str) -> Result<(v1::Bucket, bool), Error> {
+        let request = CreateTableRequest { name: name.to_owned() };
+        let create = async move |mut tables: TablesClient<NodeChannel>| match tables.create(request.clone()).await {
+            Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+            answer => answer.map(|answer| Some(answer.into_inner())),
+        };
+        match self.call_any(TablesClient::new, create).await? {
+            Some(response) => Ok((response.bucket.unwrap_or_default(), response.created)),
+            None => Err(without_tables(&self.status().await.unwrap_or_default().nodes)),
+        }
     }
 
     /// All buckets.
@@ -45,4 +74,13 @@ impl Client {
         };
         Ok(self.admin(describe).await?.bucket.unwrap_or_default())
     }
+}
+
+/// The error if the node that was asked does not know tables.
+fn without_tables(nodes: &[v1::NodeStatus]) -> Error {
+    let old = nodes.iter().filter(|node| node.peer_protocol < dynamo_wire::PEER_PROTOCOL_TABLES);
+    let old = old.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let old = if old.is_empty() { "them" } else { &old };
+    let why = format!("some nodes run a release without tables: nothing was created; upgrade {old} first");
+    Error::new(Code::InvalidArgument, why)
 }

@@ -49,11 +49,20 @@ impl Client {
 
     /// Asks one node after the other. Only for calls that can be repeated.
     async fn admin<T>(&self, call: impl AsyncFn(AdminClient<NodeChannel>) -> Result<T, Status>) -> Result<T, Error> {
+        self.call_any(|channel| AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES), call).await
+    }
+
+    /// The same for any service.
+    async fn call_any<S, T>(
+        &self,
+        service: fn(NodeChannel) -> S,
+        call: impl AsyncFn(S) -> Result<T, Status>,
+    ) -> Result<T, Error> {
         let until = self.shared.deadline();
         let mut last = nobody();
         for address in self.shared.everyone() {
             let attempt_until = until.min(Instant::now() + self.shared.attempt());
-            match timeout_at(attempt_until, self.admin_one(&address, &call)).await {
+            match timeout_at(attempt_until, self.call_one(&address, service, &call)).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(error)) => last = last.followed_by(error),
                 Err(_) => {
@@ -76,13 +85,13 @@ impl Client {
         Err(last)
     }
 
-    async fn admin_one<T>(
+    async fn call_one<S, T>(
         &self,
         address: &str,
-        call: &impl AsyncFn(AdminClient<NodeChannel>) -> Result<T, Status>,
+        service: fn(NodeChannel) -> S,
+        call: &impl AsyncFn(S) -> Result<T, Status>,
     ) -> Result<T, Error> {
-        let client =
-            AdminClient::new(self.shared.nodes.channel(address).await?).max_decoding_message_size(ANSWER_BYTES);
+        let client = service(self.shared.nodes.channel(address).await?);
         call(client).await.map_err(|status| Error::from_status(&status, address))
     }
 }

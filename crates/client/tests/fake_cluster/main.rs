@@ -10,6 +10,7 @@ mod routing;
 mod sessions;
 mod sizes;
 mod support;
+mod tables;
 mod timeouts;
 mod updates;
 mod writes;

@@ -166,6 +166,7 @@ pub fn bucket_to_wire(bucket: &Bucket) -> GossipBucket {
         mode: match bucket.mode {
             BucketMode::Siblings => 1,
             BucketMode::LastWriteWins => 2,
+            BucketMode::Table => 3,
         },
         r: bucket.r.unwrap_or(0).into(),
         w: bucket.w.unwrap_or(0).into(),
@@ -183,6 +184,7 @@ pub fn bucket_from_wire(bucket: GossipBucket) -> Option<Bucket> {
         mode: match bucket.mode {
             1 => BucketMode::Siblings,
             2 => BucketMode::LastWriteWins,
+            3 => BucketMode::Table,
             _ => return None,
         },
         r: quorum(bucket.r)?,
@@ -242,6 +244,7 @@ mod tests {
             Message::PingRequest { target: NodeId(7), seq: 2 },
             Message::PingReply { target: NodeId(7), seq: 3 },
             Message::Buckets(vec![bucket(BucketMode::Siblings, None), bucket(BucketMode::LastWriteWins, Some(2))]),
+            Message::Buckets(vec![bucket(BucketMode::Table, None)]),
         ]
     }
 

@@ -119,6 +119,7 @@ impl Membership {
         let bucket = Bucket {
             name: settings.name.to_string(),
             mode: match settings.mode {
+                _ if settings.table => BucketMode::Table,
                 Mode::Siblings => BucketMode::Siblings,
                 Mode::LastWriteWins => BucketMode::LastWriteWins,
             },

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use dynamo_gossip::NodeInfo;
-use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_UNSAID};
+use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_UNSAID};
 
 /// The protocol versions that a node knows, from the oldest to the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,6 +99,15 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
         "{} speaks {theirs} of the language between nodes, and {} speaks {ours}: nothing was changed; {what}",
         newcomer.name, member.name
     ))
+}
+
+/// As [`mismatch`], for a cluster that uses tables. The new node has to know them.
+pub fn mismatch_with_tables(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
+    if newcomer.protocol == 0 || newcomer.protocol >= PEER_PROTOCOL_TABLES {
+        return mismatch(newcomer, member);
+    }
+    let name = &newcomer.name;
+    Some(format!("{name} runs a release without tables, and this cluster uses them: nothing was changed; upgrade it"))
 }
 
 impl fmt::Display for Versions {

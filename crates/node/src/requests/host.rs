@@ -1,7 +1,7 @@
 //! Gives the request path this node's clock, ring, links and store.
 
 use std::{
-    cell::OnceCell,
+    cell::{Cell, OnceCell},
     sync::{Arc, atomic::Ordering},
 };
 
@@ -26,12 +26,18 @@ use crate::{
 pub struct NodeHost<'a> {
     node: &'a Arc<LocalNode>,
     view: OnceCell<Guard<Arc<View>>>,
+    /// The bucket of the request that begins, which saves its first step a second lookup.
+    bucket: Cell<Option<Arc<BucketSettings>>>,
 }
 
 impl<'a> NodeHost<'a> {
     /// A host for one call.
     pub fn new(node: &'a Arc<LocalNode>) -> Self {
-        Self { node, view: OnceCell::new() }
+        Self::with_bucket(node, None)
+    }
+
+    pub(super) fn with_bucket(node: &'a Arc<LocalNode>, bucket: Option<Arc<BucketSettings>>) -> Self {
+        Self { node, view: OnceCell::new(), bucket: Cell::new(bucket) }
     }
 
     fn view(&self) -> &View {
@@ -95,7 +101,7 @@ impl Surroundings for NodeHost<'_> {
     }
 
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
-        self.node.buckets.get(name)
+        self.bucket.take().map_or_else(|| self.node.buckets.get(name), Ok)
     }
 
     fn is_complete(&self, partition: Partition) -> bool {
@@ -114,7 +120,11 @@ impl Host for NodeHost<'_> {
     // A step has a host of its own, which loads the view under the lock. So the ring never goes backwards for
     // the request, on whichever threads its steps run.
     fn start(&mut self, request: Request<ReplyTo>) {
-        self.node.requests.table.insert(request, |id, request| request.start(id, &mut Self::new(self.node)));
+        let bucket = self.bucket.take();
+        self.node
+            .requests
+            .table
+            .insert(request, |id, request| request.start(id, &mut Self::with_bucket(self.node, bucket)));
         self.node.requests.arrived.notify_one();
     }
 

@@ -5,6 +5,7 @@
 //! step its links, store and clock.
 
 mod host;
+mod items;
 mod observe;
 pub mod reply;
 mod table;
@@ -21,7 +22,7 @@ use dynamo_request::{ClientRequest, Host as _, Lost, News, Progress, Refused, Re
 use dynamo_ring::NodeId;
 use tokio::sync::{Notify, watch};
 
-pub use self::host::NodeHost;
+pub use self::{host::NodeHost, items::begin_write};
 use self::{reply::ReplyTo, table::Table};
 use crate::local_node::LocalNode;
 
@@ -75,7 +76,11 @@ impl Requests {
 
 /// Begins a client's request. The answer goes to `reply`, at once or later.
 pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
-    coordinator::begin(request, reply, &mut NodeHost::new(node));
+    match node.buckets.get(request.bucket()) {
+        Ok(bucket) if bucket.table => items::begin_plain(node, request, reply),
+        Ok(bucket) => coordinator::begin(request, reply, &mut NodeHost::with_bucket(node, Some(bucket))),
+        Err(unknown) => refuse(node, coordinator::admit(&NodeHost::new(node)).err().unwrap_or(unknown), reply),
+    }
 }
 
 /// Answers a request with an error, and counts it.

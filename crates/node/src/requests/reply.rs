@@ -2,7 +2,7 @@
 
 use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
-    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, session_response,
+    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, WriteResponse, session_response,
 };
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
@@ -39,12 +39,20 @@ impl Place {
     }
 
     fn fill(mut self, answer: Answer) {
-        self.send(answer);
+        self.send(session_response(answer, self.delete));
     }
 
-    fn send(&mut self, answer: Answer) {
+    /// Answers a conditional write or an add.
+    pub fn fill_write(mut self, answer: Result<WriteResponse, Refused>) {
+        match answer {
+            Ok(written) => self.send(session_response::Response::Write(written)),
+            Err(refused) => self.fill(Err(refused)),
+        }
+    }
+
+    fn send(&mut self, response: session_response::Response) {
         if let Some(permit) = self.permit.take() {
-            permit.send(SessionResponse { id: self.id, response: Some(session_response(answer, self.delete)) });
+            permit.send(SessionResponse { id: self.id, response: Some(response) });
         }
     }
 }
@@ -52,7 +60,7 @@ impl Place {
 impl Drop for Place {
     fn drop(&mut self) {
         if self.permit.is_some() {
-            self.send(Err(Refused::lost()));
+            self.send(session_response::Response::Failure(failure(Refused::lost())));
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::{
     local_node::LocalNode,
     requests::reply::status,
     system::clock::Clock,
+    tables,
 };
 
 /// Serves `dynamo.v1.Admin`.
@@ -120,6 +121,45 @@ pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingR
     }
 }
 
+/// Creates a bucket, unless it exists. The first table switches tables on, so that no older node ever hears of one.
+pub async fn create_bucket(
+    node: &Arc<LocalNode>,
+    membership: &Arc<Membership>,
+    settings: BucketSettings,
+) -> Result<CreateBucketResponse, Refused> {
+    let done = |created| Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created });
+    if let Ok(existing) = node.buckets.get(&settings.name) {
+        return if *existing == settings { done(false) } else { Err(conflict(&existing)) };
+    }
+    if settings.table {
+        tables::activate(node, membership).await?;
+    }
+    match membership.create_bucket(&settings, Clock::wall_ms()).await {
+        Creation::Created => done(true),
+        Creation::Same => done(false),
+        Creation::Conflict(existing) => Err(conflict(&BucketSettings::from(&existing))),
+        Creation::Full => Err(Refused::new(
+            ErrorCode::Overloaded,
+            format!("the cluster has {} buckets, its limit: nothing was created", dynamo_gossip::BUCKETS_MAX),
+        )),
+    }
+}
+
+fn conflict(BucketSettings { name, mode, r, w, strict, table }: &BucketSettings) -> Refused {
+    let mode = match mode {
+        _ if *table => "table",
+        Mode::Siblings => "siblings",
+        Mode::LastWriteWins => "last-write-wins",
+    };
+    let quorum = if *strict { "strict" } else { "sloppy" };
+    let [r, w] = [r, w].map(|value| value.map_or("majority".to_owned(), |value| value.to_string()));
+    let message = format!(
+        "bucket {name:?} exists with other settings ({mode}, R {r}, W {w}, {quorum}): nothing was changed; use it as \
+         it is, or choose another name"
+    );
+    Refused::new(ErrorCode::BucketConflict, message)
+}
+
 #[tonic::async_trait]
 impl Admin for AdminService {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
@@ -148,41 +188,7 @@ impl Admin for AdminService {
         let asked = request.into_inner().bucket.unwrap_or_default();
         let n = self.node.cluster.view().ring().n();
         let settings = BucketSettings::from_wire(&asked, n).map_err(status)?;
-        let bucket = Some(settings.to_wire());
-        let conflict = |existing: &BucketSettings| {
-            let BucketSettings { name, mode, r, w, strict } = existing;
-            let mode = match mode {
-                Mode::Siblings => "siblings",
-                Mode::LastWriteWins => "last-write-wins",
-            };
-            let quorum = if *strict { "strict" } else { "sloppy" };
-            let shown = |value: &Option<u8>| value.map_or("majority".to_owned(), |value| value.to_string());
-            let message = format!(
-                "bucket {name:?} exists with other settings ({mode}, R {}, W {}, {quorum}): nothing was changed; use \
-                 it as it is, or choose another name",
-                shown(r),
-                shown(w)
-            );
-            status(Refused::new(ErrorCode::BucketConflict, message))
-        };
-        if let Ok(existing) = self.node.buckets.get(&settings.name) {
-            if *existing == settings {
-                return Ok(Response::new(CreateBucketResponse { bucket, created: false }));
-            }
-            return Err(conflict(&existing));
-        }
-        match self.membership.create_bucket(&settings, Clock::wall_ms()).await {
-            Creation::Created => Ok(Response::new(CreateBucketResponse { bucket, created: true })),
-            Creation::Same => Ok(Response::new(CreateBucketResponse { bucket, created: false })),
-            Creation::Conflict(_) => match self.node.buckets.get(&settings.name) {
-                Ok(existing) => Err(conflict(&existing)),
-                Err(refused) => Err(status(refused)),
-            },
-            Creation::Full => Err(status(Refused::new(
-                ErrorCode::Overloaded,
-                format!("the cluster has {} buckets, its limit: nothing was created", dynamo_gossip::BUCKETS_MAX),
-            ))),
-        }
+        create_bucket(&self.node, &self.membership, settings).await.map(Response::new).map_err(status)
     }
 
     async fn list_buckets(&self, _: Request<ListBucketsRequest>) -> Result<Response<ListBucketsResponse>, Status> {

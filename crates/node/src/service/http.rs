@@ -19,7 +19,9 @@ use axum::{
     serve::IncomingStream,
 };
 use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
-use dynamo_wire::v1::{admin_server::AdminServer, kv_server::KvServer, ring_admin_server::RingAdminServer};
+use dynamo_wire::v1::{
+    admin_server::AdminServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server,
+};
 use tokio::{
     net::TcpListener,
     sync::{Mutex, watch},
@@ -38,8 +40,13 @@ use crate::{
 
 /// The services on the clients' port with a gRPC health status. The name "" stands for the whole node, and load
 /// balancers ask for that. All services have the status of the node.
-const SERVICES: [&str; 4] =
-    ["", KvServer::<KvService>::NAME, AdminServer::<AdminService>::NAME, RingAdminServer::<RingService>::NAME];
+const SERVICES: [&str; 5] = [
+    "",
+    KvServer::<KvService>::NAME,
+    AdminServer::<AdminService>::NAME,
+    RingAdminServer::<RingService>::NAME,
+    tables_server::SERVICE_NAME,
+];
 
 /// Whether the node takes requests. `/readyz` and the gRPC health service report it.
 #[derive(Debug)]

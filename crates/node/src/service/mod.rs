@@ -9,4 +9,5 @@ pub mod ports;
 pub mod replica;
 pub mod ring;
 pub mod session;
+pub mod tables;
 mod view;

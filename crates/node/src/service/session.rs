@@ -123,16 +123,22 @@ impl Incoming for Requests {
 fn begin(node: &Arc<LocalNode>, request: SessionRequest, place: mpsc::OwnedPermit<SessionResponse>, may_write: bool) {
     let SessionRequest { id, request } = request;
     let delete = matches!(request, Some(session_request::Request::Delete(_)));
-    let reply = ReplyTo::Session(Place::new(id, delete, place));
-    match request {
-        Some(session_request::Request::Get(get)) => requests::begin(node, ClientRequest::Get(get), reply),
-        Some(_) if !may_write => requests::refuse(node, Refused::new(ErrorCode::NotAllowed, READS_ONLY), reply),
-        Some(session_request::Request::Put(put)) => requests::begin(node, ClientRequest::Put(put), reply),
-        Some(session_request::Request::Delete(delete)) => requests::begin(node, ClientRequest::Delete(delete), reply),
-        None => {
-            let why =
-                "a session request without get, put or delete: nothing was done; is the client newer than the node?";
-            requests::refuse(node, Refused::new(ErrorCode::InvalidArgument, why), reply);
+    let place = Place::new(id, delete, place);
+    let request = match request {
+        Some(session_request::Request::Get(get)) => Ok(ClientRequest::Get(get)),
+        Some(_) if !may_write => Err(Refused::new(ErrorCode::NotAllowed, READS_ONLY)),
+        Some(session_request::Request::Put(put)) => Ok(ClientRequest::Put(put)),
+        Some(session_request::Request::Delete(delete)) => Ok(ClientRequest::Delete(delete)),
+        Some(session_request::Request::Write(write)) => {
+            return requests::begin_write(node, write, |answer| place.fill_write(answer));
         }
+        None => Err(Refused::new(
+            ErrorCode::InvalidArgument,
+            "a session request without get, put or delete: nothing was done; is the client newer than the node?",
+        )),
+    };
+    match request {
+        Ok(request) => requests::begin(node, request, ReplyTo::Session(place)),
+        Err(refused) => requests::refuse(node, refused, ReplyTo::Session(place)),
     }
 }

@@ -60,7 +60,9 @@ pub async fn activate(node: &Arc<LocalNode>, membership: &Membership) -> Result<
 }
 
 async fn switch_on(node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
-    let status = newest(node).await?;
+    // The names of the nodes that are down or old say more than a failed vote.
+    let known_obstacle = || membership.with(|gossip| check_members(&node.cluster.view().config, gossip, node)).err();
+    let status = newest(node).await.map_err(|refused| known_obstacle().unwrap_or(refused))?;
     if status.ring_config.has_tables() {
         return Ok(());
     }

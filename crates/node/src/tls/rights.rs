@@ -41,7 +41,9 @@ impl Right {
             "/dynamo.v1.Kv/Get" | "/dynamo.v1.Kv/BatchGet" | "/dynamo.v1.Kv/DescribeRing" | "/dynamo.v1.Kv/Session" => {
                 Self::Read
             }
-            "/dynamo.v1.Kv/Put" | "/dynamo.v1.Kv/Delete" | "/dynamo.v1.Kv/BatchPut" => Self::Write,
+            "/dynamo.v1.Kv/Put" | "/dynamo.v1.Kv/Delete" | "/dynamo.v1.Kv/BatchPut" | "/dynamo.v1.Tables/Write" => {
+                Self::Write
+            }
             "/dynamo.v1.Admin/Status" | "/dynamo.v1.Admin/ListBuckets" | "/dynamo.v1.Admin/DescribeBucket" => {
                 Self::Read
             }
@@ -164,8 +166,14 @@ mod tests {
     #[test]
     fn every_call_that_there_is_takes_what_it_should_and_an_unknown_one_the_most() {
         let served = served();
-        let changing = ["/dynamo.v1.Admin/CreateBucket", "/dynamo.v1.RingAdmin/Apply", "/dynamo.v1.RingAdmin/Cancel"];
-        let writing = ["/dynamo.v1.Kv/Put", "/dynamo.v1.Kv/Delete", "/dynamo.v1.Kv/BatchPut"];
+        let changing = [
+            "/dynamo.v1.Tables/Create",
+            "/dynamo.v1.Admin/CreateBucket",
+            "/dynamo.v1.RingAdmin/Apply",
+            "/dynamo.v1.RingAdmin/Cancel",
+        ];
+        let writing =
+            ["/dynamo.v1.Kv/Put", "/dynamo.v1.Kv/Delete", "/dynamo.v1.Kv/BatchPut", "/dynamo.v1.Tables/Write"];
         let is_served = |path: &&str| served.iter().any(|served| served == path);
         assert!(served.len() > 10 && changing.iter().chain(&writing).all(is_served));
         for path in &served {

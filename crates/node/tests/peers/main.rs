@@ -13,7 +13,7 @@ use dynamo_ring::{
 };
 use dynamo_version::SiblingSet;
 use dynamo_wire::{
-    CODE_METADATA, PEER_PROTOCOL, PEER_PROTOCOL_LOWEST,
+    CODE_METADATA, PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_UNSAID,
     v1::{
         ApplyRequest, Bucket, CreateBucketRequest, ErrorCode, ForwardedPut, ForwardedResult, ProgressRequest,
         PutRequest, RemoveEdit, ReplicaReply, ReplicaRequest, ReplicaWrite, RingEdit, admin_client::AdminClient,
@@ -291,13 +291,15 @@ async fn peers_speak_the_newest_version_that_both_know_and_none_where_there_is_n
     let (lowest, highest) = (PEER_PROTOCOL_LOWEST, PEER_PROTOCOL);
     for speaks in [
         (Some(lowest), Some(highest)),
+        (Some(lowest), Some(lowest)),
         (Some(lowest.saturating_sub(1)), Some(highest)),
         (Some(highest), Some(highest + 7)),
         // Nodes of old releases do not name their versions.
         (None, Some(highest)),
         (None, None),
     ] {
-        assert_eq!(node.opens(speaks).await.unwrap(), highest.to_string(), "{speaks:?}");
+        let common = speaks.1.unwrap_or(PEER_PROTOCOL_UNSAID).min(highest);
+        assert_eq!(node.opens(speaks).await.unwrap(), common.to_string(), "{speaks:?}");
         node.tells(speaks).await.unwrap();
     }
     for (speaks, shown, what) in [
@@ -308,7 +310,7 @@ async fn peers_speak_the_newest_version_that_both_know_and_none_where_there_is_n
         for refused in [node.opens(speaks).await.map(drop), node.tells(speaks).await] {
             let refused = refused.unwrap_err();
             assert_eq!(refused.code(), tonic::Code::FailedPrecondition, "{refused:?}");
-            let ours = format!("this node version {highest}");
+            let ours = format!("this node versions {lowest} to {highest}");
             assert!([&shown, &ours, what].iter().all(|words| refused.message().contains(*words)), "{refused:?}");
         }
     }

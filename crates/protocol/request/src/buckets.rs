@@ -25,18 +25,31 @@ pub struct BucketSettings {
     pub w: Option<u8>,
     /// Whether only home replicas count.
     pub strict: bool,
+    /// Whether it is a table. This crate then refuses its requests, and `mode` has no meaning.
+    pub table: bool,
 }
 
 impl BucketSettings {
     /// The bucket that every cluster has. It keeps siblings, uses majorities, and is sloppy.
     pub fn default_bucket() -> Self {
-        Self { name: DEFAULT_BUCKET.into(), mode: Mode::Siblings, r: None, w: None, strict: false }
+        Self { name: DEFAULT_BUCKET.into(), mode: Mode::Siblings, r: None, w: None, strict: false, table: false }
+    }
+
+    /// The settings of a table, if the name is valid.
+    pub fn table(name: &str) -> Result<Self, Refused> {
+        check_name(name)?;
+        Ok(Self { name: name.into(), strict: true, table: true, ..Self::default_bucket() })
     }
 
     /// Checks the settings that a client sent, given N.
     pub fn from_wire(bucket: &v1::Bucket, n: u8) -> Result<Self, Refused> {
         let invalid = |message: String| Refused::new(ErrorCode::InvalidArgument, message);
         check_name(&bucket.name)?;
+        if bucket.is_table() {
+            let why = "CreateBucket makes no tables, because an older node would make a bucket with siblings instead: \
+                       nothing was created; call Tables.Create";
+            return Err(invalid(why.to_owned()));
+        }
         let mode = match bucket.mode() {
             BucketMode::LastWriteWins => Mode::LastWriteWins,
             BucketMode::Siblings | BucketMode::Unspecified => Mode::Siblings,
@@ -55,11 +68,15 @@ impl BucketSettings {
             r: quorum('R', bucket.r)?,
             w: quorum('W', bucket.w)?,
             strict: bucket.strict,
+            table: false,
         })
     }
 
     /// The settings in the form that clients get.
     pub fn to_wire(&self) -> v1::Bucket {
+        if self.table {
+            return v1::Bucket::table(&*self.name);
+        }
         let mode = match self.mode {
             Mode::Siblings => BucketMode::Siblings,
             Mode::LastWriteWins => BucketMode::LastWriteWins,
@@ -159,9 +176,10 @@ impl BucketTable {
 impl From<&dynamo_gossip::Bucket> for BucketSettings {
     fn from(bucket: &dynamo_gossip::Bucket) -> Self {
         let mode = match bucket.mode {
-            dynamo_gossip::BucketMode::Siblings => Mode::Siblings,
+            dynamo_gossip::BucketMode::Siblings | dynamo_gossip::BucketMode::Table => Mode::Siblings,
             dynamo_gossip::BucketMode::LastWriteWins => Mode::LastWriteWins,
         };
-        Self { name: bucket.name.as_str().into(), mode, r: bucket.r, w: bucket.w, strict: bucket.strict }
+        let table = bucket.mode == dynamo_gossip::BucketMode::Table;
+        Self { name: bucket.name.as_str().into(), mode, r: bucket.r, w: bucket.w, strict: bucket.strict, table }
     }
 }

@@ -18,6 +18,18 @@ pub enum ClientRequest {
     Forwarded(ForwardedPut),
 }
 
+impl ClientRequest {
+    /// The bucket's name, as the client gave it.
+    pub fn bucket(&self) -> &str {
+        match self {
+            Self::Get(get) => &get.bucket,
+            Self::Put(put) => &put.bucket,
+            Self::Delete(delete) => &delete.bucket,
+            Self::Forwarded(put) => &put.bucket,
+        }
+    }
+}
+
 /// The answer to a request.
 #[derive(Debug)]
 pub enum ClientResponse {

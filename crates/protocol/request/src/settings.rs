@@ -1,6 +1,9 @@
 //! Limits and timeouts of requests.
 
 use dynamo_quorum::Durability;
+use dynamo_wire::v1::ErrorCode;
+
+use crate::Refused;
 
 /// The delay of hedged reads until enough reads were measured.
 const HEDGE_DEFAULT_US: u64 = 20_000;
@@ -41,6 +44,33 @@ impl Default for Settings {
 }
 
 impl Settings {
+    /// Refuses a key that is empty or too long.
+    #[inline]
+    pub fn check_key(&self, key: &[u8]) -> Result<(), Refused> {
+        let limit = self.key_bytes;
+        let what = match key.len() {
+            0 => "the key is empty".to_owned(),
+            bytes if bytes > limit => format!("the key has {bytes} bytes"),
+            _ => return Ok(()),
+        };
+        let message = format!("{what}: keys have 1 to {limit} bytes; nothing was read or written");
+        Err(Refused::new(ErrorCode::InvalidArgument, message))
+    }
+
+    /// Refuses a value that is too long.
+    #[inline]
+    pub fn check_value(&self, bytes: usize) -> Result<(), Refused> {
+        let limit = self.value_bytes;
+        if bytes <= limit {
+            return Ok(());
+        }
+        let message = format!(
+            "the value has {bytes} bytes, the limit is {limit} (limits.value_bytes): nothing was written; split it, or \
+             store it elsewhere and keep a reference here"
+        );
+        Err(Refused::new(ErrorCode::InvalidArgument, message))
+    }
+
     /// Whether a write with this `sync` is on stable storage when the store is done (§6.1).
     pub(crate) fn is_durable(&self, sync: bool) -> bool {
         match self.durability {

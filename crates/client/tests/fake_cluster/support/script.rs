@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_wire::v1::{
-    DeleteResponse, ErrorCode, Failure, GetResponse, PutResponse, session_request::Request, session_response::Response,
+    DeleteResponse, ErrorCode, Failure, GetResponse, PutResponse, WriteResponse, session_request::Request,
+    session_response::Response,
 };
 
 /// The reaction to a request.
@@ -42,6 +43,7 @@ pub fn normal(request: &Request) -> Response {
         Request::Get(get) => Response::Get(GetResponse { values: vec![get.key.clone()], context: context(&get.key) }),
         Request::Put(put) => Response::Put(PutResponse { context: context(&put.key), siblings: 1 }),
         Request::Delete(delete) => Response::Delete(DeleteResponse { context: context(&delete.key) }),
+        Request::Write(_) => Response::Write(WriteResponse { applied: true, ..WriteResponse::default() }),
     }
 }
 
@@ -55,5 +57,6 @@ pub fn key_of(request: &Request) -> &Bytes {
         Request::Get(get) => &get.key,
         Request::Put(put) => &put.key,
         Request::Delete(delete) => &delete.key,
+        Request::Write(write) => &write.key,
     }
 }

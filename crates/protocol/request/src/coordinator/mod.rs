@@ -26,6 +26,7 @@ use dynamo_wire::v1::{ErrorCode, ReplicaReply, replica_reply::Reply};
 
 pub use self::request::{Attempt, News, Progress, Request, RequestId};
 pub(crate) use self::request::{Event, ReplicaState};
+pub use self::target::quorum;
 use crate::{ClientRequest, Host, Notice, Phase, Refused, Surroundings, errors::refusal_of_wire};
 
 /// Begins a request. The answer goes to `caller`, at once or later.
@@ -36,7 +37,8 @@ pub fn begin<H: Host>(request: ClientRequest, caller: H::Caller, host: &mut H) {
     }
 }
 
-fn admit(node: &impl Surroundings) -> Result<(), Refused> {
+/// Refuses a request while the node starts, stops or has too many.
+pub fn admit(node: &impl Surroundings) -> Result<(), Refused> {
     let not_ready = |what| {
         Refused::new(ErrorCode::NotReady, format!("the node is {what}: nothing was read or written; ask another node"))
     };
@@ -67,7 +69,9 @@ pub fn on_reply(from: NodeId, ReplicaReply { id, reply }: ReplicaReply, host: &m
             compare_rings(from, refusal.epoch, host);
             Event::Refused { from, refusal: refusal_of_wire(&refusal) }
         }
-        Some(Reply::Keep(_) | Reply::Table(_) | Reply::End(_)) | None => Event::Refused { from, refusal: Refusal::Invalid },
+        Some(Reply::Keep(_) | Reply::Table(_) | Reply::End(_)) | None => {
+            Event::Refused { from, refusal: Refusal::Invalid }
+        }
     };
     Attempt::of_message(id).tell(event, host);
 }

@@ -22,12 +22,10 @@ impl Target {
     pub fn new(bucket: &str, key: &Bytes, node: &impl Surroundings) -> Result<Self, Refused> {
         let invalid = |message| Refused::new(ErrorCode::InvalidArgument, message);
         let bucket = node.bucket(bucket)?;
-        let limit = node.settings().key_bytes;
-        if key.is_empty() || key.len() > limit {
-            let what =
-                if key.is_empty() { "the key is empty".to_owned() } else { format!("the key has {} bytes", key.len()) };
-            return Err(invalid(format!("{what}: keys have 1 to {limit} bytes; nothing was read or written")));
+        if bucket.table {
+            return Err(is_table(&bucket.name));
         }
+        node.settings().check_key(key)?;
         let partition = node.ring().partitions().partition_of(Position::of(key));
         let record = RecordKey::new(partition, bucket.name.as_bytes(), key, None)
             .map_err(|error| invalid(format!("{error}: nothing was read or written")))?;
@@ -54,8 +52,18 @@ impl Target {
     }
 }
 
+/// A peer may still take a table for another bucket that was created with the same name at the same time.
+#[cold]
+fn is_table(name: &str) -> Refused {
+    let message = format!(
+        "bucket {name:?} is a table, and the node that was asked took it for another kind: nothing was read or \
+         written; try again"
+    );
+    Refused::new(ErrorCode::BucketConflict, message)
+}
+
 /// The R or W of a request. If the request names none, the bucket's value is used, or else a majority of N.
-pub(super) fn quorum(letter: char, asked: u32, bucket: Option<u8>, n: u8) -> Result<u8, Refused> {
+pub fn quorum(letter: char, asked: u32, bucket: Option<u8>, n: u8) -> Result<u8, Refused> {
     match u8::try_from(asked) {
         Ok(0) => Ok(bucket.unwrap_or(n / 2 + 1).min(n)),
         Ok(asked) if asked <= n => Ok(asked),

@@ -156,16 +156,8 @@ fn no_member(host: &mut impl Host) -> Refused {
 impl WriteRequest {
     /// Checks value and context. Returns the causal history that the writer has seen, and its latest timestamp.
     fn check(&self, target: &Target, node: &impl Surroundings) -> Result<(Causality, Timestamp), Refused> {
-        let limit = node.settings().value_bytes;
+        node.settings().check_value(self.value.as_ref().map_or(0, Bytes::len))?;
         match &self.value {
-            Some(value) if value.len() > limit => Err(Refused::new(
-                ErrorCode::InvalidArgument,
-                format!(
-                    "the value has {} bytes, the limit is {limit} (limits.value_bytes): nothing was written; split \
-                     it, or store it elsewhere and keep a reference here",
-                    value.len()
-                ),
-            )),
             None if self.context.is_empty() && target.bucket.mode == Mode::Siblings => Err(Refused::new(
                 ErrorCode::BadContext,
                 "a delete in a bucket that keeps siblings needs the context of a get, or it would hide versions that \

@@ -1,6 +1,7 @@
 //! A write that arrives at a node that is no home of its key.
 
 use dynamo_request::Phase;
+use dynamo_wire::v1::ForwardedPut;
 
 use crate::*;
 
@@ -38,4 +39,14 @@ fn a_fallback_coordinates_if_no_home_can_be_reached() {
     assert_eq!(cluster.call(list[3], put(SLOPPY)), Ok(1));
     assert_eq!(list.map(|node| cluster.versions(node, SLOPPY)), [0, 0, 0, 1, 1]);
     assert!(cluster.requests.is_empty());
+}
+
+#[test]
+fn no_quorum_reads_or_writes_a_table_even_if_a_peer_forwards_the_write() {
+    let (mut cluster, list) = cluster();
+    let forwarded = ForwardedPut { bucket: TABLE.into(), key: KEY, ..Default::default() };
+    for request in [get(TABLE, 0), put(TABLE), ClientRequest::Forwarded(forwarded)] {
+        assert_eq!(cluster.call(list[0], request), Err(ErrorCode::BucketConflict));
+    }
+    assert_eq!(list.map(|node| cluster.versions(node, TABLE)), [0; 5]);
 }

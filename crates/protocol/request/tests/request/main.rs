@@ -21,6 +21,7 @@ use crate::cluster::Cluster;
 const KEY: Bytes = Bytes::from_static(b"cart");
 const SLOPPY: &str = "default";
 const STRICT: &str = "strict";
+const TABLE: &str = "table";
 
 /// Five nodes, and the preference list of [`KEY`]: three homes, then two fallbacks.
 fn cluster() -> (Cluster, [usize; 5]) {
@@ -29,7 +30,7 @@ fn cluster() -> (Cluster, [usize; 5]) {
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(&KEY)));
     let list = std::array::from_fn(|place| usize::from(walk[place]));
     let strict = BucketSettings { name: STRICT.into(), strict: true, ..BucketSettings::default_bucket() };
-    (Cluster::new(ring, BucketTable::new([strict])), list)
+    (Cluster::new(ring, BucketTable::new([strict, BucketSettings::table(TABLE).unwrap()])), list)
 }
 
 fn put(bucket: &str) -> ClientRequest {

@@ -1,0 +1,31 @@
+//! Conditional writes and counters are never sent twice, and never in a form that an older node would misread.
+
+use dynamo_client::Code;
+use dynamo_wire::v1::{Bucket, ErrorCode};
+
+use crate::support::{Cluster, Reply, fail};
+
+#[tokio::test]
+async fn an_add_or_a_conditional_write_of_unknown_outcome_is_not_sent_again() {
+    let replies: [fn() -> Reply; 4] = [
+        || Reply::HangUp,
+        || Reply::Empty,
+        || Reply::Say(fail(ErrorCode::MayBeWritten)),
+        || Reply::Say(fail(ErrorCode::CoordinatorLost)),
+    ];
+    for reply in replies {
+        let cluster = Cluster::start(3).await;
+        cluster.all_do(move |_| reply());
+        let client = cluster.client().await;
+        assert!(client.add("t", "k", 1).await.unwrap_err().may_have_happened());
+        assert!(client.put_if_absent("t", "k", "v").await.unwrap_err().may_have_happened());
+        assert_eq!(cluster.nodes.iter().map(|node| node.state.seen.lock().unwrap().len()).sum::<usize>(), 2);
+    }
+}
+
+#[tokio::test]
+async fn a_node_without_tables_is_not_asked_for_a_bucket_instead() {
+    let cluster = Cluster::start(1).await;
+    let error = cluster.client().await.create_bucket(Bucket::table("t")).await.unwrap_err();
+    assert!(error.code == Code::InvalidArgument && error.message.contains("without tables"), "{error}");
+}

@@ -1,0 +1,195 @@
+//! Translates requests to a bucket of the mode `table` into requests to [`tables`], and their results into answers.
+//!
+//! The context of a plain put or delete is its condition. So a client that reads, changes and writes loses no update,
+//! even if it knows nothing of tables.
+
+mod version;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
+use dynamo_request::{
+    Answer, ClientRequest, ClientResponse, Refused, Surroundings,
+    coordinator::{admit, quorum},
+};
+use dynamo_wire::v1::{
+    ErrorCode, GetResponse, WriteRequest, WriteResponse,
+    write_request::{self, Change},
+};
+
+use self::version::Contexts;
+use super::{NodeHost, reply::ReplyTo};
+use crate::{local_node::LocalNode, tables};
+
+/// A checked request, and the contexts of its key.
+type Checked = Result<(Request, Contexts), Refused>;
+
+/// Begins a plain get, put or delete of a table.
+pub(super) fn begin_plain(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
+    let checked = check_plain(request, &NodeHost::new(node));
+    run(node, checked, plain_answer, |answer| reply.give(answer));
+}
+
+/// Begins a conditional write or an add. `reply` gets the answer on any thread, and must not block.
+pub fn begin_write(
+    node: &Arc<LocalNode>,
+    request: WriteRequest,
+    reply: impl FnOnce(Result<WriteResponse, Refused>) + Send + 'static,
+) {
+    let answer = if matches!(request.change, Some(Change::Add(_))) { add_answer } else { write_answer };
+    let checked = check_write(request, &NodeHost::new(node));
+    run(node, checked, answer, reply);
+}
+
+fn run<T: 'static>(
+    node: &Arc<LocalNode>,
+    checked: Checked,
+    answer: fn(Response, Contexts) -> Result<T, Refused>,
+    reply: impl FnOnce(Result<T, Refused>) + Send + 'static,
+) {
+    // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
+    let shared = node.clone();
+    let count = move |refused: &Refused| shared.metrics.refused(refused.code);
+    match checked {
+        Ok((request, contexts)) => tables::begin(node, request, move |result| {
+            reply(result.map_err(refusal).inspect_err(count).and_then(|response| answer(response, contexts)));
+        }),
+        Err(refused) => {
+            count(&refused);
+            reply(Err(refused));
+        }
+    }
+}
+
+/// A valid key of a table.
+struct Target {
+    table: TableId,
+    partition: u16,
+    key: Key,
+    contexts: Contexts,
+}
+
+impl Target {
+    fn new(bucket: &str, key: Bytes, host: &NodeHost<'_>) -> Result<Self, Refused> {
+        host.settings().check_key(&key)?;
+        let (table, partition) = (TableId::of_bucket(bucket), partition_of(host.ring().partitions(), &key));
+        let contexts = Contexts::of(table, &key);
+        Ok(Self { table, partition, key: Key { partition_key: key, sort_key: Bytes::new() }, contexts })
+    }
+
+    fn read(self, consistent: bool) -> (Request, Contexts) {
+        let Self { table, partition, key, contexts } = self;
+        (Request { partition, table, consistent, action: Action::Get(key) }, contexts)
+    }
+
+    fn write(self, mutation: Mutation, host: &NodeHost<'_>) -> Checked {
+        host.settings().check_value(mutation.bytes())?;
+        let Self { table, partition, key, contexts } = self;
+        Ok((Request { partition, table, consistent: true, action: Action::Write { key, mutation } }, contexts))
+    }
+}
+
+fn check_plain(request: ClientRequest, host: &NodeHost<'_>) -> Checked {
+    admit(host)?;
+    let (bucket, key, value, context, w) = match request {
+        ClientRequest::Get(get) => {
+            quorum('R', get.r, None, host.ring().n())?;
+            return Ok(Target::new(&get.bucket, get.key, host)?.read(get.r != 1));
+        }
+        ClientRequest::Put(put) => (put.bucket, put.key, Some(put.value), put.context, put.w),
+        ClientRequest::Delete(delete) => (delete.bucket, delete.key, None, delete.context, delete.w),
+        ClientRequest::Forwarded(_) => unreachable!("a peer's write goes straight to the coordinator"),
+    };
+    let majority = host.ring().homes() / 2 + 1;
+    if w as usize > majority {
+        return Err(invalid(format!(
+            "W = {w} is more than the majority of {majority} for which a table waits: nothing was written; leave W out"
+        )));
+    }
+    let target = Target::new(&bucket, key, host)?;
+    let condition = if context.is_empty() { Condition::Always } else { target.contexts.condition(&context)? };
+    target.write(value.map_or(Mutation::Delete(condition), |value| Mutation::Put { condition, value }), host)
+}
+
+fn check_write(WriteRequest { bucket, key, change, condition }: WriteRequest, host: &NodeHost<'_>) -> Checked {
+    admit(host)?;
+    let bucket = host.bucket(&bucket)?;
+    if !bucket.table {
+        return Err(invalid(format!(
+            "conditions and counters need a table, and bucket {:?} is none: nothing was written; create one (dynamo \
+             bucket create NAME --mode table)",
+            bucket.name
+        )));
+    }
+    let target = Target::new(&bucket.name, key, host)?;
+    let condition = match condition {
+        None => Condition::Always,
+        Some(write_request::Condition::IfVersion(version)) => target.contexts.condition(&version)?,
+        Some(write_request::Condition::IfAbsent(true)) => Condition::Absent,
+        Some(write_request::Condition::IfAbsent(false)) => {
+            return Err(invalid("if_absent is false: nothing was written; set it to true, or leave it out"));
+        }
+    };
+    let mutation = match change {
+        Some(Change::Put(value)) => Mutation::Put { condition, value },
+        Some(Change::Delete(true)) => Mutation::Delete(condition),
+        Some(Change::Add(amount)) if condition == Condition::Always => Mutation::Add(amount),
+        _ => return Err(invalid("a write needs a put, a delete, or an add without a condition: nothing was written")),
+    };
+    target.write(mutation, host)
+}
+
+fn plain_answer(response: Response, contexts: Contexts) -> Answer {
+    match response {
+        Response::Item(item) => {
+            let context = contexts.encode(item.as_ref().map(|item| item.version));
+            Ok(ClientResponse::Get(GetResponse { values: item.into_iter().map(|item| item.value).collect(), context }))
+        }
+        Response::Written { applied: true, version, .. } => {
+            Ok(ClientResponse::Written { context: contexts.encode(version), siblings: version.is_some().into() })
+        }
+        // With this code, the updates of all releases of the client library read again.
+        Response::Written { .. } => Err(Refused::new(
+            ErrorCode::BadContext,
+            "the item has changed since its context was read, and a table keeps no siblings: nothing was written; get \
+             the key again and repeat the change",
+        )),
+        _ => Err(unexpected()),
+    }
+}
+
+fn write_answer(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
+    let Response::Written { applied, version, answer } = response else { return Err(unexpected()) };
+    let counter = std::str::from_utf8(&answer).ok().and_then(|digits| digits.parse().ok()).unwrap_or(0);
+    Ok(WriteResponse { applied, version: version.map_or_else(Bytes::new, |_| contexts.encode(version)), counter })
+}
+
+fn add_answer(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
+    let why = "the value is no whole number, or the sum does not fit into 64 bits: nothing was written; get the key to \
+               see its value";
+    Some(write_answer(response, contexts)?).filter(|written| written.applied).ok_or_else(|| invalid(why))
+}
+
+fn refusal(error: Error) -> Refused {
+    let code = match error {
+        Error::NoMajority => ErrorCode::NotEnoughReplicas,
+        Error::MayBeWritten => ErrorCode::MayBeWritten,
+        Error::Overloaded => ErrorCode::Overloaded,
+        Error::DiskFull => ErrorCode::DiskFull,
+        Error::NotReady => ErrorCode::NotReady,
+        Error::Dropped => ErrorCode::UnknownBucket,
+        Error::Damaged | Error::NewerFormat => ErrorCode::Internal,
+        Error::Invalid => ErrorCode::InvalidArgument,
+    };
+    Refused::new(code, error.to_string())
+}
+
+fn invalid(why: impl Into<String>) -> Refused {
+    Refused::new(ErrorCode::InvalidArgument, why)
+}
+
+fn unexpected() -> Refused {
+    let why = "the leader's answer does not fit the request: a write may or may not have happened; read the key";
+    Refused::new(ErrorCode::Internal, why)
+}

@@ -16,7 +16,8 @@ pub struct Bucket {
     #[schemars(length(min = 1, max = 64), regex(pattern = "^[A-Za-z0-9_.-]+$"))]
     pub name: String,
     /// How concurrent writes to a key are resolved. `siblings` (the default) keeps all of them for the client to merge.
-    /// `last-write-wins` keeps the latest.
+    /// `last-write-wins` keeps the latest. `table` puts them into one order and allows conditional writes. A table
+    /// always uses a majority of the replicas, whatever r, w and sloppy say.
     #[serde(default)]
     pub mode: BucketMode,
     /// How many replicas a read waits for: 1 to replication.factor. Default: replication.r.
@@ -41,6 +42,8 @@ pub enum BucketMode {
     Siblings,
     /// The latest is kept.
     LastWriteWins,
+    /// They happen one after the other.
+    Table,
 }
 
 /// The settings of a bucket, with all defaults filled in.

@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 use dynamo_crd::{BucketMode, BucketSettings, DynamoCluster};
-use dynamo_wire::v1::{self, CreateBucketRequest, ListBucketsRequest, admin_client::AdminClient};
+use dynamo_wire::v1::{
+    self, CreateBucketRequest, CreateBucketResponse, CreateTableRequest, ListBucketsRequest, admin_client::AdminClient,
+    tables_client::TablesClient,
+};
 
 use crate::{ring::Line, status::Trouble};
 
@@ -34,21 +37,25 @@ pub async fn keep(cluster: &DynamoCluster, nodes: &[Line]) -> Option<Kept> {
         let Ok(Ok(found)) = tokio::time::timeout(PATIENCE, admin.list_buckets(ListBucketsRequest {})).await else {
             continue;
         };
-        return Some(create(cluster, &mut admin, &found.into_inner().buckets).await);
+        return Some(create(cluster, node, &found.into_inner().buckets).await);
     }
     None
 }
 
-async fn create(cluster: &DynamoCluster, admin: &mut AdminClient<Line>, found: &[v1::Bucket]) -> Kept {
+async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> Kept {
     let mut kept = Kept::default();
+    // A refusal of the first table may take seconds. Waiting for one per table would hold up an upgrade or a repair.
+    let mut tables_refused = false;
     for bucket in &cluster.spec.buckets {
         let wanted = of(&bucket.name, cluster.spec.bucket_settings(bucket));
         match found.iter().find(|other| other.name == bucket.name) {
             Some(other) if *other == wanted => drop(kept.there.insert(bucket.name.clone())),
             Some(other) => kept.troubles.push(conflict(&wanted, Some(other))),
+            None if wanted.is_table() && tables_refused => {}
             None => {
-                let request = CreateBucketRequest { bucket: Some(wanted.clone()) };
-                match tokio::time::timeout(PATIENCE, admin.create_bucket(request)).await {
+                let answer = tokio::time::timeout(PATIENCE, create_one(node, wanted.clone())).await;
+                tables_refused |= wanted.is_table() && !matches!(answer, Ok(Ok(_)));
+                match answer {
                     Ok(Ok(answer)) => {
                         kept.there.insert(bucket.name.clone());
                         if answer.into_inner().created {
@@ -58,7 +65,7 @@ async fn create(cluster: &DynamoCluster, admin: &mut AdminClient<Line>, found: &
                     Ok(Err(status)) if status.code() == tonic::Code::AlreadyExists => {
                         kept.troubles.push(conflict(&wanted, None));
                     }
-                    // The ring may be about to change, or there may be no majority. The next look tries again.
+                    // There may be no majority, or a node may not know tables yet. The next look tries again.
                     Ok(Err(status)) => {
                         tracing::warn!(bucket = bucket.name, "a bucket was not created: {}", status.message())
                     }
@@ -70,11 +77,19 @@ async fn create(cluster: &DynamoCluster, admin: &mut AdminClient<Line>, found: &
     kept
 }
 
+async fn create_one(node: &Line, bucket: v1::Bucket) -> Result<tonic::Response<CreateBucketResponse>, tonic::Status> {
+    if bucket.is_table() {
+        return TablesClient::new(node.clone()).create(CreateTableRequest { name: bucket.name }).await;
+    }
+    AdminClient::new(node.clone()).create_bucket(CreateBucketRequest { bucket: Some(bucket) }).await
+}
+
 /// A bucket in the form that the nodes use.
 fn of(name: &str, settings: BucketSettings) -> v1::Bucket {
     let mode = match settings.mode {
         BucketMode::Siblings => v1::BucketMode::Siblings,
         BucketMode::LastWriteWins => v1::BucketMode::LastWriteWins,
+        BucketMode::Table => return v1::Bucket::table(name),
     };
     v1::Bucket {
         name: name.to_owned(),
@@ -90,6 +105,9 @@ struct Words<'a>(&'a v1::Bucket);
 
 impl fmt::Display for Words<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_table() {
+            return f.write_str("table");
+        }
         let mode = match self.0.mode() {
             v1::BucketMode::LastWriteWins => "last-write-wins",
             _ => "siblings",
@@ -129,6 +147,12 @@ mod tests {
     #[test]
     fn nobody_is_asked_where_all_buckets_are_there() {
         assert!(!is_settled(&cluster(&[])) && is_settled(&cluster(&["carts", "other"])));
+    }
+
+    #[test]
+    fn a_table_takes_no_quorums_from_the_spec() {
+        let wanted = of("jobs", BucketSettings { mode: BucketMode::Table, r: 1, w: 3, strict: false });
+        assert_eq!(wanted, v1::Bucket::table("jobs"));
     }
 
     #[test]

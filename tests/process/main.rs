@@ -27,6 +27,7 @@ mod ring_changes;
 mod rubbish;
 mod sets;
 mod strangers;
+mod tables;
 mod tls;
 mod tour;
 mod view;

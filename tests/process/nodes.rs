@@ -161,6 +161,14 @@ impl Nodes {
         self.restart_with(name, flags);
     }
 
+    /// As [`Nodes::add`], with another program. It does not wait for the node.
+    pub fn add_as(&self, program: &Path, name: &str, zone: &str) {
+        let port = self.ports.lock().unwrap().remove(0);
+        self.put_down(name, zone, port, &self.ours);
+        self.set_program(name, program);
+        self.launch(name);
+    }
+
     /// As [`Nodes::add`], for the cluster with this name.
     pub fn add_of(&self, name: &str, zone: &str, cluster: &str) {
         let port = self.ports.lock().unwrap().remove(0);
@@ -309,6 +317,12 @@ impl Nodes {
         let (program, config) = self.with(name, |node| (node.program.clone(), node.dir.join("node.yaml")));
         let mut command = Command::new(program);
         command.arg("node").args(args).arg("--config").arg(config).stdin(Stdio::null()).output().unwrap()
+    }
+
+    /// Sends a signal, given as a flag of `kill`.
+    pub fn signal(&self, name: &str, signal: &str) {
+        let pid = self.with(name, |node| node.process.as_ref().expect("it runs").id());
+        assert!(Command::new("kill").args([signal, &pid.to_string()]).status().unwrap().success());
     }
 
     /// Sends SIGTERM, and waits. Returns the exit status, and how long it took.

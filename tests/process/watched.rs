@@ -135,12 +135,12 @@ fn load_balancers_that_ask_over_grpc_send_nothing_to_a_node_that_starts_or_stops
     let nodes = Nodes::put_down_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
     nodes.launch_with("node-1", &[]);
     nodes.until("node-1 sees that it is alone", || nodes.log("node-1").contains("no peer answers this node yet"));
-    assert_eq!(health(&nodes, "node-1"), [2; 4]);
+    assert_eq!(health(&nodes, "node-1"), [2; 5]);
     nodes.restart("node-2");
     nodes.until("node-1 is ready", || nodes.is_ready("node-1"));
-    assert_eq!(health(&nodes, "node-1"), [1; 4]);
+    assert_eq!(health(&nodes, "node-1"), [1; 5]);
     assert!(nodes.run_beside("node-1", &["prestop", "--seconds", "1"]).status.success());
-    assert_eq!(health(&nodes, "node-1"), [2; 4]);
+    assert_eq!(health(&nodes, "node-1"), [2; 5]);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use std::{env, path::PathBuf};
 const COMMIT: &str = "46fdd7f";
 
 /// The released `dynamo`. If it was not built, prints a message and returns None.
-fn released(test: &str) -> Option<PathBuf> {
+pub fn released(test: &str) -> Option<PathBuf> {
     let folder = folder();
     let program = folder.join("dynamo");
     if program.is_file() {

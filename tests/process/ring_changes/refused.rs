@@ -5,7 +5,7 @@ use std::process::Output;
 
 use bytes::Bytes;
 use dynamo_wire::{
-    PEER_PROTOCOL,
+    PEER_PROTOCOL, PEER_PROTOCOL_LOWEST,
     v1::{
         GossipDelta, GossipEnvelope, GossipMessage, GossipNode, GossipVersion, gossip_client::GossipClient,
         gossip_message,
@@ -111,8 +111,10 @@ fn a_node_of_a_newer_protocol_version_does_not_join() {
     for member in ["node-1", "node-2", "node-3"] {
         runtime.block_on(hear_of_newer(nodes.peer_address(member), "node-9"));
     }
-    let (newer, ours) =
-        (format!("node-9 speaks version {}", PEER_PROTOCOL + 1), format!("speaks version {PEER_PROTOCOL}"));
+    let (newer, ours) = (
+        format!("node-9 speaks version {}", PEER_PROTOCOL + 1),
+        format!("speaks versions {PEER_PROTOCOL_LOWEST} to {PEER_PROTOCOL}"),
+    );
     let words = [&newer, &ours, "nothing was changed", "upgrade the members first"];
     refused(&nodes.run(&["node", "join", "node-9", "--yes"]), &words);
     assert_eq!(version(&nodes), before);

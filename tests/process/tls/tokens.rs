@@ -62,6 +62,16 @@ fn each_token_opens_what_it_is_for() {
     refused(&run(Some(READER), &["delete", "k"]), 2, "not enough");
     refused(&run(Some(READER), &["bucket", "create", "d"]), 2, "not enough");
     assert_eq!(nodes.ok(&["get", "k"]).trim_end(), "v");
+
+    let table = ["bucket", "create", "t", "--mode", "table"];
+    refused(&run(Some(CLIENT), &table), 2, "not enough");
+    nodes.until("the table is created", || run(Some(ADMIN), &table).status.success());
+    // A small value travels in a session, and a large one as a call.
+    for (key, value) in [("small", "v".to_owned()), ("large", "v".repeat(100_000))] {
+        let put = ["put", key, &value, "--bucket", "t", "--if-absent"];
+        refused(&run(Some(READER), &put), 2, "not enough");
+        assert!(run(Some(CLIENT), &put).status.success());
+    }
 }
 
 #[test]

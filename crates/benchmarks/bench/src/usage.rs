@@ -6,6 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use anyhow::{Context, Result, ensure};
+
 /// The time between two checks whether the machine is quiet.
 const LOOK: Duration = Duration::from_secs(2);
 /// How many checks are made at most while other processes are busy.
@@ -120,8 +122,25 @@ fn cores(stat: &str) -> f64 {
 
 /// VmRSS in /proc/PID/status.
 fn resident_mib(status: &str) -> f64 {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    status_mib(status, "VmRSS:")
+}
+
+fn status_mib(status: &str, name: &str) -> f64 {
+    let line = status.lines().find_map(|line| line.strip_prefix(name));
     line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok()).unwrap_or(0.0) / 1024.0
+}
+
+/// The most resident memory that any of the servers had since its start, or since the last call.
+///
+/// # Errors
+/// A server has ended.
+pub fn take_peak_mib(servers: &[u32]) -> Result<f64> {
+    servers.iter().try_fold(0.0, |most, pid| {
+        let peak = status_mib(&read(&format!("/proc/{pid}/status")), "VmHWM:");
+        ensure!(peak > 0.0, "the node with pid {pid} has ended, perhaps because it reached its memory limit");
+        std::fs::write(format!("/proc/{pid}/clear_refs"), "5").context("a node's peak memory can't be reset")?;
+        Ok(peak.max(most))
+    })
 }
 
 /// Waits until other processes leave the machine alone and the servers have settled. It waits at most two minutes for

@@ -17,10 +17,11 @@ fn bench(command: &str, out: &Path, more: &[&str]) -> Output {
 
 fn bench_at(port: u16, command: &str, out: &Path, more: &[&str]) -> Output {
     let port = port.to_string();
-    let shared = "--durability fsync --rounds 1 --seconds 1 --warmup 0 --keys 2000 --check-keys 1500 --busy -o json";
+    let shared = "--rounds 1 --seconds 1 --warmup 0 --keys 2000 --check-keys 1500 --busy -o json";
     Command::new(env!("CARGO_BIN_EXE_dynamo-bench"))
         .arg(command)
         .args(shared.split(' '))
+        .args((command != "items").then_some("--durability=fsync"))
         .args(["--port", &port, "--dir", env!("CARGO_TARGET_TMPDIR")])
         .arg("--out")
         .arg(out)
@@ -78,6 +79,19 @@ fn ours_are_measured_with_and_without_tls_crashed_looked_through_and_kept() {
 }
 
 #[test]
+fn signed_calls_fill_a_table_read_all_its_pages_and_find_it_after_a_crash() {
+    let out = tempfile::tempdir().unwrap();
+    let output = bench("items", out.path(), &["memory"]);
+    let rows = rows(&output);
+    let phases: Vec<_> =
+        rows.iter().map(|row| (row["during"].as_str().unwrap(), row["items"].as_u64().unwrap())).collect();
+    assert_eq!(phases, [("writes", 1000), ("writes", 2000), ("Query", 2000), ("Scan", 2000)]);
+    assert!(rows.iter().all(|row| row["peak_rss_mib"].as_f64().unwrap() > 5.0), "{rows:?}");
+    assert_eq!(kept(&out.path().join("items-memory.jsonl")), rows);
+    assert!(stderr(&output).contains("1500 keys have what was acknowledged"), "{}", stderr(&output));
+}
+
+#[test]
 fn a_store_that_keeps_nothing_is_found_out() {
     let out = tempfile::tempdir().unwrap();
     let output = bench("compare", out.path(), &["--cells", "256:50:4", "--set", "storage.engine=memory"]);
@@ -121,6 +135,7 @@ fn wrong_usage_starts_nothing_and_says_what_is_wrong() {
         ("disk", &["--cells", "1024:50:1,100:50:1"], 1, "same size"),
         ("disk", &["--peers", "etcd"], 1, "only Cassandra"),
         ("disk", &["--memory-mib", "1"], 2, "--memory-mib"),
+        ("items", &["query", "--peers", "etcd"], 1, "only `mixed`"),
         ("latency", &["--percent", "0"], 2, "--percent"),
         ("latency", &["--percent", "50", "--rate", "10"], 2, "--rate"),
         ("latency", &["--cell", "1024:50:1,100:50:1"], 1, "one combination"),

@@ -8,6 +8,7 @@ use dynamo_client::Routing;
 
 use super::session::Session;
 use crate::{
+    drivers::Interface,
     show::Format,
     stores::{
         self,
@@ -113,6 +114,7 @@ impl Loading {
             routing: Routing::Coordinator,
             program: None,
             memory: None,
+            interface: Interface::default(),
         }
     }
 }

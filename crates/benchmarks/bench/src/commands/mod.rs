@@ -5,6 +5,7 @@ pub mod compare;
 pub mod disk;
 mod flags;
 pub mod floor;
+pub mod items;
 pub mod latency;
 pub mod paper;
 pub mod scale;

@@ -213,8 +213,10 @@ impl Session {
         let label = self.stores[store].label();
         self.bar.set_message(format!("round {}: slice {} of {of}, {label}", round + 1, slice + 1));
         let asking = self.stores[store].asking(load).await?;
+        // After a pause, nodes may elect their leaders again.
+        let is_cold = slice == 0 || self.stores[store].has_tables();
         let run = Run {
-            warmup: if slice == 0 { self.warmup(round) } else { WARMUP_SLICE },
+            warmup: if is_cold { self.warmup(round) } else { WARMUP_SLICE },
             measured: Duration::from_secs(self.loading.seconds) / of,
             servers: self.stores[store].pids(),
             // Each share of reads has its own keys, which the run before it has not brought into a cache.

@@ -3,15 +3,16 @@
 
 use std::{num::NonZeroUsize, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use scylla::{
     client::{PoolSize, session::Session, session_builder::SessionBuilder},
-    statement::{Consistency, prepared::PreparedStatement},
+    statement::{Consistency, SerialConsistency, prepared::PreparedStatement},
+    value::{CqlValue, Row},
 };
 use std::sync::Arc;
 
-use crate::workload::{Driver, draw::key};
+use crate::workload::{Driver, draw::key, ledger::Ledger};
 
 /// Connections to each node. Other measurements of it use the same number.
 const CONNECTIONS: NonZeroUsize = NonZeroUsize::MIN;
@@ -25,6 +26,8 @@ pub struct Cassandra {
     session: Arc<Session>,
     get: Arc<PreparedStatement>,
     put: Arc<PreparedStatement>,
+    /// The lightweight transaction that replaces a value, and the ledger that knows which keys exist.
+    update: Option<(Arc<PreparedStatement>, Arc<Ledger>)>,
 }
 
 impl Cassandra {
@@ -50,7 +53,19 @@ impl Cassandra {
             statement.set_consistency(Consistency::Quorum);
             statement.set_is_idempotent(true);
         }
-        Ok(Self { session: Arc::new(session), get: Arc::new(get), put: Arc::new(put) })
+        Ok(Self { session: Arc::new(session), get: Arc::new(get), put: Arc::new(put), update: None })
+    }
+
+    /// Makes reads serial, and writes lightweight transactions. A key's first write stays plain: it fills the table.
+    ///
+    /// # Errors
+    /// A node refuses.
+    pub async fn with_transactions(mut self, ledger: Arc<Ledger>) -> Result<Self> {
+        Arc::make_mut(&mut self.get).set_consistency(Consistency::Serial);
+        let mut update = self.session.prepare("UPDATE bench.kv SET v = ? WHERE k = ? IF EXISTS").await?;
+        update.set_consistency(Consistency::Quorum);
+        update.set_serial_consistency(Some(SerialConsistency::Serial));
+        Ok(Self { update: Some((Arc::new(update), ledger)), ..self })
     }
 }
 
@@ -61,6 +76,12 @@ impl Driver for Cassandra {
     }
 
     async fn put(&self, _: usize, number: u64, value: Bytes) -> Result<()> {
+        if let Some((update, _)) = self.update.as_ref().filter(|(_, ledger)| ledger.has(number)) {
+            let answer = self.session.execute_unpaged(update, (&value[..], &key(number)[..])).await?;
+            let row: Row = answer.into_rows_result()?.first_row()?;
+            ensure!(row.columns.first() == Some(&Some(CqlValue::Boolean(true))), "the transaction was not applied");
+            return Ok(());
+        }
         self.session.execute_unpaged(&self.put, (&key(number)[..], &value[..])).await?;
         Ok(())
     }

@@ -2,29 +2,89 @@
 //! arm to [`Connected`], and start and stop the store in `stores`.
 
 pub mod cassandra;
+pub mod dynamodb;
 pub mod etcd;
 pub mod ours;
 
 use anyhow::Result;
 use bytes::Bytes;
 
+use self::{dynamodb::Calls, ours::Bucket};
 use crate::workload::Driver;
+
+/// How the load reaches this project's store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Interface {
+    /// The client library.
+    Client(Bucket),
+    /// The DynamoDB API.
+    Api(Calls),
+}
+
+impl Default for Interface {
+    fn default() -> Self {
+        Self::Client(Bucket::Default)
+    }
+}
+
+impl Interface {
+    /// The store's name in the rows.
+    pub fn store(self) -> &'static str {
+        match self {
+            Self::Client(Bucket::Default) => "dynamo",
+            Self::Client(Bucket::Strict) => "dynamo-strict",
+            Self::Client(Bucket::Table) => "dynamo-table",
+            Self::Api(Calls::Plain | Calls::OneKey) => "dynamo-api",
+            Self::Api(Calls::Conditional) => "dynamo-api-conditional",
+            Self::Api(Calls::Query) => "dynamo-api-query",
+        }
+    }
+}
 
 /// A connection to one of the stores.
 #[derive(Clone)]
 pub enum Connected {
     /// This project's store.
     Ours(ours::Ours),
+    /// The same, through the DynamoDB API.
+    DynamoDb(dynamodb::DynamoDb),
     /// Apache Cassandra.
     Cassandra(cassandra::Cassandra),
     /// etcd.
     Etcd(etcd::Etcd),
 }
 
+impl Connected {
+    /// Creates the bucket or the table, if connecting has not done that.
+    ///
+    /// # Errors
+    /// The store refuses.
+    pub async fn create(&self) -> Result<()> {
+        match self {
+            Self::Ours(driver) => driver.create().await,
+            Self::DynamoDb(driver) => driver.create().await,
+            Self::Cassandra(_) | Self::Etcd(_) => Ok(()),
+        }
+    }
+
+    /// All versions of a key in this project's store.
+    ///
+    /// # Errors
+    /// The key can't be read.
+    pub async fn siblings(&self, client: usize, key: u64) -> Result<Vec<Bytes>> {
+        match self {
+            Self::Ours(driver) => driver.siblings(key).await,
+            Self::DynamoDb(driver) => driver.get_item(client, key).await,
+            Self::Cassandra(_) | Self::Etcd(_) => unreachable!("peers are not checked for lost writes"),
+        }
+    }
+}
+
 impl Driver for Connected {
     async fn get(&self, client: usize, key: u64) -> Result<Option<usize>> {
         match self {
             Self::Ours(driver) => driver.get(client, key).await,
+            Self::DynamoDb(driver) => driver.get(client, key).await,
             Self::Cassandra(driver) => driver.get(client, key).await,
             Self::Etcd(driver) => driver.get(client, key).await,
         }
@@ -33,6 +93,7 @@ impl Driver for Connected {
     async fn put(&self, client: usize, key: u64, value: Bytes) -> Result<()> {
         match self {
             Self::Ours(driver) => driver.put(client, key, value).await,
+            Self::DynamoDb(driver) => driver.put(client, key, value).await,
             Self::Cassandra(driver) => driver.put(client, key, value).await,
             Self::Etcd(driver) => driver.put(client, key, value).await,
         }

@@ -6,36 +6,58 @@
 //! A put sends the newest context that was seen of its key, as the paper's clients do (§4.1), so it replaces the
 //! present value. Two concurrent puts make siblings, which the next put replaces.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use anyhow::Result;
 use bytes::Bytes;
-use dynamo_client::{CallerFiles, Client, Config, Found, Put, Routing, Written};
+use dynamo_client::{CallerFiles, Client, Config, Found, Put, Routing, Version, Written};
+use dynamo_wire::v1;
 use parking_lot::Mutex;
 
 use crate::workload::{Driver, draw::key};
 
-const BUCKET: &str = "default";
+/// The bucket that gets the load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bucket {
+    /// Siblings and sloppy quorums.
+    Default,
+    /// Siblings and strict quorums.
+    Strict,
+    /// A table. Each write has the condition that the item is unchanged.
+    Table,
+}
 
-/// The newest context of each key. It outlives connections.
+impl Bucket {
+    fn name(self) -> &'static str {
+        if self == Self::Default { "default" } else { "bench" }
+    }
+}
+
+/// The newest context of each key, or its version in a table. It outlives connections.
 #[derive(Clone)]
-pub struct Contexts(Arc<Vec<Mutex<Bytes>>>);
+pub struct Contexts {
+    contexts: Arc<Vec<Mutex<Bytes>>>,
+    versions: Arc<Mutex<HashMap<u64, Option<Version>>>>,
+}
 
 impl Contexts {
     /// Nothing was read or written yet.
     pub fn new(keys: u64) -> Self {
-        Self(Arc::new((0..keys).map(|_| Mutex::default()).collect()))
+        Self { contexts: Arc::new((0..keys).map(|_| Mutex::default()).collect()), versions: Arc::default() }
     }
 
     fn of(&self, key: u64) -> Bytes {
-        self.0[key as usize].lock().clone()
+        self.contexts[key as usize].lock().clone()
     }
 
     fn remember(&self, key: u64, context: Bytes) {
-        *self.0[key as usize].lock() = context;
+        *self.contexts[key as usize].lock() = context;
     }
 }
 
@@ -45,6 +67,7 @@ pub struct Ours {
     /// One client. With server-driven routing there is one for each node.
     clients: Vec<Client>,
     turn: Arc<AtomicUsize>,
+    bucket: Bucket,
     contexts: Contexts,
 }
 
@@ -57,6 +80,7 @@ impl Ours {
         endpoints: Vec<String>,
         tls: Option<CallerFiles>,
         routing: Routing,
+        bucket: Bucket,
         contexts: Contexts,
     ) -> Result<Self> {
         let starts = if routing == Routing::Server { endpoints.len() } else { 1 };
@@ -67,7 +91,40 @@ impl Ours {
             endpoints.rotate_left(start);
             clients.push(Client::connect(Config { tls: tls.clone(), routing, ..Config::new(endpoints) }).await?);
         }
-        Ok(Self { clients, turn: Arc::default(), contexts })
+        Ok(Self { clients, turn: Arc::default(), bucket, contexts })
+    }
+
+    /// Creates the bucket, unless it exists.
+    ///
+    /// # Errors
+    /// Those of the client library.
+    pub async fn create(&self) -> Result<()> {
+        let name = self.bucket.name();
+        match self.bucket {
+            Bucket::Default => return Ok(()),
+            Bucket::Strict => {
+                let mode = v1::BucketMode::Siblings.into();
+                self.client().create_bucket(v1::Bucket { name: name.into(), mode, strict: true, r: 0, w: 0 }).await?
+            }
+            Bucket::Table => self.client().create_table(name).await?,
+        };
+        Ok(())
+    }
+
+    /// Tries again if another client was faster. So only writes that were applied count as operations.
+    async fn put_if_unchanged(&self, number: u64, value: Bytes) -> Result<()> {
+        loop {
+            let (table, key, value) = (self.bucket.name(), key(number).to_vec(), value.clone());
+            let version = self.contexts.versions.lock().get(&number).cloned().flatten();
+            let written = match version {
+                Some(version) => self.client().put_if_version(table, key, value, version).await?,
+                None => self.client().put_if_absent(table, key, value).await?,
+            };
+            self.contexts.versions.lock().insert(number, written.version);
+            if written.applied {
+                return Ok(());
+            }
+        }
     }
 
     fn client(&self) -> &Client {
@@ -82,7 +139,7 @@ impl Ours {
     /// # Errors
     /// Those of the client library.
     pub async fn found(&self, number: u64) -> Result<Found> {
-        Ok(self.client().get(BUCKET, key(number).to_vec(), None).await?)
+        Ok(self.client().get(self.bucket.name(), key(number).to_vec(), None).await?)
     }
 
     /// Writes with the caller's context, which need not be the newest.
@@ -90,7 +147,7 @@ impl Ours {
     /// # Errors
     /// Those of the client library.
     pub async fn put_after(&self, number: u64, value: Bytes, context: Bytes) -> Result<Written> {
-        Ok(self.client().put(Put { context, ..Put::new(BUCKET, key(number).to_vec(), value) }).await?)
+        Ok(self.client().put(Put { context, ..Put::new(self.bucket.name(), key(number).to_vec(), value) }).await?)
     }
 
     /// Reads from all three homes, and waits for all of them.
@@ -98,7 +155,7 @@ impl Ours {
     /// # Errors
     /// Those of the client library.
     pub async fn all_homes(&self, number: u64) -> Result<()> {
-        self.client().get(BUCKET, key(number).to_vec(), Some(3)).await?;
+        self.client().get(self.bucket.name(), key(number).to_vec(), Some(3)).await?;
         Ok(())
     }
 
@@ -120,6 +177,9 @@ impl Driver for Ours {
     }
 
     async fn put(&self, _: usize, number: u64, value: Bytes) -> Result<()> {
+        if self.bucket == Bucket::Table {
+            return self.put_if_unchanged(number, value).await;
+        }
         let written = self.put_after(number, value, self.contexts.of(number)).await?;
         self.contexts.remember(number, written.context);
         Ok(())

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use tokio::task::JoinSet;
 
 use crate::{
-    drivers::ours::Ours,
+    drivers::{Connected, ours::Ours},
     workload::{
         draw::Draws,
         ledger::{Fault, Ledger},
@@ -33,7 +33,7 @@ pub struct Checked {
 ///
 /// # Errors
 /// A key could not be read after all tries. Its state is then unknown.
-pub async fn check(driver: &Ours, ledger: &Arc<Ledger>, sample: u64) -> Result<Checked> {
+pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Result<Checked> {
     let keys = Arc::new(chosen(ledger, sample));
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
@@ -42,7 +42,7 @@ pub async fn check(driver: &Ours, ledger: &Arc<Ledger>, sample: u64) -> Result<C
             let mut checked = Checked::default();
             for &key in keys.iter().skip(client as usize).step_by(CLIENTS as usize) {
                 checked.keys += 1;
-                let found = insist(|| driver.siblings(key), key).await?;
+                let found = insist(|| driver.siblings(client as usize, key)).await.with_context(|| unreadable(key))?;
                 checked.lost.extend(ledger.judge(key, &found).err().map(|fault| (key, fault)));
             }
             anyhow::Ok(checked)
@@ -81,7 +81,7 @@ pub async fn have_all_read(driver: &Ours, keys: u64) -> Result<()> {
         let driver = driver.clone();
         clients.spawn(async move {
             for key in (client..keys).step_by(CLIENTS as usize) {
-                insist(|| driver.all_homes(key), key).await?;
+                insist(|| driver.all_homes(key)).await.with_context(|| unreadable(key))?;
             }
             anyhow::Ok(())
         });
@@ -92,13 +92,21 @@ pub async fn have_all_read(driver: &Ours, keys: u64) -> Result<()> {
     Ok(())
 }
 
-async fn insist<T, F: Future<Output = Result<T>>>(read: impl Fn() -> F, key: u64) -> Result<T> {
+fn unreadable(key: u64) -> String {
+    format!("key {key} can't be read after a start")
+}
+
+/// Repeats a request until it succeeds.
+///
+/// # Errors
+/// That of the last try.
+pub async fn insist<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
     let mut tries = 1;
     loop {
-        match read().await {
+        match request().await {
             Ok(found) => return Ok(found),
             Err(error) if tries == TRIES => {
-                return Err(error).with_context(|| format!("key {key} can't be read after a start, in {TRIES} tries"));
+                return Err(error).with_context(|| format!("{TRIES} tries have failed"));
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }

@@ -25,8 +25,8 @@ use self::{check::Checked, memory::MemoryLimit, ours::Durability, peers::Peer};
 use crate::{
     costs::CompilersFirst,
     drivers::{
-        Connected,
-        ours::{Contexts, Ours},
+        Connected, Interface,
+        ours::{Bucket, Contexts},
     },
     workload::{Asking, Load, draw::Values, ledger::Ledger, preload::preload},
 };
@@ -34,7 +34,7 @@ use crate::{
 /// A store's name and promise, as in the rows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Label {
-    /// `dynamo`, `dynamo-tls`, `cassandra` or `etcd`.
+    /// For example `dynamo`, `dynamo-tls`, `cassandra` or `etcd`.
     pub store: String,
     /// When a write is acknowledged.
     pub durability: String,
@@ -75,8 +75,8 @@ impl Store {
         let tls = if settings.tls { "-tls" } else { "" };
         let routing = if settings.routing == Routing::Server { "-server-driven" } else { "" };
         let build = if settings.program.is_some() { "-before" } else { "" };
-        let label =
-            Label { store: format!("dynamo{tls}{routing}{build}"), durability: settings.durability.name().to_owned() };
+        let store = format!("{}{tls}{routing}{build}", settings.interface.store());
+        let label = Label { store, durability: settings.durability.name().to_owned() };
         Self { label, kind: Kind::Ours { settings, cluster: None }, loaded: None, driver: None, is_cold: false }
     }
 
@@ -107,6 +107,12 @@ impl Store {
         Ok(())
     }
 
+    /// Whether it is this project's store, and the load goes to a table.
+    pub fn has_tables(&self) -> bool {
+        let Kind::Ours { settings, .. } = &self.kind else { return false };
+        matches!(settings.interface, Interface::Client(Bucket::Table) | Interface::Api(_))
+    }
+
     /// The processes of its nodes.
     pub fn pids(&self) -> Vec<u32> {
         match &self.kind {
@@ -126,6 +132,17 @@ impl Store {
     /// # Errors
     /// The store can't be started, or does not accept the keys.
     pub async fn load(&mut self, load: Load, done: impl Fn() + Clone + Send + 'static) -> Result<Duration> {
+        let heat = self.start_empty(load).await?;
+        let _compilers = CompilersFirst::of(&self.pids());
+        preload(self.asking(load).await?, done).await?;
+        Ok(heat)
+    }
+
+    /// Like [`Store::load`], but the caller writes the keys.
+    ///
+    /// # Errors
+    /// The store can't be started.
+    pub async fn start_empty(&mut self, load: Load) -> Result<Duration> {
         let ledger = Arc::new(Ledger::new(load.keys));
         self.driver = None;
         self.loaded =
@@ -139,8 +156,8 @@ impl Store {
             }
             Kind::Peer(cluster) => cluster.renew().await?,
         };
-        let _compilers = CompilersFirst::of(&self.pids());
-        preload(self.asking(load).await?, done).await?;
+        let asking = self.asking(load).await?;
+        check::insist(|| asking.driver.create()).await?;
         Ok(heat)
     }
 
@@ -162,11 +179,10 @@ impl Store {
         }
         let driver = match (&self.driver, &self.kind) {
             (Some(driver), _) => driver.clone(),
-            (None, Kind::Peer(cluster)) => cluster.connect().await?,
+            (None, Kind::Peer(cluster)) => cluster.connect(&loaded.ledger).await?,
             (None, Kind::Ours { cluster, .. }) => {
                 let cluster = cluster.as_ref().expect("it is made when it is loaded");
-                let (endpoints, tls) = (cluster.endpoints(), cluster.caller()?);
-                Connected::Ours(Ours::connect(endpoints, tls, cluster.routing(), loaded.contexts.clone()).await?)
+                cluster.connect(loaded.contexts.clone()).await?
             }
         };
         self.driver = Some(driver.clone());
@@ -198,8 +214,7 @@ impl Store {
         ensure!(cluster.is_running(), "{} has ended by itself", self.label);
         cluster.kill().await?;
         let asking = self.asking(load).await?;
-        let Connected::Ours(driver) = &asking.driver else { unreachable!("its cluster is ours") };
-        let checked = check::check(driver, &asking.ledger, sample).await?;
+        let checked = check::check(&asking.driver, &asking.ledger, sample).await?;
         self.loaded = None;
         Ok(Some(checked))
     }

@@ -28,7 +28,14 @@ use tokio::{
 };
 
 use super::{authority::Authority, memory::MemoryLimit};
-use crate::trouble::process::Paused;
+use crate::{
+    drivers::{
+        Connected, Interface,
+        dynamodb::{DynamoDb, http::key_file},
+        ours::{Contexts, Ours},
+    },
+    trouble::process::Paused,
+};
 
 const CLUSTER: &str = "bench";
 /// N
@@ -92,6 +99,8 @@ pub struct Settings {
     pub program: Option<PathBuf>,
     /// The limit of each node's memory. A node sizes its caches by it.
     pub memory: Option<Arc<MemoryLimit>>,
+    /// How the load reaches the nodes.
+    pub interface: Interface,
 }
 
 /// The nodes, running or not. Dropping it deletes their files.
@@ -146,9 +155,21 @@ impl Cluster {
         (0..self.count()).map(|node| self.advertised(node, 0)).collect()
     }
 
-    /// Which nodes the clients send requests to.
-    pub fn routing(&self) -> Routing {
-        self.settings.routing
+    /// Connects to nodes that are ready.
+    ///
+    /// # Errors
+    /// No node answers.
+    pub async fn connect(&self, contexts: Contexts) -> Result<Connected> {
+        let Settings { interface, routing, .. } = self.settings;
+        match interface {
+            Interface::Client(bucket) => {
+                Ours::connect(self.endpoints(), self.caller()?, routing, bucket, contexts).await.map(Connected::Ours)
+            }
+            Interface::Api(calls) => {
+                let addresses = (0..self.count()).map(|node| self.api_address(node)).collect();
+                Ok(Connected::DynamoDb(DynamoDb::new(addresses, calls)))
+            }
+        }
     }
 
     /// The clients' certificate. None without TLS.
@@ -229,6 +250,11 @@ impl Cluster {
         format!("127.0.0.{}:{}", node + 1, self.settings.port + ports_above * PORTS_APART)
     }
 
+    /// The DynamoDB API has the clients' port on another address.
+    fn api_address(&self, node: usize) -> String {
+        format!("127.0.2.{}:{}", node + 1, self.settings.port)
+    }
+
     /// The address to which clients and other nodes connect.
     fn advertised(&self, node: usize, ports_above: u16) -> String {
         match self.detoured && node == VICTIM {
@@ -264,7 +290,7 @@ impl Cluster {
                 json!({ "mode": "tls", "trust_file": authority.trust(), "certificate_file": own, "key_file": own })
             }
         };
-        let document = json!({
+        let mut document = json!({
             "cluster": {
                 "name": CLUSTER, "secret": CLUSTER, "replication": REPLICATION, "members": members, "seeds": seeds,
             },
@@ -279,6 +305,12 @@ impl Cluster {
             "tls": tls,
         });
         fs::create_dir_all(self.dir(node))?;
+        if let Interface::Api(_) = self.settings.interface {
+            let keys = self.dir(node).join("keys");
+            fs::create_dir_all(&keys)?;
+            fs::write(keys.join(CLUSTER), key_file())?;
+            document["dynamodb"] = json!({ "listen": self.api_address(node), "auth": "keys", "keys_dir": keys });
+        }
         fs::write(self.dir(node).join("node.yaml"), format!("{document:#}")).context("a node can't be configured")
     }
 
@@ -381,6 +413,7 @@ mod tests {
             routing: Routing::Coordinator,
             program: None,
             memory: None,
+            interface: Interface::default(),
         };
         let in_memory = Path::new("/dev/shm");
         let is_tmpfs = rustix::fs::statfs(in_memory).is_ok_and(|found| found.f_type == TMPFS);
@@ -404,6 +437,7 @@ mod tests {
             routing: Routing::Coordinator,
             program: None,
             memory: None,
+            interface: Interface::default(),
         })
         .unwrap();
         assert_eq!(cluster.endpoints(), ["127.0.0.1:27400", "127.0.0.2:27400", "127.0.0.3:27400"]);

@@ -8,6 +8,7 @@ use std::{
     env,
     path::PathBuf,
     process::{Child, Command, Stdio},
+    sync::Arc,
     time::Duration,
 };
 
@@ -22,6 +23,7 @@ use crate::{
         etcd::{Etcd, Reads},
     },
     trouble::process::{self, Paused, Started},
+    workload::ledger::Ledger,
 };
 
 /// The environment variable with the checkout's folder.
@@ -39,6 +41,8 @@ pub enum Peer {
     CassandraGroup,
     /// QUORUM, commit log synced before the answer
     CassandraBatch,
+    /// Lightweight transactions (Paxos v2) and serial reads, commit log synced every 10 s
+    CassandraLwt,
     /// Linearizable reads, synced before the answer
     Etcd,
     /// The same, but reads see whatever the asked node has
@@ -49,7 +53,7 @@ impl Peer {
     /// The store's folder in the checkout. Variants of one store use the same addresses, so only one of them can run.
     fn folder(self) -> &'static str {
         match self {
-            Self::Cassandra | Self::CassandraGroup | Self::CassandraBatch => "cassandra",
+            Self::Cassandra | Self::CassandraGroup | Self::CassandraBatch | Self::CassandraLwt => "cassandra",
             Self::Etcd | Self::EtcdSerializable => "etcd",
         }
     }
@@ -60,6 +64,7 @@ impl Peer {
             Self::Cassandra => ("cassandra", "periodic"),
             Self::CassandraGroup => ("cassandra", "group"),
             Self::CassandraBatch => ("cassandra", "batch"),
+            Self::CassandraLwt => ("cassandra-lwt", "periodic"),
             Self::Etcd => ("etcd", "fsync"),
             Self::EtcdSerializable => ("etcd-serializable", "fsync"),
         }
@@ -75,6 +80,7 @@ impl Peer {
                 "cassandra group: quorum reads; a write is on disk when it is acknowledged, within 15 ms"
             }
             Self::CassandraBatch => "cassandra batch: quorum reads; a write is on disk when it is acknowledged",
+            Self::CassandraLwt => "cassandra-lwt: linearizable; a write is in buffers when it is acknowledged",
             Self::Etcd => {
                 "etcd: its reads are linearizable, ours are quorum reads, which promise less; a write is on disk"
             }
@@ -239,16 +245,17 @@ impl Cluster {
     ///
     /// # Errors
     /// It does not answer.
-    pub async fn connect(&self) -> Result<Connected> {
+    pub async fn connect(&self, ledger: &Arc<Ledger>) -> Result<Connected> {
         let addresses = |port: u16| HOSTS.map(|host| format!("{host}:{port}"));
         let etcd = async |reads| Etcd::connect(&addresses(2379).each_ref().map(String::as_str), reads).await;
+        let cassandra = async || Cassandra::connect(&addresses(9042).each_ref().map(String::as_str)).await;
         match self.peer {
             Peer::Etcd => etcd(Reads::Linearizable).await.map(Connected::Etcd),
             Peer::EtcdSerializable => etcd(Reads::Serializable).await.map(Connected::Etcd),
             Peer::Cassandra | Peer::CassandraGroup | Peer::CassandraBatch => {
-                let cassandra = Cassandra::connect(&addresses(9042).each_ref().map(String::as_str)).await?;
-                Ok(Connected::Cassandra(cassandra))
+                cassandra().await.map(Connected::Cassandra)
             }
+            Peer::CassandraLwt => cassandra().await?.with_transactions(ledger.clone()).await.map(Connected::Cassandra),
         }
     }
 
@@ -264,9 +271,8 @@ impl Cluster {
         command.arg(what).stdin(Stdio::null()).envs(self.memory.iter().flat_map(MemoryLimit::variables));
         // The script gets its own process group, so that Ctrl-C does not stop its nodes without our knowledge.
         command.process_group(0);
-        if let (name @ "cassandra", durability) = self.peer.label() {
-            debug_assert_eq!(name, self.peer.folder());
-            command.env("SYNC", durability);
+        if self.peer.folder() == "cassandra" {
+            command.env("SYNC", self.peer.label().1);
         }
         command
     }

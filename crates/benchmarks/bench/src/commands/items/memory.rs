@@ -1,0 +1,110 @@
+//! The nodes' peak memory with many items in one partition key. Failed calls are repeated, so the machine may be busy.
+
+use std::{ops::Range, sync::Arc, time::Instant};
+
+use anyhow::{Result, ensure};
+use serde::Serialize;
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use super::{Command, Session};
+use crate::{
+    cell::Cell,
+    drivers::{
+        Connected,
+        dynamodb::{DynamoDb, Page},
+    },
+    rows::{append, rounded},
+    show::{self, Format},
+    stores::check::insist,
+    usage::take_peak_mib,
+    workload::{Asking, draw::Draws, ledger::Ledger},
+};
+
+/// The most items of a BatchWriteItem.
+const BATCH: usize = 25;
+
+#[derive(Debug, Serialize)]
+struct Row {
+    during: &'static str,
+    /// The items in the table afterwards.
+    items: u64,
+    value_bytes: usize,
+    memory_mib: Option<u64>,
+    /// The most resident memory that any node had meanwhile.
+    peak_rss_mib: f64,
+    seconds: f64,
+}
+
+impl Command {
+    pub(super) async fn memory(&self, session: &mut Session, cell: Cell) -> Result<String> {
+        let load = session.load(cell);
+        session.stores[0].start_empty(load).await?;
+        let (asking, nodes) = (session.stores[0].asking(load).await?, session.stores[0].pids());
+        let Connected::DynamoDb(api) = &asking.driver else { unreachable!("the subject uses the API") };
+        let (mut rows, mut began) = (Vec::new(), Instant::now());
+        let mut note = |during, items| {
+            let (peak_rss_mib, seconds) = (rounded(take_peak_mib(&nodes)?), rounded(began.elapsed().as_secs_f64()));
+            session.say(format!("{during}, {items} items: {seconds} s, at most {peak_rss_mib} MiB a node"));
+            let (value_bytes, memory_mib) = (cell.value_bytes, self.memory_mib);
+            let row = Row { during, items, value_bytes, memory_mib, peak_rss_mib, seconds };
+            append(&self.output.out.join("items-memory.jsonl"), &row)?;
+            rows.push(row);
+            began = Instant::now();
+            anyhow::Ok(())
+        };
+        // Two halves show whether memory grows with the number of items.
+        for half in [0..load.keys / 2, load.keys / 2..load.keys] {
+            fill(api, &asking, half.clone()).await?;
+            note("writes", half.end)?;
+        }
+        read_all(&asking.ledger, async |client, after| api.query(client, 0, after).await).await?;
+        note("Query", load.keys)?;
+        read_all(&asking.ledger, async |client, after| api.scan(client, after).await).await?;
+        note("Scan", load.keys)?;
+        let line = |row: &Row| vec![row.during.to_owned(), row.items.to_string(), format!("{:.0}", row.peak_rss_mib)];
+        Ok(match self.output.output {
+            Format::Json => serde_json::to_string_pretty(&rows)?,
+            Format::Text => show::table("WHAT|ITEMS|PEAK MIB A NODE", rows.iter().map(line)),
+        })
+    }
+}
+
+/// Writes these items in batches, roughly in the order of their sort keys.
+async fn fill(api: &DynamoDb, asking: &Arc<Asking<Connected>>, items: Range<u64>) -> Result<()> {
+    let mut clients = JoinSet::new();
+    for client in 0..asking.load.clients {
+        let (api, asking, items) = (api.clone(), asking.clone(), items.clone());
+        clients.spawn(async move {
+            for first in items.clone().step_by(BATCH).skip(client).step_by(asking.load.clients) {
+                let (mut draws, mut writes, mut batch) = (Draws::new(first), Vec::new(), Vec::new());
+                for number in (first..items.end).take(BATCH) {
+                    let write = asking.ledger.begin(number);
+                    batch.push((number, asking.values.stamped(&mut draws, number, write.stamp())));
+                    writes.push(write);
+                }
+                insist(|| api.put_batch(client, &batch)).await?;
+                writes.into_iter().for_each(|write| asking.ledger.acknowledged(write));
+            }
+            anyhow::Ok(())
+        });
+    }
+    clients.join_all().await.into_iter().collect()
+}
+
+/// Reads all pages, from each node in turn. Every item has to come once, and in order.
+async fn read_all(ledger: &Ledger, read: impl AsyncFn(usize, Option<&Value>) -> Result<Page>) -> Result<()> {
+    let (mut found, mut after) = (0, None);
+    for client in 0.. {
+        let page = insist(|| read(client, after.as_ref())).await?;
+        for value in page.values {
+            let is_expected = found < ledger.keys() && ledger.judge(found, &[value]).is_ok();
+            ensure!(is_expected, "the pages have a wrong item at position {found}");
+            found += 1;
+        }
+        let Some(last) = page.last else { break };
+        after = Some(last);
+    }
+    ensure!(found == ledger.keys(), "the pages have only {found} of {} acknowledged items", ledger.keys());
+    Ok(())
+}

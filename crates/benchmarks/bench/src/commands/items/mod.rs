@@ -1,0 +1,162 @@
+//! `dynamo-bench items`: measures table buckets and the DynamoDB API, with items of 1 KiB.
+//!
+//! Each kind of request has a cluster of its own, so none pays for the compactions of another.
+
+mod memory;
+
+use anyhow::{Result, ensure};
+use clap::ValueEnum;
+use dynamo_client::Routing;
+
+use super::{
+    flags::{Keys, Loading, Output},
+    session::Session,
+};
+use crate::{
+    cell::Cell,
+    drivers::{
+        Interface,
+        dynamodb::{Calls, QUERY_ITEMS},
+        ours::Bucket,
+    },
+    rows::{Row, append},
+    show::{self, Format},
+    stores::{
+        Store,
+        ours::Settings,
+        peers::{self, Peer},
+    },
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo-bench items writes
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench items mixed --peers etcd,cassandra-lwt
+  dynamo-bench items memory --keys 1000000 --memory-mib 512
+
+Appends its rows to OUT/items.jsonl, or to OUT/items-memory.jsonl.";
+
+/// Speed and memory of table buckets and of the DynamoDB API
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// What to measure
+    #[arg(value_enum)]
+    subject: Subject,
+    /// Other stores for `mixed`, started by the scripts in DYNAMO_PEERS (docs/bench/peers)
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,...")]
+    peers: Vec<Peer>,
+    /// Seconds of load after a JVM was started; as root, it ends once the JIT compilers are done [default: 440]
+    #[arg(long, value_name = "S")]
+    heat: Option<u64>,
+    /// Clients that send requests at the same time
+    #[arg(long, default_value_t = 32, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    clients: u16,
+    /// Parts of a run, in each of which the stores take turns
+    #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    slices: u32,
+    /// Memory of each node, with its page cache; needs root [default: no limit]
+    #[arg(long, value_name = "MIB", conflicts_with = "peers")]
+    #[arg(value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
+    memory_mib: Option<u64>,
+    #[command(flatten)]
+    keys: Keys,
+    #[command(flatten)]
+    loading: Loading,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Subject {
+    /// A strict put, and a conditional write: routed by the client, sent to any node, and as PutItem
+    Writes,
+    /// PutItem and consistent GetItem, half and half
+    Mixed,
+    /// GetItem, and a Query of 100 items, which counts as one operation
+    Query,
+    /// Peak memory while one partition key gets all items, and while a Query and a Scan read them
+    Memory,
+}
+
+impl Subject {
+    fn clusters(self) -> Vec<(Interface, Routing)> {
+        let api = |calls| (Interface::Api(calls), Routing::Coordinator);
+        match self {
+            Self::Writes => vec![
+                (Interface::Client(Bucket::Strict), Routing::Coordinator),
+                (Interface::Client(Bucket::Table), Routing::Coordinator),
+                // Nodes forward these writes as often as those of the API. The rest is HTTP, JSON and the signature.
+                (Interface::Client(Bucket::Table), Routing::Server),
+                api(Calls::Conditional),
+            ],
+            Self::Mixed => vec![api(Calls::Plain)],
+            Self::Query => vec![api(Calls::Plain), api(Calls::Query)],
+            Self::Memory => vec![api(Calls::OneKey)],
+        }
+    }
+
+    fn read_percent(self) -> u32 {
+        match self {
+            Self::Writes | Self::Memory => 0,
+            Self::Mixed => 50,
+            Self::Query => 100,
+        }
+    }
+}
+
+impl Command {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// A store failed, or lost acknowledged writes. The rows until then are kept.
+    pub async fn run(self) -> Result<()> {
+        ensure!(self.peers.is_empty() || self.subject == Subject::Mixed, "--peers: only `mixed` measures other stores");
+        ensure!(self.keys.count.is_multiple_of(QUERY_ITEMS), "--keys: give a multiple of {QUERY_ITEMS}");
+        let mut session = Session::new(self.loading.clone(), self.keys.count, self.heat, self.stores()?);
+        let cell = Cell { value_bytes: 1024, read_percent: self.subject.read_percent(), clients: self.clients.into() };
+        let report = match self.subject {
+            Subject::Memory => self.memory(&mut session, cell).await?,
+            _ => self.speed(&mut session, cell).await?,
+        };
+        for store in 0..session.stores.len() {
+            session.crash(store, session.load(cell)).await?;
+        }
+        session.end().await?;
+        show::print(&report)
+    }
+
+    fn stores(&self) -> Result<Vec<Store>> {
+        peers::check(&self.peers)?;
+        let mut stores = Vec::new();
+        for (port, (interface, routing)) in (self.loading.port..).zip(self.subject.clusters()) {
+            let mut store = Store::ours(Settings { port, interface, routing, ..self.loading.settings() });
+            self.memory_mib.map_or(Ok(()), |mib| store.limit_memory(mib))?;
+            stores.push(store);
+        }
+        for &peer in &self.peers {
+            stores.push(Store::peer(peer)?);
+        }
+        Ok(stores)
+    }
+
+    async fn speed(&self, session: &mut Session, cell: Cell) -> Result<String> {
+        for store in 0..session.stores.len() {
+            session.fill_one(store, session.load(cell)).await?;
+            session.stores[store].pause()?;
+        }
+        let mut rows = Vec::new();
+        for round in 0..self.loading.rounds {
+            let outcomes = session.in_turns(cell, round, self.slices).await?;
+            for (store, outcome) in session.stores.iter().zip(&outcomes) {
+                let row = Row::of(store.label(), cell, outcome);
+                append(&self.output.out.join("items.jsonl"), &row)?;
+                rows.push(row);
+            }
+        }
+        Ok(match self.output.output {
+            Format::Json => serde_json::to_string_pretty(&rows)?,
+            Format::Text => show::compared(&rows, &[]),
+        })
+    }
+}

@@ -1,0 +1,167 @@
+//! This project's store, through the DynamoDB API.
+//!
+//! An item has the partition key `p`, its number as the sort key `s`, and the binary value `v`. All reads are
+//! consistent. Like an SDK, a client does not know the ring: it always asks the same node.
+
+pub mod http;
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use self::http::Endpoint;
+use crate::workload::{Driver, draw::key};
+
+/// The items that one Query of [`Calls::Query`] reads.
+pub const QUERY_ITEMS: u64 = 100;
+/// The leader has to read the item for this. It always holds, so the same call can fill the table.
+const CONDITION: &str = r#","ConditionExpression":"attribute_not_exists(frozen)""#;
+
+/// Which calls the load makes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Calls {
+    /// GetItem and PutItem. Each item has its own partition key.
+    Plain,
+    /// The same, but PutItem has a condition.
+    Conditional,
+    /// [`QUERY_ITEMS`] items share a partition key, and a read is a Query of them all.
+    Query,
+    /// GetItem and PutItem. All items share one partition key.
+    OneKey,
+}
+
+/// A client of all nodes.
+#[derive(Clone)]
+pub struct DynamoDb {
+    nodes: Arc<[Endpoint]>,
+    calls: Calls,
+}
+
+/// A part of the result of a Query or a Scan.
+pub struct Page {
+    /// The values of its items.
+    pub values: Vec<Bytes>,
+    /// The key after which the next page begins. None on the last page.
+    pub last: Option<Value>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Answer<'a> {
+    #[serde(borrow)]
+    item: Option<Item<'a>>,
+    items: Vec<Item<'a>>,
+    last_evaluated_key: Option<Value>,
+}
+
+#[derive(Deserialize)]
+struct Item<'a> {
+    #[serde(borrow)]
+    v: Attribute<'a>,
+}
+
+#[derive(Deserialize)]
+enum Attribute<'a> {
+    B(&'a str),
+}
+
+impl DynamoDb {
+    /// A client for nodes at these addresses.
+    pub fn new(addresses: Vec<String>, calls: Calls) -> Self {
+        Self { nodes: addresses.into_iter().map(Endpoint::new).collect(), calls }
+    }
+
+    /// Creates the table, unless it exists.
+    ///
+    /// # Errors
+    /// The call failed. The same holds for the other methods.
+    pub async fn create(&self) -> Result<()> {
+        let table = json!({
+            "TableName": "bench", "BillingMode": "PAY_PER_REQUEST",
+            "KeySchema": [{ "AttributeName": "p", "KeyType": "HASH" }, { "AttributeName": "s", "KeyType": "RANGE" }],
+            "AttributeDefinitions": [
+                { "AttributeName": "p", "AttributeType": "S" }, { "AttributeName": "s", "AttributeType": "N" },
+            ],
+        });
+        match self.node(0).call("CreateTable", &table.to_string()).await {
+            Err(error) if !format!("{error:#}").contains("ResourceInUseException") => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// The item's value, if it exists.
+    pub async fn get_item(&self, client: usize, number: u64) -> Result<Vec<Bytes>> {
+        Ok(self.read(client, "GetItem", &format!(r#","Key":{{{}}}"#, self.key(number)), None).await?.values)
+    }
+
+    /// A page of the items that have the same partition key as this one.
+    pub async fn query(&self, client: usize, number: u64, after: Option<&Value>) -> Result<Page> {
+        let key = self.partition_key(number);
+        let fields = format!(r#","KeyConditionExpression":"p = :p","ExpressionAttributeValues":{{":p":{key}}}"#);
+        self.read(client, "Query", &fields, after).await
+    }
+
+    /// A page of the table.
+    pub async fn scan(&self, client: usize, after: Option<&Value>) -> Result<Page> {
+        self.read(client, "Scan", "", after).await
+    }
+
+    /// Writes up to 25 items with one call. It fails unless all are written.
+    pub async fn put_batch(&self, client: usize, items: &[(u64, Bytes)]) -> Result<()> {
+        let puts = items.iter().map(|(number, value)| format!(r#"{{"PutRequest":{{{}}}}}"#, self.item(*number, value)));
+        let body = format!(r#"{{"RequestItems":{{"bench":[{}]}}}}"#, puts.collect::<Vec<_>>().join(","));
+        let answer: Value = serde_json::from_slice(&self.node(client).call("BatchWriteItem", &body).await?)?;
+        ensure!(answer["UnprocessedItems"]["bench"].is_null(), "BatchWriteItem has not written all items");
+        Ok(())
+    }
+
+    async fn read(&self, client: usize, operation: &str, fields: &str, after: Option<&Value>) -> Result<Page> {
+        let after = after.map(|key| format!(r#","ExclusiveStartKey":{key}"#)).unwrap_or_default();
+        let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}{after}}}"#);
+        let answer = self.node(client).call(operation, &body).await?;
+        let Answer { item, items, last_evaluated_key: last } = serde_json::from_slice(&answer)?;
+        let decode = |Item { v: Attribute::B(text) }| STANDARD.decode(text).map(Bytes::from);
+        Ok(Page { values: item.into_iter().chain(items).map(decode).collect::<Result<_, _>>()?, last })
+    }
+
+    fn node(&self, client: usize) -> &Endpoint {
+        &self.nodes[client % self.nodes.len()]
+    }
+
+    fn partition_key(&self, number: u64) -> String {
+        let group = match self.calls {
+            Calls::Plain | Calls::Conditional => number,
+            Calls::Query => number / QUERY_ITEMS,
+            Calls::OneKey => 0,
+        };
+        format!(r#"{{"S":"{}"}}"#, String::from_utf8_lossy(&key(group)))
+    }
+
+    fn key(&self, number: u64) -> String {
+        format!(r#""p":{},"s":{{"N":"{number}"}}"#, self.partition_key(number))
+    }
+
+    fn item(&self, number: u64, value: &[u8]) -> String {
+        format!(r#""Item":{{{},"v":{{"B":"{}"}}}}"#, self.key(number), STANDARD.encode(value))
+    }
+}
+
+impl Driver for DynamoDb {
+    async fn get(&self, client: usize, number: u64) -> Result<Option<usize>> {
+        let (values, expected) = match self.calls {
+            Calls::Query => (self.query(client, number, None).await?.values, QUERY_ITEMS as usize),
+            _ => (self.get_item(client, number).await?, 1),
+        };
+        Ok(values.iter().map(Bytes::len).min().filter(|_| values.len() == expected))
+    }
+
+    async fn put(&self, client: usize, number: u64, value: Bytes) -> Result<()> {
+        let condition = if self.calls == Calls::Conditional { CONDITION } else { "" };
+        let body = format!(r#"{{"TableName":"bench",{}{condition}}}"#, self.item(number, &value));
+        self.node(client).call("PutItem", &body).await.map(drop)
+    }
+}

@@ -104,10 +104,12 @@ spec:
                       default: siblings
                       description: |-
                         How concurrent writes to a key are resolved. `siblings` (the default) keeps all of them for the client to merge.
-                        `last-write-wins` keeps the latest.
+                        `last-write-wins` keeps the latest. `table` puts them into one order and allows conditional writes. A table
+                        always uses a majority of the replicas, whatever r, w and sloppy say.
                       enum:
                       - siblings
                       - last-write-wins
+                      - table
                       type: string
                     name:
                       description: 'Its name: 1 to 64 characters of a-z A-Z 0-9 _ . and -'
@@ -194,6 +196,43 @@ spec:
                 - one-fsync
                 - interval
                 type: string
+              dynamodb:
+                description: |-
+                  The DynamoDB API, on port 8000 of the Service for clients. It is off by default. `dynamodb: {}` turns it on with
+                  a generated access key. Turning it on or off restarts the nodes. Nodes of release 0.1 do not start with it, so
+                  set `version` in the same edit or before.
+                properties:
+                  certificateSecretName:
+                    description: |-
+                      A Secret in this namespace with a `tls.crt` and a `tls.key` for this port. Default: the node's certificate, or
+                      no TLS with tls.mode `Plaintext`. Nodes load changes of the Secret without a restart. Changing the name restarts
+                      them.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  generatedKeys:
+                    default:
+                    - key1
+                    description: |-
+                      The ids of the access keys that the operator generates: none, one, or two during a rotation. An id has 1 to 63
+                      letters and digits. Default: `[key1]`. These keys have all rights to all tables. The first one is in the Secret
+                      CLUSTER-connection. Removing an id revokes its key. Changing the list restarts no node.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[A-Za-z0-9]+$
+                      type: string
+                    maxItems: 2
+                    type: array
+                  keysSecretName:
+                    description: |-
+                      A Secret in this namespace with your own access keys, and the tables that each may use. Each entry is a key file
+                      as in docs/using/DYNAMODB.md. Nodes load changes of the Secret without a restart. Changing the name restarts
+                      them.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                type: object
               image:
                 description: |-
                   The image of the nodes. Default: the image of the release in `version`. Changing it starts a rolling restart,
@@ -2692,8 +2731,8 @@ spec:
                   message: 'the container called node is reserved for the operator: give yours another name'
                   rule: '!has(self.containers) || self.containers.all(c, c.name != ''node'')'
                 - fieldPath: .volumes
-                  message: 'the volumes data, config, trust, signer, tls and tokens are reserved for the operator: give yours another name'
-                  rule: '!has(self.volumes) || self.volumes.all(v, !(v.name in [''data'', ''config'', ''trust'', ''signer'', ''tls'', ''tokens'']))'
+                  message: 'the volumes data, config, trust, signer, tls, tokens, dynamodb-keys and dynamodb-tls are reserved for the operator: give yours another name'
+                  rule: '!has(self.volumes) || self.volumes.all(v, !(v.name in [''data'', ''config'', ''trust'', ''signer'', ''tls'', ''tokens'', ''dynamodb-keys'', ''dynamodb-tls'']))'
               replaceAfterSeconds:
                 default: 600
                 description: |-
@@ -3088,9 +3127,12 @@ spec:
             - fieldPath: .image
               message: 'image and version are both set: use either image to name a whole image, or version to choose only its release'
               rule: '!has(self.image) || !has(self.version)'
+            - fieldPath: .version
+              message: 'nodes of release 0.1 have no DynamoDB API and would not start: set version to 0.2.0 or later, or leave dynamodb out'
+              rule: '!has(self.dynamodb) || !has(self.version) || !self.version.startsWith(''0.1.'')'
             - fieldPath: .config
-              message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, and spec.slo.p99Ms instead of background.p99_target_ms'
-              rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'']))'
+              message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, spec.slo.p99Ms instead of background.p99_target_ms, and spec.dynamodb for the port, keys and certificate of the DynamoDB API'
+              rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'', ''dynamodb.listen'', ''dynamodb.auth'', ''dynamodb.keys_dir'', ''dynamodb.certificate_file'', ''dynamodb.key_file'']))'
             - fieldPath: .storage.storageClassName
               message: 'volumes keep their storage class: set storage.storageClassName back, or remove it if it was not set. For another class, add a zone with a storage.storageClassName of its own, and remove the old zone'
               reason: FieldValueForbidden

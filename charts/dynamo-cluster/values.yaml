@@ -9,6 +9,7 @@
 #   resources:
 #     requests: {cpu: 500m, memory: 1Gi}
 #     limits: {memory: 2Gi}
+#   dynamodb: {}     # turns the DynamoDB API on
 
 # The resource's name. Default: the release's.
 nameOverride: ""

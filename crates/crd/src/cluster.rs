@@ -8,7 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Bucket, BucketSettings, Clients, DynamoClusterStatus, Maintenance, PodOverrides, Replication, Storage, Tls, Zone,
+    Bucket, BucketSettings, Clients, DynamoClusterStatus, DynamoDb, Maintenance, PodOverrides, Replication, Storage,
+    Tls, Zone,
     quantity::{self, QuantityError},
     rules,
 };
@@ -101,6 +102,7 @@ use crate::{
     validation = rules::PARTITIONS_ARE_A_POWER_OF_TWO,
     validation = rules::PARTITIONS_ARE_FIXED,
     validation = rules::IMAGE_OR_VERSION,
+    validation = rules::DYNAMODB_NEEDS_ITS_RELEASE,
     validation = rules::CONFIG_OF_OTHERS
 )]
 #[x_kube(
@@ -175,6 +177,11 @@ pub struct DynamoClusterSpec {
     /// How clients reach the nodes.
     #[serde(default)]
     pub clients: Clients,
+    /// The DynamoDB API, on port 8000 of the Service for clients. It is off by default. `dynamodb: {}` turns it on with
+    /// a generated access key. Turning it on or off restarts the nodes. Nodes of release 0.1 do not start with it, so
+    /// set `version` in the same edit or before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dynamodb: Option<DynamoDb>,
     /// Whether NetworkPolicies limit the peer port to the cluster's own nodes. Default true. The client port is always
     /// open to all pods.
     #[serde(default = "yes")]
@@ -266,6 +273,7 @@ impl Default for DynamoClusterSpec {
             replace_after_seconds: ten_minutes(),
             slo: Slo::default(),
             clients: Clients::default(),
+            dynamodb: None,
             network_policies: yes(),
             service_monitor: false,
             pod_template: PodOverrides::default(),

@@ -78,6 +78,11 @@ pub fn context_key(cluster: &str) -> String {
     format!("{cluster}-secret")
 }
 
+/// The Secret with the access keys that the operator generates for the DynamoDB API.
+pub fn generated_keys(cluster: &str) -> String {
+    format!("{cluster}-generated-keys")
+}
+
 /// The Secret with the endpoint and the authorities of the nodes, for applications.
 pub fn connection(cluster: &str) -> String {
     format!("{cluster}-connection")

@@ -63,6 +63,7 @@ pub const ALL: &[Check] = &[
     CLASS_IS_FIXED,
     ZONE_CLASS_IS_FIXED,
     IMAGE_OR_VERSION,
+    DYNAMODB_NEEDS_ITS_RELEASE,
     SECRET_IS_NAMED,
     SECRET_IS_FOR_MODE_SECRET,
     CLIENT_AUTH_NEEDS_TLS,
@@ -187,15 +188,26 @@ pub const IMAGE_OR_VERSION: Check = always(
     "image and version are both set: use either image to name a whole image, or version to choose only its release",
 );
 
+/// A node refuses configuration keys that it does not know.
+pub const DYNAMODB_NEEDS_ITS_RELEASE: Check = always(
+    "dynamodb needs its release",
+    ".version",
+    "!has(self.dynamodb) || !has(self.version) || !self.version.startsWith('0.1.')",
+    "nodes of release 0.1 have no DynamoDB API and would not start: set version to 0.2.0 or later, or leave dynamodb \
+     out",
+);
+
 /// Users may not set the keys that the operator sets. Unknown keys are left to the operator to find: keys have no
 /// length limit, so a regular expression over them could exceed a rule's cost limit.
 pub const CONFIG_OF_OTHERS: Check = always(
     "config of others",
     ".config",
     "!has(self.config) || self.config.all(k, !k.startsWith('cluster.') && !k.startsWith('node.') && \
-     !k.startsWith('tls.') && !(k in ['storage.engine', 'storage.durability', 'background.p99_target_ms']))",
+     !k.startsWith('tls.') && !(k in ['storage.engine', 'storage.durability', 'background.p99_target_ms', \
+     'dynamodb.listen', 'dynamodb.auth', 'dynamodb.keys_dir', 'dynamodb.certificate_file', 'dynamodb.key_file']))",
     "config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of \
-     tls.*, spec.durability instead of storage.durability, and spec.slo.p99Ms instead of background.p99_target_ms",
+     tls.*, spec.durability instead of storage.durability, spec.slo.p99Ms instead of background.p99_target_ms, and \
+     spec.dynamodb for the port, keys and certificate of the DynamoDB API",
 );
 
 // At the root: changes of volumes. A user may take back a size that not all volumes have yet, and only the status has
@@ -451,8 +463,10 @@ pub const CONTAINER_OF_OTHERS: Check = always(
 pub const VOLUMES_OF_OTHERS: Check = always(
     "volumes of others",
     ".volumes",
-    "!has(self.volumes) || self.volumes.all(v, !(v.name in ['data', 'config', 'trust', 'signer', 'tls', 'tokens']))",
-    "the volumes data, config, trust, signer, tls and tokens are reserved for the operator: give yours another name",
+    "!has(self.volumes) || self.volumes.all(v, !(v.name in ['data', 'config', 'trust', 'signer', 'tls', 'tokens', \
+     'dynamodb-keys', 'dynamodb-tls']))",
+    "the volumes data, config, trust, signer, tls, tokens, dynamodb-keys and dynamodb-tls are reserved for the \
+     operator: give yours another name",
 );
 
 /// Each node needs an address of its own.

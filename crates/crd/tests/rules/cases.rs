@@ -287,6 +287,14 @@ fn images() -> Vec<Case> {
         new("the cluster's name", json!({ "config": { "cluster.name": "x" } })).breaks(CONFIG_OF_OTHERS),
         new("the node's zone", json!({ "config": { "node.zone": "x" } })).breaks(CONFIG_OF_OTHERS),
         new("the nodes' TLS", json!({ "config": { "tls.mode": "off" } })).breaks(CONFIG_OF_OTHERS),
+        new("the DynamoDB port", json!({ "config": { "dynamodb.listen": "[::]:1" } })).breaks(CONFIG_OF_OTHERS),
+        new(
+            "the DynamoDB API with a limit",
+            json!({ "version": "0.10.0", "dynamodb": {}, "config": { "dynamodb.memory_mib": "64" } }),
+        )
+        .keeps(&[CONFIG_OF_OTHERS, DYNAMODB_NEEDS_ITS_RELEASE]),
+        new("the DynamoDB API on old nodes", json!({ "version": "0.1.0", "dynamodb": {} }))
+            .breaks(DYNAMODB_NEEDS_ITS_RELEASE),
         new("the engine", json!({ "config": { "storage.engine": "memory" } })).breaks(CONFIG_OF_OTHERS),
         change(
             "the durability in other words, where there was no key",

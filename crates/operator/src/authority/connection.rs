@@ -2,7 +2,8 @@
 //!
 //! `<cluster>-connection` has the endpoint and the authorities that signed the nodes' certificates. Each client in
 //! `spec.tls.clients` also gets a Secret of its own, `<cluster>-client-<name>`, with a certificate. Each Secret has a
-//! `profile.json`, which `dynamo --profile` reads from the mounted folder.
+//! `profile.json`, which `dynamo --profile` reads from the mounted folder. Only `<cluster>-connection` has the endpoint
+//! and the access key of the DynamoDB API.
 //!
 //! All of them are deleted with the resource. A certificate is replaced after two thirds of its life, when another
 //! authority signs, and when its client gets another role. While no authority signs, nothing is written. Pods that
@@ -20,13 +21,14 @@ use rcgen::KeyPair;
 use serde_json::json;
 
 use super::{
+    access_keys::AccessKey,
     ca::{Anchor, Ca, Leaf, Unusable},
     credentials,
     names::client,
     objects::{AuthorityError, Kept, Objects},
     state::Data,
 };
-use crate::render::CLIENT_PORT;
+use crate::render::{CLIENT_PORT, DYNAMODB_PORT};
 
 /// The label that names a Secret's client.
 pub const LABEL_CLIENT: &str = "dynamo-k8s.io/client";
@@ -40,6 +42,10 @@ const PROFILE: &str = "profile.json";
 const TRUST: &str = "ca.crt";
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
+/// The entries for the DynamoDB API. They do not have AWS's names, because an application may have AWS keys, too.
+const DYNAMODB_ENDPOINT: &str = "dynamodb-endpoint";
+const DYNAMODB_KEY_ID: &str = "dynamodb-access-key-id";
+const DYNAMODB_SECRET: &str = "dynamodb-secret-access-key";
 
 /// What the Secrets of a cluster are made from.
 pub(super) struct Given<'a> {
@@ -50,6 +56,8 @@ pub(super) struct Given<'a> {
     pub(super) trust: Option<&'a str>,
     /// The authority that signs clients' certificates. `None`: there is none at the moment.
     pub(super) signer: Option<&'a Ca>,
+    /// The generated key for the DynamoDB API, if there is one.
+    pub(super) access_key: Option<AccessKey>,
     pub(super) wall_s: u64,
 }
 
@@ -80,7 +88,6 @@ impl Given<'_> {
         let found: Option<Secret> = objects.get(name).await?;
         let has = found.as_ref().map(Kept::data).unwrap_or_default();
         let Some(wanted) = self.wanted(of, &has)? else { return Ok(()) };
-        let is_there = wanted.iter().all(|(key, text)| has.get(key) == Some(text));
         let Some(found) = found else {
             let mut metadata = objects.metadata(name);
             let label = of.map(|client| (LABEL_CLIENT.to_owned(), client.name.clone()));
@@ -90,10 +97,14 @@ impl Given<'_> {
             secret.set(wanted);
             return objects.create(&secret).await;
         };
+        // These entries are removed unless they are wanted.
+        let optional = [DYNAMODB_ENDPOINT, DYNAMODB_KEY_ID, DYNAMODB_SECRET];
+        let mut entries = BTreeMap::from(optional.map(|key| (key.to_owned(), None)));
+        entries.extend(wanted.into_iter().map(|(key, text)| (key, Some(text))));
+        let is_there = entries.iter().all(|(key, text)| has.get(key) == text.as_ref());
         if is_there && objects.is_rightly_owned(&found) {
             return Ok(());
         }
-        let entries = wanted.into_iter().map(|(key, text)| (key, Some(text))).collect();
         objects.put::<Secret>(name, found.resource_version().as_deref(), entries).await
     }
 
@@ -102,7 +113,7 @@ impl Given<'_> {
         let host = format!("{}.{}.svc", names::client_service(&self.cluster.name_any()), self.namespace());
         let endpoint = format!("{host}:{CLIENT_PORT}");
         let mut profile = json!({"endpoint": endpoint});
-        let mut data: Data = [(HOST, host), (PORT, CLIENT_PORT.to_string()), (ENDPOINT, endpoint)]
+        let mut data: Data = [(HOST, host.clone()), (PORT, CLIENT_PORT.to_string()), (ENDPOINT, endpoint)]
             .map(|(key, text)| (key.to_owned(), text))
             .into();
         if let Some(trust) = self.trust {
@@ -114,9 +125,22 @@ impl Given<'_> {
             profile["tls_cert"] = json!(CERTIFICATE);
             profile["tls_key"] = json!(KEY);
             data.extend([(CERTIFICATE.to_owned(), certificate), (KEY.to_owned(), key)]);
+        } else {
+            data.extend(self.dynamodb(&host));
         }
         data.insert(PROFILE.to_owned(), format!("{profile}\n"));
         Ok(Some(data))
+    }
+
+    /// The entries for the DynamoDB API.
+    fn dynamodb(&self, host: &str) -> Data {
+        let Some(dynamodb) = &self.cluster.spec.dynamodb else { return Data::new() };
+        let scheme = if self.trust.is_some() || dynamodb.certificate_secret_name.is_some() { "https" } else { "http" };
+        let mut data = Data::from([(DYNAMODB_ENDPOINT.to_owned(), format!("{scheme}://{host}:{DYNAMODB_PORT}"))]);
+        if let Some(AccessKey { id, secret }) = &self.access_key {
+            data.extend([(DYNAMODB_KEY_ID.to_owned(), id.clone()), (DYNAMODB_SECRET.to_owned(), secret.clone())]);
+        }
+        data
     }
 
     /// A client's certificate and key. The present ones stay as long as they are good.

@@ -61,12 +61,13 @@ pub(super) async fn keep(objects: &Objects) -> Result<bool, AuthorityError> {
     Ok(!is_copied)
 }
 
-fn made() -> Result<String, Unusable> {
+/// A new random key, in hex.
+pub(super) fn made() -> Result<String, Unusable> {
     let mut bytes = [0u8; BYTES];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| Unusable("the random number generator failed".to_owned()))?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-fn is_key(text: &str) -> bool {
+pub(super) fn is_key(text: &str) -> bool {
     text.len() == 2 * BYTES && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

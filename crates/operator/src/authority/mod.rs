@@ -14,7 +14,9 @@
 //! - `credentials`: what the operator shows to nodes.
 //! - `connection`: the Secrets that applications connect with.
 //! - `context_key`: the key that seals contexts.
+//! - `access_keys`: the generated keys of the DynamoDB API.
 
+mod access_keys;
 mod ca;
 mod connection;
 mod context_key;
@@ -219,13 +221,15 @@ impl Authority {
     /// Maintains the Secrets that applications connect with. `called` is the nodes' name for their cluster.
     ///
     /// # Errors
-    /// The API server refuses, or the Secret of a listed client exists and belongs to something else.
+    /// The API server refuses, or the Secret of a listed client or of the generated keys belongs to something else.
     pub async fn connect(
         &self,
         (cluster, called): (&DynamoCluster, &str),
         seen: &Seen,
         wall_s: u64,
     ) -> Result<(), AuthorityError> {
+        let objects = objects::Objects::of(&self.client, cluster)?.watched(self.watched.clone());
+        let access_key = access_keys::keep(&objects, cluster).await?;
         let trust = match (cluster.spec.tls.mode, &seen.state) {
             (TlsMode::Plaintext, _) => None,
             (_, Some(state)) => Some(state.bundle()),
@@ -240,8 +244,8 @@ impl Authority {
             return Ok(());
         }
         let signer = seen.state.as_ref().and_then(State::signer).filter(|ca| ca.anchor.lifetime.until_s > wall_s);
-        let objects = objects::Objects::of(&self.client, cluster)?.watched(self.watched.clone()).going();
-        connection::Given { cluster, called, trust: trust.as_deref(), signer, wall_s }.keep(&objects).await
+        let objects = objects.going();
+        connection::Given { cluster, called, trust: trust.as_deref(), signer, access_key, wall_s }.keep(&objects).await
     }
 
     /// Forgets a cluster that was deleted.

@@ -20,7 +20,9 @@ pub fn short(spec: &DynamoClusterSpec) -> Option<MemoryShort> {
     };
     let caches = setting("storage.cache_mib", 8, 16, 4096).saturating_add(setting("storage.records_mib", 8, 16, 4096));
     let memtables = setting("storage.memtable_mib", 64, 4, 64).saturating_mul(MEMTABLES);
-    let needed_bytes = BASE_BYTES.saturating_add(caches).saturating_add(memtables).div_ceil(MIB) * MIB;
+    let requests = if spec.dynamodb.is_some() { setting("dynamodb.memory_mib", 4, 16, 4096) } else { 0 };
+    let needed_bytes =
+        [caches, memtables, requests].into_iter().fold(BASE_BYTES, u64::saturating_add).div_ceil(MIB) * MIB;
     (limit_bytes < needed_bytes).then_some(MemoryShort { limit_bytes, needed_bytes })
 }
 
@@ -43,5 +45,7 @@ mod tests {
         assert_eq!(of("2Gi", json!({"storage.cache_mib": "4096"})), Some(96 + 4096 + 256 + 4 * 32));
         assert_eq!(of("2Gi", json!({"storage.cache_mib": "0"})), None);
         assert_eq!(short(&DynamoClusterSpec::default()), None);
+        let with_api = json!({"resources": {"limits": {"memory": "160Mi"}}, "dynamodb": {}});
+        assert_eq!(short(&serde_json::from_value(with_api).unwrap()).unwrap().needed_bytes, (152 + 40) * MIB);
     }
 }

@@ -9,7 +9,7 @@ use dynamo_crd::{ClientAuth, Durability, TlsMode, names};
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde::Serialize;
 
-use super::{Basis, CLIENT_PORT, PEER_PORT, SIGNER_TRUST_KEY, TRUST_KEY, pod, template};
+use super::{Basis, CLIENT_PORT, DYNAMODB_PORT, PEER_PORT, SIGNER_TRUST_KEY, TRUST_KEY, pod, template};
 
 /// The file's key in the ConfigMap.
 pub(super) const FILE: &str = "node.yaml";
@@ -38,6 +38,9 @@ struct Node {
     tls: Tls,
     background: Background,
     log: Log,
+    /// Nodes of release 0.1 refuse this section, even if it is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dynamodb: Option<DynamoDb>,
 }
 
 #[derive(Debug, Serialize)]
@@ -92,6 +95,16 @@ struct Log {
     format: &'static str,
 }
 
+#[derive(Debug, Serialize)]
+struct DynamoDb {
+    listen: String,
+    keys_dir: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certificate_file: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_file: Option<String>,
+}
+
 fn node(basis: &Basis<'_>) -> Node {
     let spec = &basis.cluster.spec;
     Node {
@@ -105,6 +118,7 @@ fn node(basis: &Basis<'_>) -> Node {
         tls: tls(basis),
         background: Background { p99_target_ms: spec.slo.p99_ms },
         log: Log { format: "json" },
+        dynamodb: spec.dynamodb.as_ref().map(dynamodb),
     }
 }
 
@@ -152,6 +166,16 @@ fn tls(basis: &Basis<'_>) -> Tls {
     };
     let tokens_dir = tls.tokens_secret_name.as_ref().map(|_| pod::TOKENS_DIR.to_owned());
     Tls { mode: "tls", client_auth: Some(client_auth), tokens_dir, ..own }
+}
+
+fn dynamodb(wanted: &dynamo_crd::DynamoDb) -> DynamoDb {
+    let folder = wanted.certificate_secret_name.as_ref().map(|_| pod::DYNAMODB_CERTIFICATE_DIR);
+    DynamoDb {
+        listen: format!("[::]:{DYNAMODB_PORT}"),
+        keys_dir: pod::DYNAMODB_KEYS_DIR,
+        certificate_file: folder.map(|folder| format!("{folder}/tls.crt")),
+        key_file: folder.map(|folder| format!("{folder}/tls.key")),
+    }
 }
 
 fn durability(durability: Durability) -> &'static str {

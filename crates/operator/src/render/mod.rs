@@ -49,6 +49,8 @@ pub const CLIENT_PORT: i32 = 7400;
 pub const PEER_PORT: i32 = 8400;
 /// The HTTP port, for the kubelet and, without TLS, for Prometheus.
 pub const HTTP_PORT: i32 = 9400;
+/// The port of the DynamoDB API, if the spec turns it on.
+pub const DYNAMODB_PORT: i32 = 8000;
 /// The name of the claim template. Claims are called `data-POD`.
 pub const DATA: &str = "data";
 /// The entry of the Secret `<cluster>-secret` with the key that seals contexts.
@@ -176,6 +178,10 @@ impl Basis<'_> {
 
     fn namespace(&self) -> String {
         self.cluster.namespace().unwrap_or_default()
+    }
+
+    fn dynamodb_port(&self) -> Option<i32> {
+        self.cluster.spec.dynamodb.as_ref().map(|_| DYNAMODB_PORT)
     }
 
     /// The metadata of an object that belongs to the cluster.

@@ -1,6 +1,6 @@
 //! The NetworkPolicy: who may reach which port, if the cluster's network enforces it.
 //!
-//! Only the cluster's own pods reach the port for nodes. The clients' port is open, because the node checks the
+//! Only the cluster's own pods reach the port for nodes. The clients' ports are open, because the node checks the
 //! rights of each call there. The HTTP port is open, because a policy can't name the kubelet.
 //! docs/operating/SECURITY.md says what that port reveals.
 
@@ -17,7 +17,8 @@ use super::{Basis, CLIENT_PORT, HTTP_PORT, PEER_PORT};
 pub(super) fn policy(basis: &Basis<'_>) -> NetworkPolicy {
     let cluster = basis.resource();
     let pods = || LabelSelector { match_labels: Some(names::selector(&cluster)), ..LabelSelector::default() };
-    let open = NetworkPolicyIngressRule { from: None, ports: Some(vec![port(CLIENT_PORT), port(HTTP_PORT)]) };
+    let open = [CLIENT_PORT, HTTP_PORT].into_iter().chain(basis.dynamodb_port());
+    let open = NetworkPolicyIngressRule { from: None, ports: Some(open.map(port).collect()) };
     let own = NetworkPolicyIngressRule {
         from: Some(vec![NetworkPolicyPeer { pod_selector: Some(pods()), ..NetworkPolicyPeer::default() }]),
         ports: Some(vec![port(PEER_PORT)]),

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{TlsMode, names};
+use dynamo_crd::{DynamoDb, TlsMode, names};
 use k8s_openapi::{
     api::core::v1::{
         Affinity, ConfigMapKeySelector, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource,
         ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, NodeAffinity, NodeSelectorRequirement,
         NodeSelectorTerm, ObjectFieldSelector, PodAffinityTerm, PodAntiAffinity, PodSpec, PodTemplateSpec,
-        PreferredSchedulingTerm, Probe, ProjectedVolumeSource, SecretKeySelector, SecretVolumeSource,
+        PreferredSchedulingTerm, Probe, ProjectedVolumeSource, SecretKeySelector, SecretProjection, SecretVolumeSource,
         ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection, WeightedPodAffinityTerm,
     },
     apimachinery::pkg::{
@@ -31,6 +31,8 @@ pub(super) const TRUST_DIR: &str = "/etc/dynamo/trust";
 pub(super) const SIGNER_DIR: &str = "/etc/dynamo/signer";
 pub(super) const CERTIFICATE_DIR: &str = "/etc/dynamo/tls";
 pub(super) const TOKENS_DIR: &str = "/etc/dynamo/tokens";
+pub(super) const DYNAMODB_KEYS_DIR: &str = "/etc/dynamo/dynamodb-keys";
+pub(super) const DYNAMODB_CERTIFICATE_DIR: &str = "/etc/dynamo/dynamodb-tls";
 pub(super) const TOKEN_FILE: &str = "token";
 
 /// The mode of secret files: the pod's fsGroup can read them.
@@ -91,7 +93,7 @@ fn container(basis: &Basis<'_>, zone: &ZonePlace) -> Container {
         image: Some(image(basis)),
         args: some(arguments(basis)),
         env: Some(environment(basis, zone)),
-        ports: Some(vec![port("client", CLIENT_PORT), port("peer", PEER_PORT), port("http", HTTP_PORT)]),
+        ports: Some(ports(basis)),
         resources: basis.cluster.spec.resources.clone(),
         volume_mounts: Some(mounts(basis)),
         // The node may have to read a long log before it answers. A restart would not make that shorter.
@@ -187,6 +189,12 @@ fn before_stop(basis: &Basis<'_>) -> Lifecycle {
     Lifecycle { pre_stop: Some(LifecycleHandler { exec, ..LifecycleHandler::default() }), ..Lifecycle::default() }
 }
 
+fn ports(basis: &Basis<'_>) -> Vec<ContainerPort> {
+    let mut ports = vec![port("client", CLIENT_PORT), port("peer", PEER_PORT), port("http", HTTP_PORT)];
+    ports.extend(basis.dynamodb_port().map(|number| port("dynamodb", number)));
+    ports
+}
+
 fn port(name: &str, number: i32) -> ContainerPort {
     ContainerPort {
         name: Some(name.to_owned()),
@@ -229,6 +237,12 @@ fn folders(basis: &Basis<'_>) -> Vec<(&'static str, Volume)> {
     if tls.tokens_secret_name.is_some() {
         folders.push((TOKENS_DIR, secret("tokens", tls.tokens_secret_name.clone())));
     }
+    if let Some(dynamodb) = &basis.cluster.spec.dynamodb {
+        folders.push((DYNAMODB_KEYS_DIR, access_keys(&cluster, dynamodb)));
+        if dynamodb.certificate_secret_name.is_some() {
+            folders.push((DYNAMODB_CERTIFICATE_DIR, secret("dynamodb-tls", dynamodb.certificate_secret_name.clone())));
+        }
+    }
     folders
 }
 
@@ -258,6 +272,17 @@ fn secret(name: &str, of: Option<String>) -> Volume {
     let source =
         SecretVolumeSource { secret_name: of, default_mode: Some(SECRET_MODE), ..SecretVolumeSource::default() };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
+}
+
+/// The generated access keys and the user's own, in one folder.
+fn access_keys(cluster: &str, dynamodb: &DynamoDb) -> Volume {
+    let source = |name| VolumeProjection {
+        secret: Some(SecretProjection { name, ..SecretProjection::default() }),
+        ..VolumeProjection::default()
+    };
+    let sources = [names::generated_keys(cluster)].into_iter().chain(dynamodb.keys_secret_name.clone()).map(source);
+    let projected = ProjectedVolumeSource { sources: Some(sources.collect()), default_mode: Some(SECRET_MODE) };
+    Volume { name: "dynamodb-keys".to_owned(), projected: Some(projected), ..Volume::default() }
 }
 
 /// The token that tells the signer which pod this is. The API server itself does not accept it.

@@ -6,7 +6,7 @@ use dynamo_crd::names;
 use serde_json::{Value, json};
 
 use super::{
-    CLIENT_PORT, HTTP_PORT, Kind, PEER_PORT, objects,
+    CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, Kind, PEER_PORT, objects,
     samples::{self, Sample},
 };
 
@@ -26,7 +26,7 @@ fn everything() -> Vec<(&'static str, Sample)> {
         &"c".repeat(28),
         json!({"zones": [{"name": "z".repeat(23)}], "replicas": 1000, "replication": {"factor": 16},
                "partitions": 65536,
-            "serviceMonitor": true, "tls": {"clientAuth": "Certificate"}}),
+            "dynamodb": {}, "serviceMonitor": true, "tls": {"clientAuth": "Certificate"}}),
     );
     samples::all().into_iter().chain([("longest", longest)]).collect()
 }
@@ -140,6 +140,8 @@ fn every_port_in_use_is_open_to_whom_it_has_to_be_and_no_other_is() {
     ]
     .into();
     for (name, sample) in everything().into_iter().filter(|(_, sample)| sample.cluster.spec.network_policies) {
+        let mut wanted = wanted.clone();
+        wanted.extend(sample.cluster.spec.dynamodb.as_ref().map(|_| (i64::from(DYNAMODB_PORT), Reach::Everybody)));
         let all = sample.all();
         let policies = of_kind(&all, "NetworkPolicy");
         let [policy] = policies.as_slice() else { panic!("{name}: {policies:?}") };
@@ -290,12 +292,30 @@ fn files_that_the_configuration_names_are_mounted() {
         let all = sample.all();
         let mounts = pods(&all)[0]["containers"][0]["volumeMounts"].as_array().unwrap();
         let folders: Vec<&str> = mounts.iter().map(|mount| mount["mountPath"].as_str().unwrap()).collect();
-        let tls = node_yaml(&sample)["tls"].clone();
-        let files = tls.as_object().unwrap().iter().filter(|(key, _)| key.ends_with("_file") || key.ends_with("_dir"));
+        let config = node_yaml(&sample);
+        let keys = ["tls", "dynamodb"].into_iter().filter_map(|section| config[section].as_object()).flatten();
+        let files = keys.filter(|(key, _)| key.ends_with("_file") || key.ends_with("_dir"));
         for (key, file) in files {
             assert!(folders.iter().any(|folder| file.as_str().unwrap().starts_with(folder)), "{name}: {key} {file}");
         }
     }
+}
+
+#[test]
+fn a_rotation_of_generated_keys_changes_no_rendered_object() {
+    let before = Sample::of(json!({"dynamodb": {}})).all();
+    for ids in [json!(["key1", "key2"]), json!(["key2"]), json!([])] {
+        assert_eq!(Sample::of(json!({"dynamodb": {"generatedKeys": ids}})).all(), before);
+    }
+}
+
+/// A pod of release 0.1 may restart before the rollout reaches it, and would refuse the new section.
+#[test]
+fn the_dynamodb_api_is_not_written_into_the_configuration_of_older_pods() {
+    let [off, on] = [json!({}), json!({"dynamodb": {}})].map(Sample::of);
+    assert_ne!(off.rendered(Kind::ConfigMap)[0].name, on.rendered(Kind::ConfigMap)[0].name);
+    assert!(!json!(off.all()).to_string().contains("dynamodb"));
+    assert_eq!(node_yaml(&on)["dynamodb"], json!({"listen": "[::]:8000", "keys_dir": "/etc/dynamo/dynamodb-keys"}));
 }
 
 #[test]

@@ -135,6 +135,13 @@ pub(crate) fn all() -> Vec<(&'static str, Sample)> {
                 "storage": {"size": "100Gi"},
             })),
         ),
+        (
+            "dynamodb",
+            Sample::of(json!({
+                "zones": [{"name": "a"}],
+                "dynamodb": {"keysSecretName": "shop-keys", "certificateSecretName": "shop-public"},
+            })),
+        ),
         ("overrides", Sample::of(overrides())),
     ]
 }

@@ -26,20 +26,21 @@ pub(super) fn nodes(basis: &Basis<'_>) -> Service {
     service
 }
 
-/// The Service for clients, load balancers and meshes.
+/// The Service for clients, load balancers and meshes. It also has the DynamoDB API, because the certificates that
+/// nodes already have include its name.
 pub(super) fn clients(basis: &Basis<'_>) -> Service {
     let cluster = basis.resource();
     let clients = &basis.cluster.spec.clients;
     let mut service = service(basis, names::client_service(&cluster), "clients");
     service.metadata.annotations =
         (!clients.service_annotations.is_empty()).then(|| clients.service_annotations.clone());
+    let grpc = ServicePort { app_protocol: Some(protocol(basis).to_owned()), ..port("client", CLIENT_PORT) };
+    // The target is a port's name. So while the API is turned on, only restarted pods get its requests.
+    let dynamodb = basis.dynamodb_port().map(|number| port("dynamodb", number));
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(clients.service_type).to_owned()),
         selector: Some(names::selector(&cluster)),
-        ports: Some(vec![ServicePort {
-            app_protocol: Some(protocol(basis).to_owned()),
-            ..port("client", CLIENT_PORT)
-        }]),
+        ports: Some([grpc].into_iter().chain(dynamodb).collect()),
         ..ServiceSpec::default()
     });
     service

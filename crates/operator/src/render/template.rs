@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{Clients, DynamoClusterSpec, Maintenance, Tls, quantity};
+use dynamo_crd::{Clients, DynamoClusterSpec, DynamoDb, Maintenance, Tls, quantity};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -49,6 +49,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         maintenance,
         slo,
         clients,
+        dynamodb,
         pod_template,
         config,
         // These can't change after the cluster was created.
@@ -75,6 +76,10 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         replace: _,
     } = maintenance;
     let Clients { advertise, service_type: _, service_annotations: _ } = clients;
+    let dynamodb =
+        dynamodb.as_ref().map(|DynamoDb { keys_secret_name, certificate_secret_name, generated_keys: _ }| {
+            [keys_secret_name, certificate_secret_name]
+        });
     BTreeMap::from([
         ("durability", value(durability)),
         ("image", value(image)),
@@ -87,6 +92,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         ("maintenance.restartRequestedAt", value(restart_requested_at)),
         ("slo", value(slo)),
         ("clients.advertise", value(advertise)),
+        ("dynamodb", value(dynamodb)),
         ("podTemplate", value(pod_template)),
         ("config", value(config)),
     ])
@@ -203,6 +209,9 @@ mod tests {
             json!({"maintenance": {"restartRequestedAt": "2026-01-31T12:00:00Z"}}),
             json!({"maintenance": {"restartRequestedAt": "2026-01-31T12:00:01Z"}}),
             json!({"slo": {"p99Ms": 20}}),
+            json!({"dynamodb": {}}),
+            json!({"dynamodb": {"keysSecretName": "theirs"}}),
+            json!({"dynamodb": {"certificateSecretName": "theirs"}}),
             json!({"clients": {"advertise": "{pod}.example:7400"}}),
             json!({"podTemplate": {"labels": {"team": "shop"}}}),
             json!({"podTemplate": {"annotations": {"team": "shop"}}}),

@@ -29,7 +29,18 @@ impl Stage {
     async fn data(&self, name: &str) -> Option<BTreeMap<String, String>> {
         let secret: Secret = self.api().get_opt(name).await.unwrap()?;
         let text = |(key, bytes): (String, k8s_openapi::ByteString)| (key, String::from_utf8(bytes.0).unwrap());
-        Some(secret.data.unwrap().into_iter().map(text).collect())
+        Some(secret.data.unwrap_or_default().into_iter().map(text).collect())
+    }
+
+    /// Sets `spec.dynamodb`. Returns the connection Secret, and the key files that nodes mount.
+    async fn with_dynamodb(&mut self, spec: Value) -> (BTreeMap<String, String>, Vec<String>) {
+        self.cluster.spec.dynamodb = from(spec);
+        self.connect(NOW_S).await.unwrap();
+        let mark = self.plane.mark();
+        self.connect(NOW_S).await.unwrap();
+        assert!(self.plane.writes_since(mark).is_empty(), "a settled cluster was written to");
+        let files = self.data(&names::generated_keys("shop")).await.unwrap();
+        (self.data(&names::connection("shop")).await.unwrap(), files.into_values().collect())
     }
 
     async fn bundle(&self) -> String {
@@ -81,12 +92,40 @@ async fn applications_find_the_endpoint_and_whom_to_trust_in_a_secret_that_goes_
     stage.connect(NOW_S).await.unwrap();
     assert_eq!(stage.data(&name).await, Some(data));
 
+    access_keys_are_generated_rotated_and_revoked(&mut stage).await;
+
     // With plaintext there are no authorities to trust.
     stage.api::<Secret>().delete(&name, &DeleteParams::default()).await.unwrap();
     stage.cluster.spec.tls.mode = TlsMode::Plaintext;
     stage.connect(NOW_S).await.unwrap();
     let plain = stage.data(&name).await.unwrap();
     assert_eq!((plain.contains_key("ca.crt"), plain["profile.json"].contains("tls_ca")), (false, false));
+    for (spec, scheme) in [(json!({}), "http"), (json!({"certificateSecretName": "theirs"}), "https")] {
+        assert_eq!(stage.with_dynamodb(spec).await.0["dynamodb-endpoint"], format!("{scheme}://shop.prod.svc:8000"));
+    }
+}
+
+async fn access_keys_are_generated_rotated_and_revoked(stage: &mut Stage) {
+    const ID: &str = "dynamodb-access-key-id";
+    const SECRET: &str = "dynamodb-secret-access-key";
+    let off = stage.data(&names::connection("shop")).await.unwrap();
+    assert_eq!(stage.data(&names::generated_keys("shop")).await, None);
+
+    let (first, files) = stage.with_dynamodb(json!({})).await;
+    assert_eq!([&first["dynamodb-endpoint"], &first[ID]], ["https://shop.prod.svc:8000", "key1"]);
+    assert!(files.len() == 1 && files[0].contains(&first[SECRET]));
+
+    // Nodes get the new key before applications do, and keep the old one until it is removed.
+    let (unchanged, both) = stage.with_dynamodb(json!({"generatedKeys": ["key1", "key2"]})).await;
+    assert_eq!((&unchanged, &both[0]), (&first, &files[0]));
+    let (second, files) = stage.with_dynamodb(json!({"generatedKeys": ["key2", "key1"]})).await;
+    assert!(files == both && second[ID] == "key2" && both[1].contains(&second[SECRET]));
+    assert_ne!(second[SECRET], first[SECRET]);
+    assert_eq!(stage.with_dynamodb(json!({"generatedKeys": ["key2"]})).await, (second, both[1..].to_vec()));
+
+    assert_eq!(stage.with_dynamodb(Value::Null).await, (off, both[1..].to_vec()), "older pods still mount the keys");
+    let (keyless, files) = stage.with_dynamodb(json!({"generatedKeys": []})).await;
+    assert!(files.is_empty() && !keyless.contains_key(ID) && !keyless.contains_key(SECRET));
 }
 
 #[tokio::test]

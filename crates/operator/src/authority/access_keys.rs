@@ -1,0 +1,64 @@
+//! The access keys that the operator generates for the DynamoDB API.
+//!
+//! The Secret `<cluster>-generated-keys` has a key file for each id in `spec.dynamodb.generatedKeys`, and nothing else.
+//! It stays when the API is turned off, because pods mount it until they have restarted. The operator never reads the
+//! user's own keys.
+
+use std::collections::BTreeMap;
+
+use dynamo_crd::{DynamoCluster, names};
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
+
+use super::{
+    context_key,
+    objects::{AuthorityError, Kept, Objects},
+    state::Data,
+};
+
+const SECRET_LINE: &str = "aws_secret_access_key = ";
+
+/// A generated key. It has no `Debug`, so its secret can't get into a log.
+pub(super) struct AccessKey {
+    pub(super) id: String,
+    pub(super) secret: String,
+}
+
+/// Generates the missing keys, and removes those that are not listed. Returns the key that applications get.
+pub(super) async fn keep(objects: &Objects, cluster: &DynamoCluster) -> Result<Option<AccessKey>, AuthorityError> {
+    let Some(dynamodb) = &cluster.spec.dynamodb else { return Ok(None) };
+    let name = names::generated_keys(&objects.cluster);
+    let found: Option<Secret> = objects.get(&name).await?;
+    let has = found.as_ref().map(Kept::data).unwrap_or_default();
+    let mut wanted = Data::new();
+    for id in &dynamodb.generated_keys {
+        let secret = secret_in(&has, id).map_or_else(context_key::made, Ok)?;
+        wanted.insert(entry(id), key_file(id, &secret));
+    }
+    let first = dynamodb.generated_keys.first();
+    let first = first.and_then(|id| Some(AccessKey { id: id.clone(), secret: secret_in(&wanted, id)? }));
+    if has == wanted && found.as_ref().is_some_and(|found| objects.is_rightly_owned(found)) {
+        return Ok(first);
+    }
+    if !objects.are_wanted(cluster).await? {
+        return Ok(None);
+    }
+    let mut entries: BTreeMap<_, _> = has.into_keys().map(|entry| (entry, None)).collect();
+    entries.extend(wanted.into_iter().map(|(entry, text)| (entry, Some(text))));
+    objects.put::<Secret>(&name, found.and_then(|found| found.resource_version()).as_deref(), entries).await?;
+    Ok(first)
+}
+
+/// The prefix keeps these files apart from the user's, which are in the same folder.
+fn entry(id: &str) -> String {
+    format!("generated-{id}")
+}
+
+fn key_file(id: &str, secret: &str) -> String {
+    format!("[{id}]\naws_access_key_id = {id}\n{SECRET_LINE}{secret}\nread = *\nwrite = *\nmanage = *\n")
+}
+
+fn secret_in(data: &Data, id: &str) -> Option<String> {
+    let secret = data.get(&entry(id))?.lines().find_map(|line| line.strip_prefix(SECRET_LINE))?;
+    context_key::is_key(secret).then(|| secret.to_owned())
+}

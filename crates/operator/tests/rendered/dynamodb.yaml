@@ -1,0 +1,438 @@
+apiVersion: v1
+data:
+  node.yaml: |
+    cluster:
+      name: prod/shop/1a2b3c4d
+      replication: 3
+      partitions: 256
+      members:
+      - name: shop-a-0
+        zone: a
+        address: shop-a-0.shop-nodes.prod.svc:8400
+        client_address: shop-a-0.shop-nodes.prod.svc:7400
+      - name: shop-a-1
+        zone: a
+        address: shop-a-1.shop-nodes.prod.svc:8400
+        client_address: shop-a-1.shop-nodes.prod.svc:7400
+      - name: shop-a-2
+        zone: a
+        address: shop-a-2.shop-nodes.prod.svc:8400
+        client_address: shop-a-2.shop-nodes.prod.svc:7400
+    storage:
+      durability: fsync
+    tls:
+      mode: tls
+      trust_file: /etc/dynamo/trust/ca.crt
+      client_auth: none
+      signer_url: https://dynamo-operator.dynamo-system.svc:9443/sign
+      signer_trust_file: /etc/dynamo/trust/signer.crt
+      signer_token_file: /etc/dynamo/signer/token
+    background:
+      p99_target_ms: 50
+    log:
+      format: json
+    dynamodb:
+      listen: '[::]:8000'
+      keys_dir: /etc/dynamo/dynamodb-keys
+      certificate_file: /etc/dynamo/dynamodb-tls/tls.crt
+      key_file: /etc/dynamo/dynamodb-tls/tls.key
+immutable: true
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+  name: shop-config-00c1f3a0db
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+  name: shop-node
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+    dynamo-k8s.io/service: nodes
+  name: shop-nodes
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+spec:
+  clusterIP: None
+  ports:
+  - name: client
+    port: 7400
+    protocol: TCP
+    targetPort: client
+  - name: peer
+    port: 8400
+    protocol: TCP
+    targetPort: peer
+  - name: http
+    port: 9400
+    protocol: TCP
+    targetPort: http
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: dynamo
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+    dynamo-k8s.io/service: clients
+  name: shop
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+spec:
+  ports:
+  - appProtocol: tcp
+    name: client
+    port: 7400
+    protocol: TCP
+    targetPort: client
+  - name: dynamodb
+    port: 8000
+    protocol: TCP
+    targetPort: dynamodb
+  selector:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/name: dynamo
+  type: ClusterIP
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+  name: shop
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+spec:
+  ingress:
+  - ports:
+    - port: 7400
+      protocol: TCP
+    - port: 9400
+      protocol: TCP
+    - port: 8000
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: node
+          app.kubernetes.io/instance: shop
+          app.kubernetes.io/name: dynamo
+    ports:
+    - port: 8400
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: node
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: dynamo
+  policyTypes:
+  - Ingress
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+    dynamo-k8s.io/template: 00c1f3a0db
+    dynamo-k8s.io/zone: a
+  name: shop-a
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+spec:
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  podManagementPolicy: Parallel
+  replicas: 3
+  revisionHistoryLimit: 10
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: node
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: dynamo
+      dynamo-k8s.io/zone: a
+  serviceName: shop-nodes
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: node
+        app.kubernetes.io/instance: shop
+        app.kubernetes.io/managed-by: dynamo-operator
+        app.kubernetes.io/name: dynamo
+        dynamo-k8s.io/cluster: shop
+        dynamo-k8s.io/template: 00c1f3a0db
+        dynamo-k8s.io/zone: a
+    spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: node
+                app.kubernetes.io/instance: shop
+                app.kubernetes.io/name: dynamo
+                dynamo-k8s.io/zone: a
+            topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: false
+      containers:
+      - env:
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.name
+        - name: DYNAMO_NODE__CLUSTER__SECRET
+          valueFrom:
+            secretKeyRef:
+              key: secret
+              name: shop-secret
+        - name: DYNAMO_NODE__CLUSTER__RETIRED
+          valueFrom:
+            configMapKeyRef:
+              key: nodes
+              name: shop-retired
+              optional: true
+        - name: DYNAMO_NODE_CONFIG
+          value: /etc/dynamo/config/node.yaml
+        - name: DYNAMO_NODE__NODE__NAME
+          value: $(POD_NAME)
+        - name: DYNAMO_NODE__NODE__ZONE
+          value: a
+        - name: DYNAMO_NODE__CLUSTER__SEEDS
+          value: '[shop-a-0.shop-nodes.prod.svc:8400]'
+        - name: DYNAMO_NODE__NODE__ADVERTISE_PEER
+          value: $(POD_NAME).shop-nodes.prod.svc:8400
+        - name: DYNAMO_NODE__NODE__ADVERTISE_CLIENT
+          value: $(POD_NAME).shop-nodes.prod.svc:7400
+        image: dynamo-k8s/node:0.1.0
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - dynamo-node
+              - prestop
+              - --seconds=50
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: http
+            scheme: HTTP
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: node
+        ports:
+        - containerPort: 7400
+          name: client
+          protocol: TCP
+        - containerPort: 8400
+          name: peer
+          protocol: TCP
+        - containerPort: 9400
+          name: http
+          protocol: TCP
+        - containerPort: 8000
+          name: dynamodb
+          protocol: TCP
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /readyz
+            port: http
+            scheme: HTTP
+          periodSeconds: 2
+          timeoutSeconds: 5
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 900
+          httpGet:
+            path: /healthz
+            port: http
+            scheme: HTTP
+          periodSeconds: 2
+          timeoutSeconds: 5
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /var/lib/dynamo
+          name: data
+        - mountPath: /etc/dynamo/config
+          name: config
+          readOnly: true
+        - mountPath: /etc/dynamo/trust
+          name: trust
+          readOnly: true
+        - mountPath: /etc/dynamo/signer
+          name: signer
+          readOnly: true
+        - mountPath: /etc/dynamo/dynamodb-keys
+          name: dynamodb-keys
+          readOnly: true
+        - mountPath: /etc/dynamo/dynamodb-tls
+          name: dynamodb-tls
+          readOnly: true
+      enableServiceLinks: false
+      nodeSelector:
+        topology.kubernetes.io/zone: a
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: shop-node
+      terminationGracePeriodSeconds: 60
+      volumes:
+      - configMap:
+          name: shop-config-00c1f3a0db
+        name: config
+      - configMap:
+          name: shop-trust
+        name: trust
+      - name: signer
+        projected:
+          defaultMode: 288
+          sources:
+          - serviceAccountToken:
+              audience: dynamo-operator
+              expirationSeconds: 3600
+              path: token
+      - name: dynamodb-keys
+        projected:
+          defaultMode: 288
+          sources:
+          - secret:
+              name: shop-generated-keys
+          - secret:
+              name: shop-keys
+      - name: dynamodb-tls
+        secret:
+          defaultMode: 288
+          secretName: shop-public
+  updateStrategy:
+    rollingUpdate:
+      maxUnavailable: 1
+      partition: 2147483647
+    type: RollingUpdate
+  volumeClaimTemplates:
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata:
+      labels:
+        app.kubernetes.io/component: node
+        app.kubernetes.io/instance: shop
+        app.kubernetes.io/managed-by: dynamo-operator
+        app.kubernetes.io/name: dynamo
+        dynamo-k8s.io/cluster: shop
+        dynamo-k8s.io/zone: a
+      name: data
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: 10Gi
+      volumeMode: Filesystem
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+  name: shop
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+spec:
+  minAvailable: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: node
+      app.kubernetes.io/instance: shop
+      app.kubernetes.io/name: dynamo
+  unhealthyPodEvictionPolicy: AlwaysAllow

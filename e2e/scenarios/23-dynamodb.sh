@@ -1,0 +1,71 @@
+# shellcheck shell=bash disable=SC2154
+# boto3 writes with conditions and counters, while nodes are killed, the cluster grows and an access key is added.
+# Replaces the function of lib/client.sh, so that client_writes follows boto3.
+client_wrote() { (k logs deployment/web 2>/dev/null || true) | sed -n 's/^\([0-9]*\) writes, .*/\1/p' | tail -n 1; }
+
+container_of() { k get pod "$1" -o jsonpath='{.status.containerStatuses[0].containerID}'; }
+
+has_loaded() { # POD FILE. For wait_for.
+  [[ $(k logs "$1") == *"dynamodb-keys/$2"* ]] || { echo "$1 has not loaded $2"; return 1; }
+}
+
+# Kills a node with SIGKILL, and waits until it is back. A deleted pod would have time to hand over.
+node_crashes() { # POD
+  local container
+  container=$(container_of "$1")
+  docker exec "$(k get pod "$1" -o jsonpath='{.spec.nodeName}')" \
+    ctr --namespace k8s.io tasks kill --signal SIGKILL "${container#*://}"
+  client_writes 100
+  wait_for 180 "$1 is back" tells "137 true" \
+    k get pod "$1" -o jsonpath='{..lastState.terminated.exitCode} {.status.containerStatuses[0].ready}'
+}
+
+begins "three running nodes get the DynamoDB API"
+image=$("$e2e/images/boto3")
+machine=$DYNAMO_E2E_CLUSTER-control-plane
+"$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" --nodes "$machine" "$image" >/dev/null 2>&1
+# shellcheck disable=SC2119
+operator_is_there
+k create secret generic shop-keys --from-file=reports=/dev/stdin >/dev/null <<Y
+aws_access_key_id = reports
+aws_secret_access_key = only-for-this-scenario
+read = e2e
+Y
+cluster_applied shop <<<'storage: {size: 1Gi}'
+wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
+cluster_edited shop '{"dynamodb": {"keysSecretName": "shop-keys"}}'
+for pod in shop-{a,b,c}-0; do
+  wait_for 300 "$pod has loaded the user's key" has_loaded "$pod" reports
+done
+wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
+spared=$(container_of shop-c-0)
+
+begins "the example Deployment runs boto3"
+k create -f "$e2e/../manifests/examples/dynamodb.yaml" --dry-run=client -o json |
+  jq --arg image "$image" --arg machine "$machine" --rawfile program "$e2e/lib/table_client.py" '
+    .spec.template.spec |= (. + {nodeName: $machine, terminationGracePeriodSeconds: 1}
+      | .containers[0] += {image: $image, imagePullPolicy: "Never", args: ["-uc", $program]}
+      | .containers[0].env += [{name: "AWS_EC2_METADATA_DISABLED", value: "true"}])' | applies
+client_writes 100
+cluster_edited shop '{"dynamodb": {"generatedKeys": ["key1", "key2"]}}'
+
+begins "a node is killed"
+node_crashes shop-a-0
+
+begins "the cluster grows, and another node is killed meanwhile"
+k scale dynamocluster shop --replicas=5 >/dev/null
+wait_for 300 "the ring change has begun" event_told shop RingChange
+node_crashes shop-b-0
+wait_for 400 "five nodes serve, and nothing is left to do" has_nodes shop 5
+client_writes 100
+
+begins "boto3 reads everything back"
+k exec deployment/web -- python -c 'import os, signal; os.kill(1, signal.SIGUSR1)'
+wait_for 180 "there is a verdict" tells verdict: k logs deployment/web --tail=1
+verdict=$(k logs deployment/web --tail=1)
+[[ $verdict == "verdict: good"* ]] || fails "$verdict"
+told "$verdict"
+
+begins "the second access key arrives without a restart"
+wait_for 180 "a node has loaded it" has_loaded shop-c-0 generated-key2
+is "$(container_of shop-c-0)" "$spared" "the container of shop-c-0"

@@ -37,8 +37,13 @@ pub enum Ask {
         /// The sender's ring.
         epoch: u64,
     },
-    /// Promise this ballot.
-    Prepare(Ballot),
+    /// Promise a ballot. A home refuses while its leader works, so a late candidate interrupts no write.
+    Prepare {
+        /// The ballot.
+        ballot: Ballot,
+        /// Whether the last leader has stepped down for the sender.
+        successor: bool,
+    },
     /// Run for leader now, with a ballot above this one.
     TakeOver(Ballot),
     /// Whether the receiver has promised a higher ballot than the leader's.
@@ -188,7 +193,7 @@ pub enum Served {
 enum_codec!(Question { 1 => Ping, 2 => Forward { request, at_least, before }, 3 => Replica { partition, ask } });
 enum_codec!(Ask {
     1 => Poll { epoch },
-    2 => Prepare(ballot),
+    2 => Prepare { ballot, successor },
     3 => TakeOver(ballot),
     4 => Probe { ballot, chosen, urgent },
     5 => Follow { from, vouched, urgent },

@@ -33,6 +33,10 @@ pub(super) struct Campaign {
     failures: u32,
     /// The highest ballot that another home has promised.
     highest: Ballot,
+    /// Whether the last leader has stepped down for this home's present election.
+    successor: bool,
+    /// Until then this home leaves elections to the others.
+    pub abstains_until: u64,
 }
 
 struct Election {
@@ -85,7 +89,20 @@ impl Campaign {
 impl Replica {
     /// Whether this node takes part in elections under the ring of this epoch.
     fn elects_in(&self, epoch: u64, node: &Node) -> bool {
-        epoch == self.homes.epoch && self.homes.is_present(node.me()) && !self.is_sealed() && !node.is_absent(node.me())
+        epoch == self.homes.epoch
+            && self.homes.is_present(node.me())
+            && !self.is_sealed()
+            && !node.is_absent(node.me())
+            && node.now >= self.campaign.abstains_until
+    }
+
+    /// The working leader that this node is or follows.
+    fn active_leader(&self, node: &Node) -> Option<NodeId> {
+        self.leader(node).filter(|leader| match &self.role {
+            Role::Idle => false,
+            Role::Leader(_) => true,
+            Role::Follower(follower) => follower.leader == *leader,
+        })
     }
 
     pub(super) fn on_poll(&mut self, from: NodeId, place: u64, epoch: u64, node: &mut Node) {
@@ -93,11 +110,15 @@ impl Replica {
         if self.elects_in(epoch, node) { self.answer_status(place, node) } else { node.answer(place, Answer::Refused) }
     }
 
-    pub(super) fn on_prepare(&mut self, from: NodeId, place: u64, ballot: Ballot, node: &mut Node) {
+    pub(super) fn on_prepare(&mut self, from: NodeId, place: u64, ballot: Ballot, successor: bool, node: &mut Node) {
         if !self.elects_in(ballot.epoch, node) {
             return node.answer(place, Answer::Refused);
         }
-        if ballot < self.promised {
+        let taken = !successor && self.active_leader(node).is_some_and(|leader| leader != from);
+        if ballot < self.promised || (taken && ballot > self.promised) {
+            if let Role::Leader(leader) = &mut self.role {
+                leader.probe_soon(from);
+            }
             return self.answer_status(place, node);
         }
         self.promise(ballot, node);
@@ -105,10 +126,12 @@ impl Replica {
         node.submit(self.partition, TableOp::Promise(ballot), Waiter::Status { place });
     }
 
-    pub(super) fn on_take_over(&mut self, place: u64, above: Ballot, node: &mut Node) {
-        if self.elects_in(self.homes.epoch, node) && above >= self.promised && self.leader(node) != Some(node.me()) {
+    pub(super) fn on_take_over(&mut self, from: NodeId, place: u64, above: Ballot, node: &mut Node) {
+        let active = self.active_leader(node);
+        let free = active.is_none_or(|leader| leader == from) && !self.campaign.is_candidate();
+        if self.elects_in(self.homes.epoch, node) && above >= self.promised && free {
             self.campaign.saw(above, self.homes.epoch);
-            self.promise_own_ballot(node);
+            self.promise_own_ballot(active.is_some(), node);
         }
         self.answer_status(place, node);
     }
@@ -140,22 +163,24 @@ impl Replica {
 
     fn ask_homes(&mut self, phase: Phase, mut homes: Nodes, node: &mut Node) {
         homes.retain(|home| *home != node.me() && !node.peers.is_down(*home));
-        let ask =
-            if phase == Phase::Poll { Ask::Poll { epoch: self.homes.epoch } } else { Ask::Prepare(self.promised) };
+        let ask = match phase {
+            Phase::Poll => Ask::Poll { epoch: self.homes.epoch },
+            _ => Ask::Prepare { ballot: self.promised, successor: self.campaign.successor },
+        };
         let election = self.enter(phase, homes.clone(), node);
         homes.into_iter().for_each(|home| node.ask(home, self.partition, ask.clone(), Asked::Vote { election }));
         self.count_votes(node);
     }
 
     /// The ballot is durable before any peer hears of it, so that it is not used again after a restart.
-    fn promise_own_ballot(&mut self, node: &mut Node) {
+    fn promise_own_ballot(&mut self, successor: bool, node: &mut Node) {
         let (epoch, highest) = (self.homes.epoch, self.promised.max(self.campaign.highest));
         // The low bits tell the homes apart, and the disks that one home had.
         let round = if highest.epoch == epoch { highest.number >> 32 } else { 0 } + 1;
         let home = self.homes.all.iter().filter(|home| **home < node.me()).count() as u64;
         let ballot = Ballot { epoch, number: round << 32 | node.settings.nonce & 0xffff_fff0 | home };
         self.promise(ballot, node);
-        self.trusted = None;
+        (self.trusted, self.campaign.successor) = (None, successor);
         let election = self.enter(Phase::OwnPromise, Nodes::new(), node);
         node.submit(self.partition, TableOp::Promise(ballot), Waiter::Election { election });
     }
@@ -195,7 +220,7 @@ impl Replica {
     fn count_votes(&mut self, node: &mut Node) {
         let Some(election) = &self.campaign.election else { return };
         let own = self.durable.0.complete;
-        let vote = |home| election.status(home).filter(|its| its.complete <= own).map(|its| its.blank.is_none());
+        let vote = |home| election.vote(home, own);
         if !self.homes.is_quorum(vote) {
             if election.waits_for.is_empty() {
                 self.give_up(node);
@@ -203,7 +228,7 @@ impl Replica {
             return;
         }
         match election.phase {
-            Phase::Poll => self.promise_own_ballot(node),
+            Phase::Poll => self.promise_own_ballot(false, node),
             Phase::Prepare if self.homes.all.len() > 3 => {
                 self.ask_homes(Phase::Recheck, election.votes.iter().map(|(home, _)| *home).collect(), node);
             }
@@ -218,14 +243,16 @@ impl Replica {
         }
     }
 
-    /// If the home with the most writes could win with the same votes, it is asked to run.
+    /// Asks a home to run that could win with the same votes. A fit one goes first: the home with the most writes is
+    /// often the last leader, whose disk has failed.
     fn give_up(&mut self, node: &mut Node) {
         let Some(election) = self.campaign.election.take() else { return };
         self.campaign.fail(node);
-        if let Some((best, status)) = election.votes.iter().max_by_key(|(_, status)| status.complete)
-            && status.complete > self.durable.0.complete
-            && self.homes.is_quorum(|home| election.status(home).map(|its| its.blank.is_none()))
-        {
+        let could_win = |(_, its): &&(NodeId, Status)| {
+            its.complete > self.durable.0.complete && self.homes.is_quorum(|home| election.vote(home, its.complete))
+        };
+        let merit = |(home, its): &&(NodeId, Status)| (node.health(*home) == Health::Ready, its.complete);
+        if let Some((best, _)) = election.votes.iter().filter(could_win).max_by_key(merit) {
             self.ask_to_take_over(*best, node);
             node.observe(self.partition, Event::Referred);
         }
@@ -238,7 +265,9 @@ impl Replica {
 }
 
 impl Election {
-    fn status(&self, home: NodeId) -> Option<&Status> {
-        self.votes.iter().find(|(voter, _)| *voter == home).map(|(_, status)| status)
+    /// `Some` if the home counts for a candidate with these writes: whether it is a voter.
+    fn vote(&self, home: NodeId, complete: Stamp) -> Option<bool> {
+        let (_, status) = self.votes.iter().find(|(voter, _)| *voter == home)?;
+        (status.complete <= complete).then_some(status.blank.is_none())
     }
 }

@@ -24,6 +24,8 @@ const UNSUPPORTED_US: u64 = 1_500_000;
 const DRAIN_US: u64 = 1_000_000;
 /// A fit leader leads at least this long before it makes room for a preferred home.
 const TENURE_US: u64 = 2_000_000;
+/// How long a leader that has stepped down because of damaged records leaves elections to the other homes.
+const ABSTAIN_US: u64 = 6_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
@@ -35,8 +37,11 @@ pub(super) enum Ending {
     Outbid {
         until: u64,
     },
-    /// Waits until the next homes have the last write.
-    Moving,
+    /// Waits until the next homes have the last write, and have answered this round. An earlier answer is not enough:
+    /// a learner deletes its items when it hears late that an earlier change was cancelled.
+    Moving {
+        round: u64,
+    },
     Sealing {
         durable_here: bool,
     },
@@ -58,6 +63,18 @@ impl Leader {
 
     fn can_move(&self, node: &Node) -> bool {
         self.homes.next_homes_have(|next| next == node.me() || self.other(next).is_some_and(|its| its.in_sync))
+    }
+
+    fn has_moved(&self, round: u64, node: &Node) -> bool {
+        let answered = |next| self.other(next).is_none_or(|its| its.confirmed.0 >= round);
+        self.homes.next_homes_have(|next| answered(next) && self.has_last_write(next, node))
+    }
+
+    /// Whether too few homes have caught up with this leader, and the others could elect one among themselves.
+    fn is_in_the_way(&self, node: &Node) -> bool {
+        node.now >= self.settled_at + TENURE_US
+            && !self.has_majority(|other| other.in_sync)
+            && self.homes.is_sound_quorum(|home| self.other(home)?.vote(self.ballot))
     }
 
     fn ask_for_seals(&mut self, node: &mut Node) {
@@ -85,10 +102,15 @@ impl Replica {
         if node.now >= leader.supported_at + UNSUPPORTED_US || !node.verified {
             return self.resign(node);
         }
+        // No home can copy a damaged record, so none may ever be able to take over.
+        if !self.damaged.is_empty() && leader.is_in_the_way(node) {
+            self.campaign.abstains_until = node.now + ABSTAIN_US;
+            return self.resign(node);
+        }
         let mut promises = leader.others.iter().filter_map(|other| other.status).map(|status| status.promised);
         let outbid = promises.any(|promised| promised > leader.ballot && promised.epoch <= self.homes.epoch);
         let unfit = node.health(node.me()) != Health::Ready || !self.damaged.is_empty();
-        let until = node.now + DRAIN_US;
+        let (until, moves) = (node.now + DRAIN_US, node.sealing && leader.can_move(node));
         leader.ending = match leader.ending {
             Some(Ending::Outbid { until }) if node.now >= until => return self.resign(node),
             Some(Ending::Transfer { until, .. }) if node.now >= until => {
@@ -97,7 +119,11 @@ impl Replica {
             }
             Some(Ending::Outbid { .. } | Ending::Transfer { .. }) => leader.ending,
             _ if outbid => Some(Ending::Outbid { until }),
-            _ if node.sealing && leader.can_move(node) => Some(Ending::Moving),
+            Some(Ending::Moving { .. }) if moves => leader.ending,
+            _ if moves => {
+                leader.round += 1;
+                Some(Ending::Moving { round: leader.round })
+            }
             _ if unfit || node.now >= leader.settled_at + TENURE_US => {
                 leader.successor(unfit, node).map(|to| Ending::Transfer { to, until })
             }
@@ -114,7 +140,7 @@ impl Replica {
                 node.observe(self.partition, Event::Transferred);
             }
             Some(Ending::Outbid { .. }) => self.resign(node),
-            Some(Ending::Moving) if self.homes.next_homes_have(|next| leader.has_last_write(next, node)) => {
+            Some(Ending::Moving { round }) if leader.has_moved(round, node) => {
                 leader.ending = Some(Ending::Sealing { durable_here: false });
                 leader.ask_for_seals(node);
                 self.promised = Ballot::seal(self.homes.epoch);

@@ -152,6 +152,8 @@ impl Leader {
         for at in 0..self.others.len() {
             let confirmed = |round| self.has_quorum(node, |its| (its.confirmed.0 >= round).then_some(its.confirmed.1));
             let may_follow = match self.others[at].stream {
+                // An emptied disk may have sealed already. It must not get a vote without that promise.
+                _ if matches!(self.ending, Some(Ending::Sealing { .. })) => None,
                 Stream::Wanted { blank: None } => Some(None),
                 Stream::Wanted { blank: Some((nonce, round)) } if confirmed(round) => Some(Some(nonce)),
                 _ => None,
@@ -175,8 +177,8 @@ impl Leader {
                 }
             }
             // A replica whose disk is full takes no writes, but it still confirms reads.
-            let needed =
-                other.vote(ballot).is_some() && self.homes.all.contains(&other.node) && other.confirmed.0 < round;
+            let counts = self.homes.all.contains(&other.node) || matches!(self.ending, Some(Ending::Moving { .. }));
+            let needed = counts && other.vote(ballot).is_some() && other.confirmed.0 < round;
             let news = other.urgent != urgent && !other.in_sync;
             if !other.probing && (needed || news || node.now >= other.probe_at) {
                 (other.probing, other.probe_at, other.urgent) = (true, node.now + PROBE_US, urgent);

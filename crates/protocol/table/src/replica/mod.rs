@@ -97,7 +97,7 @@ impl Replica {
         let switched = homes.epoch != self.homes.epoch;
         let over = !same_nodes(&homes.all, &self.homes.all) || (switched && self.is_sealed());
         self.homes = homes;
-        if over || !self.takes_part(node) {
+        if over || !self.takes_part(node.me()) {
             self.resign(node);
             self.trusted = None;
         }
@@ -110,8 +110,8 @@ impl Replica {
         }
     }
 
-    fn takes_part(&self, node: &Node) -> bool {
-        self.homes.replicas().any(|replica| replica == node.me())
+    fn takes_part(&self, node: NodeId) -> bool {
+        self.homes.replicas().any(|replica| replica == node)
     }
 
     /// Whether the replica waits for the next epoch.
@@ -179,13 +179,14 @@ impl Replica {
     }
 
     pub fn on_ask(&mut self, from: NodeId, place: u64, ask: Ask, node: &mut Node) {
-        if !self.takes_part(node) {
+        // A node that was declared lost may still run, and believe that it leads.
+        if !self.takes_part(node.me()) || !self.takes_part(from) {
             return node.answer(place, Answer::Refused);
         }
         match ask {
             Ask::Poll { epoch } => self.on_poll(from, place, epoch, node),
-            Ask::Prepare(ballot) => self.on_prepare(from, place, ballot, node),
-            Ask::TakeOver(above) => self.on_take_over(place, above, node),
+            Ask::Prepare { ballot, successor } => self.on_prepare(from, place, ballot, successor, node),
+            Ask::TakeOver(above) => self.on_take_over(from, place, above, node),
             Ask::Probe { ballot, chosen, urgent } => {
                 self.hear_leader(from, ballot, chosen, node);
                 self.set_urgent(ballot, urgent, node);
@@ -248,6 +249,14 @@ impl Replica {
             Ok(Detail::Scrubbed { damaged, .. }) => damaged.iter().for_each(|leaf| self.on_damage(*leaf, node)),
             Ok(Detail::Forgot { left: false }) => node.observe(self.partition, Event::Forgot),
             _ => {}
+        }
+        if let (Waiter::LeaderRead { ballot, .. } | Waiter::Source { ballot, .. }, Ok(read)) = (waiter, &result)
+            && !read.state.leading
+            && self.promised == ballot
+            && self.leading(ballot).is_some()
+        {
+            // The engine was reopened, and serves this ballot no more. The leader's own seal is no such case.
+            self.resign(node);
         }
         match waiter {
             Waiter::Election { election } => self.on_election_stored(election, is_done(&result), node),

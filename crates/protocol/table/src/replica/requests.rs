@@ -249,11 +249,7 @@ impl Replica {
         node: &mut Node,
     ) {
         match (self.leading(ballot), result) {
-            (Some(_), Ok(outcome)) if !outcome.state.leading => {
-                node.finish(origin, Served::retry(None));
-                self.resign(node);
-            }
-            (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) => {
+            (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
                 let shows = shown_by(&result, &state);
                 leader.requests.held.push(Held { origin, result, shows, round, wrote: false, since: node.now });
                 self.lead(node);

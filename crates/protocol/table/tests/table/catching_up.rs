@@ -1,0 +1,82 @@
+//! How a follower becomes equal to its leader.
+
+use dynamo_item::{Action, Condition, Error, Mutation};
+use dynamo_storage::engine::{Batch, Space};
+use dynamo_table::{
+    Event,
+    message::{Answer, Ask},
+};
+
+use crate::cluster::{Cluster, key, put};
+
+fn delete(name: &str) -> Action {
+    Action::Write { key: key(name), mutation: Mutation::Delete(Condition::Always) }
+}
+
+/// Node 2 misses these writes.
+fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
+    cluster.nodes[2].paused = true;
+    cluster.disconnect(2);
+    writes.into_iter().for_each(|write| drop(cluster.request(0, write).unwrap()));
+    cluster.nodes[2].paused = false;
+}
+
+#[test]
+fn a_comparison_does_not_undo_the_writes_that_overtook_it() {
+    let mut cluster = Cluster::new(3);
+    miss(&mut cluster, [delete("x"), put("y", "missed"), put("z", "missed")]);
+    cluster.hold = |message| matches!(message.answer, Some(Answer::Difference { .. }));
+    cluster.run_until(Cluster::is_holding);
+    for write in [put("x", "new"), put("y", "new"), delete("z")] {
+        cluster.request(0, write).unwrap();
+    }
+    cluster.hold = |_| false;
+    cluster.run(100);
+    assert_eq!(cluster.nodes[2].items(), cluster.nodes[0].items());
+}
+
+#[test]
+fn a_large_partition_key_is_compared_in_chunks() {
+    let mut cluster = Cluster::new(3);
+    let puts = (0..5_000).map(|number| put(&format!("{number}"), "first"));
+    let changes = (0..9_000).map(|number| match number % 3 {
+        0 => delete(&format!("{number}")),
+        _ => put(&format!("{number}+"), "second"),
+    });
+    for writes in [puts.collect::<Vec<_>>(), changes.collect()] {
+        miss(&mut cluster, writes);
+        cluster.run(3_000);
+        assert!(cluster.nodes[2].items() == cluster.nodes[0].items());
+        assert!(cluster.nodes[2].events.drain(..).filter(|event| matches!(event, Event::Copied(_))).count() >= 3);
+    }
+}
+
+#[test]
+fn a_leader_whose_only_copy_of_a_write_is_damaged_makes_room() {
+    let mut cluster = Cluster::new(3);
+    cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));
+    let write = cluster.begin(0, put("x", "new"));
+    cluster.run_until(Cluster::is_holding);
+    let mut damage = Batch::new();
+    damage.put(Space::Data, cluster.nodes[0].items().remove(0).0, "no record".into());
+    cluster.nodes[0].engine.commit(damage).unwrap();
+    cluster.disconnect(1);
+    cluster.run(100);
+    cluster.disconnect(2);
+    cluster.hold = |_| false;
+    cluster.run(10_000);
+    assert_eq!(cluster.replies[&write], Err(Error::MayBeWritten));
+    assert_eq!(cluster.get(0).unwrap(), "old");
+    assert_eq!(cluster.nodes[0].items(), cluster.nodes[1].items());
+}
+
+#[test]
+fn a_leader_whose_engine_was_reopened_steps_down_so_that_followers_can_catch_up() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[0].core.reopen().unwrap();
+    cluster.disconnect(1);
+    cluster.run(100);
+    cluster.disconnect(2);
+    cluster.run(2_000);
+    cluster.request(0, put("x", "new")).unwrap();
+}

@@ -1,0 +1,85 @@
+//! Which home may lead, and what a leader may answer.
+
+use dynamo_item::{Action, Ballot, Error, Response};
+use dynamo_table::{Event, message::Ask};
+
+use crate::cluster::{Cluster, key, put};
+
+fn high_ballot(cluster: &Cluster) -> Ballot {
+    Ballot { epoch: cluster.first.ring().epoch(), number: 100 << 32 }
+}
+
+#[test]
+fn an_emptied_disk_does_not_follow_a_leader_that_was_replaced() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[0].paused = true;
+    cluster.run(4_000);
+    cluster.request(1, put("x", "new")).unwrap();
+    (cluster.nodes[0].paused, cluster.nodes[1].paused) = (false, true);
+    cluster.wipe(2);
+    assert_eq!(cluster.get(0), Err(Error::NoMajority));
+    cluster.nodes[1].paused = false;
+    assert_eq!(cluster.get(0).unwrap(), "new");
+}
+
+#[test]
+fn a_promise_that_was_lost_with_its_disk_elects_no_leader() {
+    let mut cluster = Cluster::new(5);
+    // Node 1 runs for leader, and reaches only node 2. Node 3 gets no more writes.
+    cluster.hold = |message| {
+        matches!((message.between, message.ask()), ((0, 1) | (1, 0 | 3 | 4), _) | ((0, 3), Some(Ask::Append { .. })))
+    };
+    cluster.inject((0, 1), Ask::TakeOver(high_ballot(&cluster)));
+    cluster.wipe(2);
+    cluster.run(500);
+    cluster.request(0, put("x", "new")).unwrap();
+    // The third promise arrives. None of the three knew of the write.
+    cluster.nodes[0].paused = true;
+    cluster.hold = |message| message.between == (1, 4);
+    cluster.run(100);
+    cluster.hold = |_| false;
+    assert_eq!(cluster.get(1).unwrap(), "new");
+}
+
+#[test]
+fn a_late_candidate_interrupts_no_write() {
+    let mut cluster = Cluster::new(3);
+    cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));
+    let write = cluster.begin(0, put("x", "new"));
+    cluster.run_until(Cluster::is_holding);
+    for home in [0, 2] {
+        cluster.inject((1, home), Ask::Prepare { ballot: high_ballot(&cluster), successor: false });
+    }
+    cluster.hold = |_| false;
+    cluster.run(100);
+    assert!(cluster.replies[&write].is_ok());
+}
+
+#[test]
+fn a_consistent_read_does_not_overtake_a_write_that_waits_for_the_disk() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[0].disk_busy = true;
+    let write = cluster.begin(3, put("x", "new"));
+    cluster.run(100);
+    cluster.disconnect(3);
+    cluster.run(400);
+    assert_eq!(cluster.replies[&write], Err(Error::MayBeWritten));
+    let read = cluster.begin(0, Action::Get(key("x")));
+    cluster.run(100);
+    cluster.nodes[0].disk_busy = false;
+    cluster.run(100);
+    assert!(matches!(&cluster.replies[&read], Ok(Response::Item(Some(item))) if item.value == "new"));
+}
+
+#[test]
+fn two_emptied_disks_wait_for_the_third_and_go_on_with_its_items() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[2].paused = true;
+    cluster.wipe(0);
+    cluster.wipe(1);
+    cluster.run(100);
+    assert_eq!(cluster.get(0), Err(Error::NoMajority));
+    cluster.nodes[2].paused = false;
+    assert_eq!(cluster.get(0).unwrap(), "old");
+    assert!(cluster.nodes[2].events.contains(&Event::Salvaged));
+}

@@ -1,0 +1,7 @@
+//! Tests of the messages, and of the rules that the simulator's random runs reach too rarely.
+
+mod catching_up;
+mod cluster;
+mod elections;
+mod messages;
+mod ring_changes;

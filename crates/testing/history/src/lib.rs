@@ -4,12 +4,15 @@
 //! The program that drives the clients records a [`History`]. At the end it reads what is left of each key
 //! ([`Ending`]), and states what was promised ([`Terms`]). Then [`check`] looks for violations. This crate does not
 //! know how clients reach the cluster, and has no clock: all times come from the program that records them.
+//!
+//! That is for buckets. [`tables`] has the history and the checkers of tables.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
 mod check;
 mod history;
+pub mod tables;
 mod terms;
 
 pub use check::{Ending, Evidence, Violation, check, lost, violations, void_promises};

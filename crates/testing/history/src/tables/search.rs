@@ -1,0 +1,81 @@
+//! Searches for an order of one item's requests that explains all their results.
+//!
+//! It goes through the history once, and keeps all states that are possible so far. Its cost grows exponentially with
+//! the number of writes that are open at once.
+
+use std::collections::BTreeSet;
+
+use super::{Command, Operation, Outcome, Value};
+
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct State {
+    value: Value,
+    /// The requests that have begun, and have not taken effect.
+    pending: Vec<usize>,
+}
+
+/// The first request at whose end no order is left.
+pub(super) fn first_unexplained(operations: &[Operation]) -> Option<Operation> {
+    let mut states = vec![State::default()];
+    for (_, ends, at) in moments(operations) {
+        if !ends {
+            states.iter_mut().for_each(|state| state.pending.push(at));
+            continue;
+        }
+        states = reachable(states, operations);
+        if operations[at].outcome == Outcome::Unknown {
+            states.iter_mut().for_each(|state| state.pending.retain(|other| *other != at));
+        }
+        states.retain(|state| !state.pending.contains(&at));
+        if states.is_empty() {
+            return Some(operations[at]);
+        }
+    }
+    None
+}
+
+/// The beginnings and ends, by time. An eventually consistent read may take effect at any time before its end.
+fn moments(operations: &[Operation]) -> BTreeSet<(u64, bool, usize)> {
+    let both = |(at, operation): (usize, &Operation)| {
+        let began_us = if operation.command == Command::EventualGet { 0 } else { operation.began_us };
+        [(began_us, false, at), (operation.ended_us, true, at)]
+    };
+    operations
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| operation.outcome != Outcome::Refused)
+        .flat_map(both)
+        .collect()
+}
+
+/// All states to which the pending requests can lead.
+fn reachable(mut next: Vec<State>, operations: &[Operation]) -> Vec<State> {
+    let mut found = BTreeSet::new();
+    while let Some(mut state) = next.pop() {
+        // A request that changes nothing takes effect as early as it can. That rules out no order.
+        let only_reads = |its: &Operation| !its.command.is_write() || its.outcome == Outcome::ConditionFailed;
+        state.pending.retain(|at| !only_reads(&operations[*at]) || apply(&operations[*at], state.value).is_none());
+        if found.contains(&state) {
+            continue;
+        }
+        next.extend(state.pending.iter().filter_map(|at| {
+            let value = apply(&operations[*at], state.value)?;
+            Some(State { value, pending: state.pending.iter().copied().filter(|other| other != at).collect() })
+        }));
+        found.insert(state);
+    }
+    found.into_iter().collect()
+}
+
+/// The item's value after the request, if the request can have its outcome now.
+fn apply(operation: &Operation, before: Value) -> Option<Value> {
+    let after = match operation.command {
+        Command::Get | Command::EventualGet => before,
+        Command::SetIf { expected, .. } if expected != before => {
+            return (operation.outcome == Outcome::ConditionFailed).then_some(before);
+        }
+        Command::Set(value) | Command::SetIf { value, .. } => value,
+        Command::Add(amount) => Some(before.unwrap_or(0).checked_add(amount)?),
+    };
+    [Outcome::Done(after), Outcome::Unknown].contains(&operation.outcome).then_some(after)
+}

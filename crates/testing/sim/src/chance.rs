@@ -24,6 +24,7 @@ pub enum For {
     Disk,
     Node,
     Gossip,
+    Tables,
 }
 
 impl Chance {

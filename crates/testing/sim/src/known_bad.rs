@@ -37,12 +37,55 @@ pub enum KnownBad {
     PodsBeforeTheRing,
     /// An operator restarts several homes of a partition at once.
     RestartsWithoutQuorum,
+    /// A rule of tables is missing.
+    Table(BadTable),
+}
+
+/// A missing rule of tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BadTable {
+    /// A home confirms writes of a ballot below its promise.
+    PromiseBroken,
+    /// A candidate also counts homes that have more writes than it has.
+    AnyHomeLeads,
+    /// A follower keeps its own record if that is newer than the leader's.
+    HigherStampWins,
+    /// A leader answers reads before a majority has its items.
+    ServesTooEarly,
+    /// A leader acknowledges writes that no follower has confirmed.
+    LeaderAlone,
+    /// A consistent read shows a write that is not chosen yet.
+    UnchosenRead,
+    /// A leader answers consistent reads although the homes have promised a higher ballot.
+    UnconfirmedRead,
+    /// An eventually consistent read shows a write that is not chosen yet.
+    DirtyRead,
+    /// An emptied disk counts in elections at once.
+    EmptyDiskVotes,
+    /// A disk that was rolled back keeps its vote.
+    OldDiskVotes,
+    /// The epoch switches before the new homes have the items and the old ones have sealed.
+    NoHandover,
+    /// A follower keeps the items that its leader does not have.
+    CopyKeepsDeleted,
+    /// Hash trees that differ count as equal.
+    TreesMissItems,
+    /// A leader begins a forwarded write however late it comes.
+    LateWritesTaken,
+    /// A client hears that nothing was written when the outcome is unknown.
+    UnknownCalledRefused,
+    /// A coordinator repeats a write of unknown outcome.
+    UnknownRetried,
+    /// A home runs for leader although the others follow a working one.
+    CandidatesDuel,
+    /// Promises and writes are confirmed before the disk has synced them.
+    NotSynced,
 }
 
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 14] = [
+    pub const ALL: [(Self, &'static str); 32] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -57,6 +100,24 @@ impl KnownBad {
         (Self::NoReceipt, "no-receipt"),
         (Self::PodsBeforeTheRing, "pods-before-the-ring"),
         (Self::RestartsWithoutQuorum, "restarts-without-quorum"),
+        (Self::Table(BadTable::PromiseBroken), "table-promise-broken"),
+        (Self::Table(BadTable::AnyHomeLeads), "table-any-home-leads"),
+        (Self::Table(BadTable::HigherStampWins), "table-higher-stamp-wins"),
+        (Self::Table(BadTable::ServesTooEarly), "table-serves-too-early"),
+        (Self::Table(BadTable::LeaderAlone), "table-leader-alone"),
+        (Self::Table(BadTable::UnchosenRead), "table-unchosen-read"),
+        (Self::Table(BadTable::UnconfirmedRead), "table-unconfirmed-read"),
+        (Self::Table(BadTable::DirtyRead), "table-dirty-read"),
+        (Self::Table(BadTable::EmptyDiskVotes), "table-empty-disk-votes"),
+        (Self::Table(BadTable::OldDiskVotes), "table-old-disk-votes"),
+        (Self::Table(BadTable::NoHandover), "table-no-handover"),
+        (Self::Table(BadTable::CopyKeepsDeleted), "table-copy-keeps-deleted"),
+        (Self::Table(BadTable::TreesMissItems), "table-trees-miss-items"),
+        (Self::Table(BadTable::LateWritesTaken), "table-late-writes-taken"),
+        (Self::Table(BadTable::UnknownCalledRefused), "table-unknown-called-refused"),
+        (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
+        (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
+        (Self::Table(BadTable::NotSynced), "table-not-synced"),
     ];
 
     /// The part of the variant that concerns operators, if there is one.

@@ -21,6 +21,7 @@ mod disk;
 pub mod edit;
 pub mod fault;
 mod known_bad;
+pub mod kubernetes;
 mod message;
 mod network;
 mod node;
@@ -31,7 +32,8 @@ mod run;
 mod scenario;
 mod scenarios;
 mod shrink;
-pub mod tending;
+mod table_client;
+pub mod table_plan;
 mod trace;
 mod world;
 

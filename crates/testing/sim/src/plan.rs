@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::{
     edit::TimedEdit,
     fault::{Fault, TimedFault},
-    tending::TendingPlan,
+    kubernetes::KubernetesPlan,
+    table_plan::TablePlan,
 };
 
 /// The plan of a run.
@@ -41,8 +42,11 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edits: Vec<TimedEdit>,
     /// The operators that manage the cluster in Kubernetes. None: the nodes run without Kubernetes.
+    #[serde(rename = "tending", default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<KubernetesPlan>,
+    /// The requests to a table. None: tables stay switched off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tending: Option<TendingPlan>,
+    pub table: Option<TablePlan>,
 }
 
 /// The nodes of a run.
@@ -151,7 +155,7 @@ impl Plan {
 
     /// The number of operations of all clients.
     pub fn operations(&self) -> usize {
-        self.clients.iter().map(Vec::len).sum()
+        self.clients.iter().map(Vec::len).sum::<usize>() + self.table.as_ref().map_or(0, |table| table.requests.len())
     }
 
     /// Whether a lost disk or a power failure may take acknowledged writes with it, by the promised durability. Such a
@@ -208,11 +212,16 @@ impl Plan {
         if operations.any(|op| op.key >= self.keys || op.via.is_some_and(|node| !known(node))) {
             return Err("an operation on a key or at a node that there is not".into());
         }
+        if let Some(TablePlan { items, requests }) = &self.table
+            && (items % 2 == 1 || requests.iter().any(|request| request.item >= *items || !known(request.via)))
+        {
+            return Err("a table needs an even number of items, and requests to items and nodes that exist".into());
+        }
         let endpoints = nodes + self.clients.len() as u8;
         if self.edits.iter().any(|edit| edit.via >= nodes || !edit.edit.fits(nodes)) {
             return Err("an edit of a node that there is not".into());
         }
-        if let Some(TendingPlan { operators, deeds }) = &self.tending
+        if let Some(KubernetesPlan { operators, deeds }) = &self.kubernetes
             && (*operators == 0 || deeds.iter().any(|deed| !deed.deed.fits(nodes, *operators)))
         {
             return Err("a deed that concerns a node or an operator that there is not".into());

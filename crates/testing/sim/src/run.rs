@@ -4,7 +4,7 @@ use dynamo_version::Payload;
 
 use crate::{
     coverage::{self, Coverage},
-    history::{Ending, Evidence, Violation, check},
+    history::{Ending, Evidence, Violation, check, tables},
     known_bad::KnownBad,
     plan::Plan,
     trace::Trace,
@@ -67,12 +67,16 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let mut world = World::new(plan.clone(), trace, variant.map(|variant| variant.0));
     world.run();
     let unsettled = world.settle();
+    let unanswered = world.last_table_requests(unsettled.is_none());
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
     let (history, terms) = (&world.kernel.history, plan.terms());
     // A lost write says more than the difference between replicas that it causes, so it is reported first.
     let broken = world.kernel.violation.clone();
-    let violation = broken.or_else(|| check(&Evidence::new(&terms, history, &endings))).or(unsettled);
-    let (acknowledged, reads) = (history.acknowledged() as u64, history.reads.len() as u64);
+    let violation = broken.or_else(|| check(&Evidence::new(&terms, history, &endings)));
+    let clients = &world.kernel.table_clients;
+    let violation = violation.or_else(|| tables::check(&clients.history)).or(unsettled).or(unanswered);
+    let (writes, reads) = clients.successes();
+    let (acknowledged, reads) = (writes + history.acknowledged() as u64, reads + history.reads.len() as u64);
     if let Some(violation) = &violation {
         let (now, line) = (world.kernel.now, format!("!!! {violation}"));
         world.kernel.trace.line(now, line);

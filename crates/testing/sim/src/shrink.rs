@@ -28,6 +28,7 @@ pub fn shrink(plan: &Plan, violation: &Violation, variant: Option<Variant>, runs
         shrinker.edits();
         shrinker.deeds();
         shrinker.operations();
+        shrinker.table_requests();
         shrinker.end_sooner();
         shrinker.shorter_faults();
         if shrinker.size() == before || shrinker.spent() {
@@ -45,7 +46,7 @@ struct Shrinker {
 impl Shrinker {
     fn size(&self) -> (usize, usize, u32) {
         let plan = &self.best.plan;
-        let deeds = plan.tending.as_ref().map_or(0, |tending| tending.deeds.len());
+        let deeds = plan.kubernetes.as_ref().map_or(0, |kubernetes| kubernetes.deeds.len());
         (plan.faults.len() + plan.edits.len() + deeds, plan.operations(), plan.run_ms)
     }
 
@@ -79,10 +80,10 @@ impl Shrinker {
     }
 
     fn deeds(&mut self) {
-        let count = |plan: &Plan| plan.tending.as_ref().map_or(0, |tending| tending.deeds.len());
+        let count = |plan: &Plan| plan.kubernetes.as_ref().map_or(0, |kubernetes| kubernetes.deeds.len());
         self.chunks(count, |plan, from, to| {
-            if let Some(tending) = &mut plan.tending {
-                tending.deeds.drain(from..to);
+            if let Some(kubernetes) = &mut plan.kubernetes {
+                kubernetes.deeds.drain(from..to);
             }
         });
     }
@@ -96,6 +97,15 @@ impl Shrinker {
             }
             self.chunks(|plan| plan.clients[client].len(), |plan, from, to| drop(plan.clients[client].drain(from..to)));
         }
+    }
+
+    fn table_requests(&mut self) {
+        let count = |plan: &Plan| plan.table.as_ref().map_or(0, |table| table.requests.len());
+        self.chunks(count, |plan, from, to| {
+            if let Some(table) = &mut plan.table {
+                table.requests.drain(from..to);
+            }
+        });
     }
 
     /// Removes parts of a list, large ones first.
@@ -122,8 +132,9 @@ impl Shrinker {
     fn end_sooner(&mut self) {
         let mut plan = self.best.plan.clone();
         let last = plan.clients.iter().flatten().map(|op| op.at_ms).chain(plan.faults.iter().map(|fault| fault.at_ms));
-        let deeds = plan.tending.iter().flat_map(|tending| &tending.deeds).map(|deed| deed.at_ms);
-        let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(deeds).max();
+        let deeds = plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.deeds).map(|deed| deed.at_ms);
+        let requests = plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms);
+        let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(deeds).chain(requests).max();
         plan.run_ms = plan.run_ms.min(last.unwrap_or(0) + 2_000);
         if plan.run_ms < self.best.plan.run_ms {
             self.keeps(plan);

@@ -3,7 +3,7 @@
 
 #![cfg(feature = "known-bad")]
 
-use dynamo_sim::{Campaign, Scenario, Tally, Variant};
+use dynamo_sim::{Campaign, Scenario, Tally, Telling, Variant, run};
 
 /// The variant, the scenario, the number of seeds, and the checkers of which one must notice it.
 const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
@@ -22,6 +22,31 @@ const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
     ("pods-before-the-ring", "operator-scale", 48, &["departure"]),
     ("restarts-without-quorum", "operator-rollout", 8, &["disruption"]),
 ];
+
+/// A variant of tables, the scenario, a seed that shows it, and the checker that notices it.
+const CAUGHT_IN_TABLES: &[(&str, &str, u64, &str)] = &[
+    ("table-promise-broken", "table-network", 7, "linearizable"),
+    ("table-any-home-leads", "table-crashes", 5, "linearizable"),
+    ("table-higher-stamp-wins", "table-takeovers", 13, "late-write"),
+    ("table-copy-keeps-deleted", "table-crashes", 4, "linearizable"),
+    ("table-trees-miss-items", "table-crashes", 1, "linearizable"),
+    ("table-serves-too-early", "table-takeovers", 41, "late-write"),
+    ("table-leader-alone", "table-network", 7, "linearizable"),
+    ("table-not-synced", "table-crashes", 1, "linearizable"),
+    ("table-unchosen-read", "table-takeovers", 27, "linearizable"),
+    ("table-unconfirmed-read", "table-failover", 0, "linearizable"),
+    ("table-dirty-read", "table-network", 4, "dirty-read"),
+    ("table-empty-disk-votes", "table-lost-disks", 4, "linearizable"),
+    ("table-old-disk-votes", "table-lost-disks", 4, "linearizable"),
+    ("table-no-handover", "table-planned", 17, "linearizable"),
+    ("table-late-writes-taken", "table-network", 2, "late-write"),
+    ("table-unknown-called-refused", "table-crashes", 1, "refused"),
+    ("table-unknown-retried", "table-crashes", 4, "linearizable"),
+    ("table-candidates-duel", "table-failover", 73, "availability"),
+];
+
+/// A change of the protocol changes all runs. So this many seeds are tried, from the named one on.
+const SEEDS_MAX: u64 = 1_000;
 
 fn campaign(scenario: &str, seeds: u64, variant: Option<Variant>) -> Tally {
     let scenario = Scenario::named(scenario).expect("there is such a scenario");
@@ -52,7 +77,21 @@ fn every_variant_is_caught_within_its_seeds() {
 }
 
 #[test]
+fn every_variant_of_tables_is_caught_by_its_checker() {
+    for &(name, scenario, seed, checker) in CAUGHT_IN_TABLES {
+        let scenario = Scenario::named(scenario).expect("there is such a scenario");
+        let (_, variant) = Variant::all().find(|(known, _)| *known == name).expect("there is such a variant");
+        let mut plans = (seed..seed + SEEDS_MAX).map(|seed| scenario.plan(seed));
+        let plan = plans
+            .find(|plan| run(plan, Telling::No, Some(variant)).violation.is_some_and(|found| found.checker == checker));
+        let plan = plan.unwrap_or_else(|| panic!("{name}: {checker} does not notice it"));
+        assert_eq!(run(&plan, Telling::No, None).violation, None, "{}, seed {}", scenario.name, plan.seed);
+    }
+}
+
+#[test]
 fn no_variant_is_forgotten() {
-    let missing: Vec<_> = Variant::all().filter(|(name, _)| CAUGHT.iter().all(|(caught, ..)| caught != name)).collect();
+    let tested: Vec<&str> = CAUGHT.iter().map(|its| its.0).chain(CAUGHT_IN_TABLES.iter().map(|its| its.0)).collect();
+    let missing: Vec<_> = Variant::all().filter(|(name, _)| !tested.contains(name)).collect();
     assert!(missing.is_empty(), "{:?} have no test", missing.iter().map(|(name, _)| name).collect::<Vec<_>>());
 }

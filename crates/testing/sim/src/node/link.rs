@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use dynamo_request::{Class, Lost, Standing, Unsent, coordinator, hinted_handoff};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::ReplicaReply;
+use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use super::{Node, SimHost, maintenance};
 use crate::{
@@ -82,6 +82,7 @@ impl Node {
         link.pause_us = if connected { RECONNECT_MIN_US } else { (link.pause_us * 2).min(RECONNECT_MAX_US) };
         let (pause_us, number) = (link.pause_us, class as u8);
         kernel.node_after(pause_us, self.me, self.life, NodeEvent::Connect { peer, class: number });
+        self.tables_lost(peer, class, lost, kernel);
         if class == Class::Foreground {
             self.gossip_failed(peer, lost, kernel);
             self.peer_lost(peer, lost, kernel);
@@ -97,6 +98,9 @@ impl Node {
         let link = self.link(peer, class);
         link.heard_us = now;
         link.waiting_since_us = 0;
+        if let Some(Reply::Table(answer)) = reply.reply {
+            return self.tables_answered(peer, answer, kernel);
+        }
         match class {
             Class::Foreground => coordinator::on_reply(id_of(peer), reply, &mut SimHost::new(self, kernel)),
             Class::Background if reply.id & maintenance::MARK != 0 => self.maintenance_replied(reply, kernel),

@@ -19,7 +19,7 @@ use dynamo_ring::{
 };
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
 
-use super::{Node, Outlived, store::Store};
+use super::{Node, Outlived, store::Store, tables::SWITCH_REQUEST};
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
@@ -125,9 +125,9 @@ impl Node {
         if self.maintenance.sampler.take(now) {
             self.maintenance.machine.on_foreground(None, now);
         }
-        let (surrendered, refilling) =
-            (self.maintenance.machine.surrendered() as u32, self.maintenance.machine.refilling() as u32);
-        self.gossip.set_self(|info| (info.surrendered, info.refilling) = (surrendered, refilling));
+        self.exchange_with_tables(kernel);
+        let (surrendered, refilling) = self.upkeep();
+        self.gossip.set_self(|info| (info.surrendered, info.refilling) = (surrendered as u32, refilling as u32));
         let after = driver::tick_us(&self.maintenance.machine);
         kernel.node_after(after, self.me, self.life, NodeEvent::MaintenanceTick);
     }
@@ -271,6 +271,9 @@ impl Node {
                     say!(kernel, "node-{} tells an operator what came of a change: {result:?}", self.me);
                     kernel.news.push(News::Changed { request, made: result.is_ok() });
                 }
+                Effect::Done { request: SWITCH_REQUEST, result } => {
+                    say!(kernel, "node-{} has tried to switch tables on: {result:?}", self.me);
+                }
                 Effect::Done { request, result } => kernel.edit_done(request, self.me, result),
             }
         }
@@ -320,6 +323,7 @@ impl Node {
         if before.is_member(self.me) && !self.view.is_member(self.me) {
             cover!("ring.left");
         }
+        self.exchange_with_tables(kernel);
         self.ring_changed(epoch, version, kernel);
     }
 

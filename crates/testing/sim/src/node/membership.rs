@@ -81,7 +81,7 @@ pub fn machine(
     let settings = Settings { down_after_us: DOWN_AFTER_US };
     let moves = shape.plan.faults.iter().any(|fault| matches!(fault.what, Fault::Move { .. }));
     // A headless Service leads to any running pod.
-    let seed = if moves || shape.plan.tending.is_some() { SEED.to_owned() } else { address(0) };
+    let seed = if moves || shape.plan.kubernetes.is_some() { SEED.to_owned() } else { address(0) };
     let mut gossip = Gossip::new(info, identity.boot, vec![seed], known, settings);
     let read = Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let names = match store.read(&read) {

@@ -3,6 +3,7 @@
 //! | module | what it drives |
 //! | --- | --- |
 //! | `requests` | the request path and hinted handoff |
+//! | `tables` | the replication of tables |
 //! | `membership` | gossip |
 //! | `maintenance`, `maintenance_store` | ring changes, repair and the collection of tombstones |
 //! | `edits`, `administered` | the calls of administrators and of operators |
@@ -17,6 +18,7 @@ mod maintenance_store;
 mod membership;
 mod requests;
 mod store;
+mod tables;
 
 use std::{rc::Rc, sync::Arc};
 
@@ -35,6 +37,7 @@ use self::{
     maintenance::MaintenanceTask,
     requests::{Requests, SimHost},
     store::{Store, StoreNews},
+    tables::TableTask,
 };
 use crate::{
     chance::{Chance, For},
@@ -63,6 +66,8 @@ pub enum Done {
     Nobody,
     /// Maintenance asked for it.
     Maintenance { ticket: u64 },
+    /// The tables asked for it.
+    Table { ticket: u64 },
 }
 
 /// The identity on a disk: the node, the incarnation, and the boot number.
@@ -120,6 +125,7 @@ pub struct Node {
     gossip: Gossip,
     buckets: BucketTable,
     maintenance: MaintenanceTask,
+    tables: TableTask,
     /// The ring configuration that requests use.
     view: Rc<View>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
@@ -172,6 +178,7 @@ impl Node {
             life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
             requests: Requests::new(plan.cluster.durability),
+            tables: TableTask::new(me, &started, &store, kernel),
             store,
             peers,
             links,
@@ -201,6 +208,7 @@ impl Node {
         self.start_handoff(kernel);
         self.announce_serving(kernel);
         self.apply_verdict(kernel);
+        self.exchange_with_tables(kernel);
         let offset = self.chance.below(LOOK_US);
         kernel.node_after(offset, self.me, self.life, NodeEvent::Look);
         kernel.node_after(offset / 2, self.me, self.life, NodeEvent::MaintenanceTick);
@@ -218,6 +226,8 @@ impl Node {
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
+            NodeEvent::TableTick => self.tables_time(kernel),
+            NodeEvent::TableRead { ticket, read } => self.tables_read(ticket, &read, kernel),
             NodeEvent::Tick => self.tick(kernel),
             NodeEvent::MaintenanceTick => self.maintenance_time(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
@@ -292,6 +302,9 @@ impl Node {
         for one in news {
             match one {
                 StoreNews::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
+                StoreNews::TableApplied { ticket, outcome } => {
+                    self.drive_tables(kernel, |tables, now| tables.on_applied(ticket, &outcome, now));
+                }
                 StoreNews::Done { done, result } => self.done(done, result, kernel),
             }
         }
@@ -300,6 +313,7 @@ impl Node {
     fn done(&mut self, done: Done, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
         match done {
             Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
+            Done::Table { ticket } => self.tables_stored(ticket, result, kernel),
             Done::Nobody => {}
             Done::Maintenance { ticket } => self.maintenance_engine_done(ticket, result, kernel),
         }
@@ -360,7 +374,7 @@ fn is_born(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: 
 /// What the checks of a run read from outside.
 impl Node {
     pub fn requests_in_flight(&self) -> usize {
-        self.requests.len()
+        self.requests.len() + self.tables.machine.in_flight()
     }
 
     pub fn hints_held(&self) -> u64 {
@@ -430,7 +444,13 @@ impl Node {
 
     /// How many partitions the node has surrendered but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
-        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling())
+        let behind = self.tables.machine.summary().behind;
+        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling().max(behind))
+    }
+
+    /// The partitions for whose tables this home knows no leader.
+    pub fn leaderless(&self) -> usize {
+        self.tables.machine.summary().leaderless
     }
 
     pub fn buckets_digest(&self) -> u64 {

@@ -6,14 +6,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use bytes::Bytes;
 use dynamo_merkle::{Shape as TreeShape, Tree};
 use dynamo_request::Waiter;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_storage::{
     Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpenFacts, Opened, Outcome,
     Read, RecordKey, StoreError,
-    engine::{Engine, Space},
+    engine::{Engine, Reading, Space},
     record::Record,
+    tables::{Detail, ReplicaState, TableOutcome},
 };
 use dynamo_version::SiblingSet;
 
@@ -22,7 +24,7 @@ use crate::{
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
-    known_bad::KnownBad,
+    known_bad::{BadTable, KnownBad},
     message::Place,
     plan::{DurabilityPlan, Plan},
     world::{EPOCH_MS, Kernel, id_of},
@@ -49,6 +51,11 @@ pub enum StoreNews {
         waiter: Waiter<Place>,
         write: WriteId,
         applied: Applied,
+    },
+    /// The operating system has a client's write to a table.
+    TableApplied {
+        ticket: u64,
+        outcome: Box<TableOutcome>,
     },
     Done {
         done: Done,
@@ -167,7 +174,10 @@ impl Store {
                 news.push(StoreNews::Done { done, result: Err(error.clone()) });
                 continue;
             }
-            let acked_early = self.known_bad == Some(KnownBad::AckBeforeDisk);
+            let acked_early = match op {
+                Op::Table(..) => self.known_bad == Some(KnownBad::Table(BadTable::NotSynced)),
+                _ => self.known_bad == Some(KnownBad::AckBeforeDisk),
+            };
             dones.push((done, op.waits_for_sync(durability(self.durability)) && !acked_early));
             ops.push(op);
         }
@@ -200,6 +210,11 @@ impl Store {
     fn tell(&mut self, done: Done, sync: bool, result: Result<Outcome, StoreError>, news: &mut Vec<StoreNews>) {
         if let (Ok(Outcome::Applied(applied)), Done::Request { waiter, mints: Some(write) }) = (&result, &done) {
             news.push(StoreNews::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
+        }
+        if let (Ok(Outcome::Table(outcome)), Done::Table { ticket }) = (&result, &done)
+            && !matches!(outcome.detail, Detail::Done)
+        {
+            news.push(StoreNews::TableApplied { ticket: *ticket, outcome: outcome.clone() });
         }
         match result {
             Ok(outcome) if sync => self.unsynced.push((done, outcome)),
@@ -312,6 +327,15 @@ impl Store {
         self.core.read(read)
     }
 
+    pub fn table_states(&self) -> Vec<(u16, ReplicaState)> {
+        self.core.table_states()
+    }
+
+    /// Only for a known-bad variant: an item's record.
+    pub fn record(&self, slot: &[u8]) -> Option<Bytes> {
+        Some(Record::decode(slot, self.disk.get(Space::Data, slot).ok()??).ok()?.set)
+    }
+
     /// The numbers of records and tombstones, and the bytes of all records.
     pub fn load(&self) -> (u64, u64, u64) {
         let counters = self.core.counters();
@@ -390,6 +414,7 @@ impl Store {
 fn takes_space(op: &Op) -> bool {
     match op {
         Op::Write { .. } | Op::Merge { .. } | Op::KeepHint { .. } => true,
+        Op::Table(_, op) => op.takes_space(),
         Op::PutMeta { value, .. } => value.as_ref().is_some_and(|value| value.len() > 64 << 10),
         _ => false,
     }

@@ -1,7 +1,7 @@
 //! Simulated operators. They use the real planner and the model of Kubernetes from the planner's tests. The model's
 //! pods are the hosts of the run.
 //!
-//! `nodes` is the interface between the model and the nodes, and `world/tending.rs` carries it out.
+//! `nodes` is the interface between the model and the nodes, and `world/kubernetes.rs` carries it out.
 
 mod nodes;
 

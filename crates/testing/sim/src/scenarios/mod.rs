@@ -5,6 +5,7 @@ mod network;
 mod nodes;
 mod operator;
 mod ring;
+mod tables;
 mod workload;
 
 use crate::scenario::Scenario;
@@ -201,5 +202,50 @@ pub const ALL: &[Scenario] = &[
         about: "in Kubernetes: all faults, two operators with stale caches, and nodes that crash and are cut \
             off",
         plan: operator::chaos,
+    },
+    Scenario {
+        name: "table-crashes",
+        about: "a table: nodes crash and lose power, also all at once",
+        plan: tables::crashes,
+    },
+    Scenario {
+        name: "table-takeovers",
+        about: "a table: a leader dies with writes half done, and the next one while it takes over",
+        plan: tables::takeovers,
+    },
+    Scenario {
+        name: "table-network",
+        about: "a table: cuts, also one way; paused leaders, stuck messages, and tombstone barriers",
+        plan: tables::network,
+    },
+    Scenario {
+        name: "table-disks",
+        about: "a table: disks are full, fail, stand still, or damage items",
+        plan: tables::disks,
+    },
+    Scenario {
+        name: "table-lost-disks",
+        about: "a table: a disk is emptied or rolled back while another home is behind",
+        plan: tables::lost_disks,
+    },
+    Scenario {
+        name: "table-ring",
+        about: "a table: nodes join, leave and are removed, amid faults and cancellations",
+        plan: tables::ring,
+    },
+    Scenario {
+        name: "table-failover",
+        about: "a table: one node or link fails, and the other nodes must soon serve again",
+        plan: tables::failover,
+    },
+    Scenario {
+        name: "table-planned",
+        about: "a table: rolling restarts and ring changes, in which no request may fail",
+        plan: tables::planned,
+    },
+    Scenario {
+        name: "table-operator",
+        about: "a table: an operator restarts pods, scales the cluster and replaces disks",
+        plan: tables::in_kubernetes,
     },
 ];

@@ -4,15 +4,15 @@ use super::workload::{Mix, add, faults, fill, five};
 use crate::{
     chance::Chance,
     fault::Fault,
+    kubernetes::{Deed, KubernetesPlan, TimedDeed},
     plan::Plan,
-    tending::{Deed, TendingPlan, TimedDeed},
 };
 
 /// When the first pods serve clients, milliseconds.
 const BEGIN_MS: u32 = 12_000;
 
 /// A cluster that begins with three to five nodes. It can grow to nine nodes in three zones, or to six in one.
-fn tended(seed: u64, shape: &mut Chance, run_ms: u32, operators: u8) -> Plan {
+pub fn in_kubernetes(seed: u64, shape: &mut Chance, run_ms: u32, operators: u8) -> Plan {
     let mut plan = five(seed, shape, run_ms);
     let cluster = &mut plan.cluster;
     cluster.zones = *shape.pick(&[1, 3, 3]);
@@ -22,13 +22,13 @@ fn tended(seed: u64, shape: &mut Chance, run_ms: u32, operators: u8) -> Plan {
     plan.settle_ms = 1_500_000;
     fill(&mut plan, Mix { clients: 3, per_second: 2, anywhere: 0, ..Mix::USUAL });
     plan.clients.iter_mut().for_each(|ops| ops.retain(|op| op.at_ms >= BEGIN_MS));
-    plan.tending = Some(TendingPlan { operators, deeds: Vec::new() });
+    plan.kubernetes = Some(KubernetesPlan { operators, deeds: Vec::new() });
     plan
 }
 
-fn deed(plan: &mut Plan, at_ms: u64, deed: Deed) {
-    if let Some(tending) = &mut plan.tending {
-        tending.deeds.push(TimedDeed { at_ms: at_ms as u32, deed });
+pub fn deed(plan: &mut Plan, at_ms: u64, deed: Deed) {
+    if let Some(kubernetes) = &mut plan.kubernetes {
+        kubernetes.deeds.push(TimedDeed { at_ms: at_ms as u32, deed });
     }
 }
 
@@ -62,7 +62,7 @@ fn founder(plan: &Plan, chance: &mut Chance) -> u8 {
 
 /// Scales up and down, also before the last change is done and while a node is down.
 pub fn scale(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = tended(seed, shape, 110_000, 1);
+    let mut plan = in_kubernetes(seed, shape, 110_000, 1);
     let mut chance = faults(seed);
     if chance.permille(400) {
         return there_and_back(plan, &mut chance);
@@ -106,7 +106,7 @@ fn there_and_back(mut plan: Plan, chance: &mut Chance) -> Plan {
 
 /// Disks are lost or given up, one at a time. The node is filled again each time.
 pub fn replace(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = tended(seed, shape, 110_000, 1);
+    let mut plan = in_kubernetes(seed, shape, 110_000, 1);
     let mut chance = faults(seed);
     for at in [16_000, 70_000] {
         let (node, at) = (founder(&plan, &mut chance), at + chance.below(10_000));
@@ -130,7 +130,7 @@ pub fn replace(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Rolls out a new pod template, sometimes before all pods have the last one.
 pub fn rollout(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = tended(seed, shape, 120_000, 1);
+    let mut plan = in_kubernetes(seed, shape, 120_000, 1);
     let mut chance = faults(seed);
     let mut at = 15_000 + chance.below(5_000);
     for template in ["two", "three", "four"] {
@@ -155,7 +155,7 @@ pub fn rollout(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Everything together, with one or two operators at once, which may be slow, see old state and die.
 pub fn chaos(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = tended(seed, shape, 120_000, 1 + (seed % 2) as u8);
+    let mut plan = in_kubernetes(seed, shape, 120_000, 1 + (seed % 2) as u8);
     let mut chance = faults(seed);
     deed(&mut plan, 1_000, Deed::Reclaim { delete: chance.permille(500) });
     slow_disks(&mut plan, &mut chance);

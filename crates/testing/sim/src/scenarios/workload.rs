@@ -58,7 +58,8 @@ pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
         clients: Vec::new(),
         faults: Vec::new(),
         edits: Vec::new(),
-        tending: None,
+        kubernetes: None,
+        table: None,
     }
 }
 

@@ -2,12 +2,13 @@
 
 use dynamo_gossip::Message;
 use dynamo_request::Lost;
-use dynamo_storage::{Outcome, StoreError};
+use dynamo_storage::{Outcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
 use crate::{
     message::{Answer, ClientRequest, PeerRequest},
     node::Done,
+    table_plan::TableRequest,
 };
 
 /// An event that happens at its time.
@@ -16,6 +17,10 @@ pub enum Event {
     Node { node: u8, life: u32, what: NodeEvent },
     /// A client's request reaches a node.
     Request { node: u8, request: Box<ClientRequest> },
+    /// A node is asked to switch tables on, unless they are.
+    SwitchTablesOn,
+    /// A client of the table begins a request.
+    TableRequest(TableRequest),
     /// A client begins its next operation.
     ClientBegins { client: u8 },
     /// An answer reaches a client.
@@ -49,7 +54,7 @@ pub enum Event {
     /// A node is asked whether its ring is the newest. The number counts these questions.
     OperatorLooks { number: u64 },
     /// One second of Kubernetes and its operators passes.
-    Tending,
+    KubernetesTick,
     /// An event of the plan happens to the cluster in Kubernetes.
     Deed { number: u16 },
     /// A flapping cut opens or closes.
@@ -74,6 +79,10 @@ pub enum NodeEvent {
     Read { done: Done, result: Box<Result<Outcome, StoreError>> },
     /// Check the open requests.
     Tick,
+    /// Check the tables.
+    TableTick,
+    /// The store begins a read for the tables.
+    TableRead { ticket: u64, read: Box<Read> },
     /// Check handoff.
     HandoffTick,
     /// Check maintenance.

@@ -22,6 +22,8 @@ use crate::{
 
 /// How long a stopping node waits for its requests, microseconds.
 const DRAIN_US: u64 = 1_000_000;
+/// With tables, a stopping node ends as soon as it may. It checks that this often.
+const DRAIN_CHECK_US: u64 = 5_000;
 /// A failed start is tried again after this time, microseconds, as Kubernetes does with a pod.
 const RESTART_US: u64 = 1_000_000;
 
@@ -242,13 +244,20 @@ impl World {
             say!(self.kernel, "node-{node} is stopped");
             stopping.stop(&mut self.kernel);
             let life = self.kernel.lives[usize::from(node)];
-            self.kernel.node_after(DRAIN_US, node, life, NodeEvent::Drained);
+            let after = if self.kernel.shape.plan.table.is_some() { DRAIN_CHECK_US } else { DRAIN_US };
+            self.kernel.node_after(after, node, life, NodeEvent::Drained);
         }
     }
 
     /// The stopping node's time is over. Or a start failed a while ago, and is tried again.
     pub(super) fn drained(&mut self, node: u8) {
         let host = &mut self.hosts[usize::from(node)];
+        if let Some(stopping) = &mut host.node
+            && self.kernel.shape.plan.table.is_some()
+            && !stopping.drain_tables(self.kernel.now)
+        {
+            return self.kernel.node_after(DRAIN_CHECK_US, node, stopping.life, NodeEvent::Drained);
+        }
         let Some(ended) = host.node.take() else { return self.start(node) };
         let outlived = ended.outlived();
         host.beside.high_water = Some(ended.close());

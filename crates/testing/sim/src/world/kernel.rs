@@ -21,6 +21,7 @@ use crate::{
     network::Network,
     operator::News,
     plan::Plan,
+    table_client::TableClients,
     trace::Trace,
 };
 
@@ -155,6 +156,7 @@ pub struct Kernel {
     pub shape: std::rc::Rc<Shape>,
     pub network: Network,
     pub history: History,
+    pub table_clients: TableClients,
     pub trace: Trace,
     pub known_bad: Option<KnownBad>,
     /// The error of each node's wall clock, milliseconds.
@@ -188,6 +190,7 @@ impl Kernel {
         let first = View::new(1, Arc::new(RingConfig::first(shape.ring.clone())));
         Self {
             now: 0,
+            table_clients: TableClients::new(shape.plan.seed),
             shape,
             network,
             history: History::default(),

@@ -5,10 +5,11 @@ mod event;
 mod faults;
 mod hosts;
 mod kernel;
+mod kubernetes;
 mod queue;
 mod settle;
 mod streams;
-mod tending;
+mod tables;
 mod view;
 
 use std::rc::Rc;
@@ -21,7 +22,7 @@ pub use self::{
     kernel::{EPOCH_MS, Kernel, Power, Shape, id_of, index_of},
     view::View,
 };
-use self::{hosts::Host, tending::Tended};
+use self::{hosts::Host, kubernetes::Kubernetes};
 use crate::{
     chance::{Chance, For},
     client::Client,
@@ -43,7 +44,7 @@ pub struct World {
     /// The nodes that are down because their address changes.
     moved: Vec<u8>,
     /// Kubernetes and its operators, if the plan has them.
-    tended: Option<Tended>,
+    kubernetes: Option<Kubernetes>,
 }
 
 impl World {
@@ -54,19 +55,19 @@ impl World {
         let client = |index: usize| Client::new(index as u8, plan.clients.get(index).cloned().unwrap_or_default());
         let clients = (0..plan.clients.len()).map(client).collect();
         let chance = Chance::new(plan.seed, For::Node, u64::from(u32::MAX));
-        let tended = Tended::new(&shape, known_bad);
+        let kubernetes = Kubernetes::new(&shape, known_bad);
         let kernel = Kernel::new(shape, trace, known_bad);
         let (active, flapping_open, moved) = Default::default();
-        Self { kernel, hosts, clients, chance, active, flapping_open, moved, tended }
+        Self { kernel, hosts, clients, chance, active, flapping_open, moved, kubernetes }
     }
 
     /// Runs until all faults are over and clients have stopped.
     pub fn run(&mut self) {
         let shape = self.kernel.shape.clone();
-        if let Some(tending) = &shape.plan.tending {
+        if let Some(kubernetes) = &shape.plan.kubernetes {
             self.hosts.iter_mut().for_each(|host| host.absent = true);
-            self.kernel.after(0, Event::Tending);
-            for (number, deed) in tending.deeds.iter().enumerate() {
+            self.kernel.after(0, Event::KubernetesTick);
+            for (number, deed) in kubernetes.deeds.iter().enumerate() {
                 self.kernel.at(u64::from(deed.at_ms) * 1000, Event::Deed { number: number as u16 });
             }
         } else {
@@ -85,6 +86,7 @@ impl World {
             self.kernel.at(u64::from(edit.at_ms) * 1000, Event::AdminActs { edit: number as u16, tries: 0 });
         }
         self.kernel.look_later(0);
+        self.plan_table();
         for client in &self.clients {
             client.plan_next(&mut self.kernel);
         }
@@ -111,11 +113,13 @@ impl World {
             | Event::Answer { .. }
             | Event::NobodyThere { .. }
             | Event::ClientTimeout { .. } => self.client_event(event),
+            Event::SwitchTablesOn => self.switch_tables_on(),
+            Event::TableRequest(request) => self.table_request(request),
             Event::FaultBegins { fault } => self.fault_begins(fault),
             Event::FaultEnds { fault } => self.fault_ends(fault),
             Event::AdminActs { edit, tries } => self.admin_acts(edit, tries),
             Event::OperatorLooks { number } => self.operator_looks(number),
-            Event::Tending => self.tend(),
+            Event::KubernetesTick => self.kubernetes_tick(),
             Event::Deed { number } => self.deed(number),
             Event::FaultTurns { fault, cut } => self.fault_turns(fault, cut),
             _ => self.stream_event(event),

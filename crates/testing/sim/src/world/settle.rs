@@ -35,7 +35,8 @@ impl World {
     fn wait_until_quiet(&mut self, until: u64) -> Option<Violation> {
         loop {
             let what = self.unsettled().map(|what| Violation::new("settle", None, what)).or_else(|| self.difference());
-            let what = what.or_else(|| self.untended().map(|what| Violation::new("operator", None, what)))?;
+            let what = what.or_else(|| self.table_difference());
+            let what = what.or_else(|| self.unreconciled().map(|what| Violation::new("operator", None, what)))?;
             if self.kernel.now >= until {
                 return Some(what);
             }
@@ -62,6 +63,7 @@ impl World {
             let checks = [
                 (newest.version - node.ring_version(), "versions of the ring's register to learn"),
                 (leftovers as u64, "partitions to let go"),
+                (node.leaderless() as u64, "partitions without a leader"),
                 (refilling as u64, "partitions to be filled with"),
                 (node.requests_in_flight() as u64, "requests in flight"),
                 (hints, "hints held"),
@@ -89,7 +91,12 @@ impl World {
         if network.streams().any(|stream| of_the_past(&stream)) {
             return Some("a stream is open to a node's former life".into());
         }
-        if network.is_backed_up(self.kernel.now) {
+        let has_table = self.kernel.shape.plan.table.is_some();
+        if has_table && !newest.ring_config.has_tables() {
+            return Some("tables are not switched on".into());
+        }
+        // With tables, some ping is nearly always under way.
+        if network.is_backed_up(self.kernel.now + if has_table { STEP_US / 5 } else { 0 }) {
             return Some("messages are late on their streams".into());
         }
         let mut digests = self.hosts.iter().filter_map(|host| host.node.as_ref()).map(|node| node.buckets_digest());

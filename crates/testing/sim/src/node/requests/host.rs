@@ -10,7 +10,7 @@ use dynamo_request::{
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_storage::{Op, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, replica_request};
+use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, TableMessage, replica_request};
 
 use super::observe::Notes;
 use crate::{
@@ -180,6 +180,10 @@ impl Host for SimHost<'_> {
 
     fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Place) {
         self.node.maintenance_asked(index_of(from), (place, id), &question, self.kernel);
+    }
+
+    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Place) {
+        self.node.tables_asked(from, question, place, self.kernel);
     }
 
     fn submit(&mut self, op: Op, waiter: Waiter<Place>) {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The operators and the events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TendingPlan {
+pub struct KubernetesPlan {
     /// How many operators there are. Each believes that it is the only one.
     pub operators: u8,
     /// The events with their times.

@@ -17,8 +17,8 @@ use crate::{
     coverage::cover,
     history::Violation,
     known_bad::KnownBad,
+    kubernetes::Deed,
     operator::{MARK, News, Nodes, Wish},
-    tending::Deed,
     world::Shape,
 };
 
@@ -45,7 +45,7 @@ struct Look {
 }
 
 /// Kubernetes, its operators, and their connection to the nodes.
-pub struct Tended {
+pub struct Kubernetes {
     world: model::World<Nodes>,
     /// For each node, its disk and its pod.
     mounted: Vec<(Option<Uid>, Option<Uid>)>,
@@ -65,9 +65,9 @@ pub struct Tended {
     wrong: bool,
 }
 
-impl Tended {
-    pub fn new(shape: &Shape, known_bad: Option<KnownBad>) -> Option<Tended> {
-        let (plan, cluster) = (shape.plan.tending.as_ref()?, &shape.plan.cluster);
+impl Kubernetes {
+    pub fn new(shape: &Shape, known_bad: Option<KnownBad>) -> Option<Kubernetes> {
+        let (plan, cluster) = (shape.plan.kubernetes.as_ref()?, &shape.plan.cluster);
         let zones: String = (0..cluster.zones).map(zone_letter).collect();
         let wanted = model::wanted(u32::from(cluster.nodes - cluster.spares), cluster.replication.into());
         let mut world = model::World::<Nodes>::new(shape.plan.seed, wanted, &zones, plan.operators.into());
@@ -77,7 +77,7 @@ impl Tended {
             shape.buckets.iter().map(|bucket| of(n, bucket.r, bucket.w)).max().map_or(0, u32::from)
         };
         world.nodes.needed = (largest(|_, r, w| r.max(w)), largest(|n, r, _| r.max(n - r + 1)));
-        Some(Tended {
+        Some(Kubernetes {
             world,
             mounted: vec![(None, None); cluster.nodes.into()],
             next_place: cluster.nodes,
@@ -110,32 +110,32 @@ impl World {
     }
 
     /// Runs one second of Kubernetes and its operators.
-    pub(super) fn tend(&mut self) {
-        let Some(mut tended) = self.tended.take() else { return };
-        self.tell_the_truth(&mut tended);
-        self.deliver(&mut tended);
-        tended.world.step();
-        for line in &tended.world.log[tended.logged..] {
+    pub(super) fn kubernetes_tick(&mut self) {
+        let Some(mut kubernetes) = self.kubernetes.take() else { return };
+        self.tell_the_truth(&mut kubernetes);
+        self.deliver(&mut kubernetes);
+        kubernetes.world.step();
+        for line in &kubernetes.world.log[kubernetes.logged..] {
             say!(self.kernel, "kubernetes:{line}");
         }
-        tended.logged = tended.world.log.len();
-        count(&mut tended);
-        for wish in std::mem::take(&mut tended.world.nodes.wishes) {
-            self.grant(&mut tended, wish);
+        kubernetes.logged = kubernetes.world.log.len();
+        count(&mut kubernetes);
+        for wish in std::mem::take(&mut kubernetes.world.nodes.wishes) {
+            self.grant(&mut kubernetes, wish);
         }
-        self.sweep(&mut tended);
-        if let Some((harm, told)) = tended.world.nodes.harm() {
+        self.sweep(&mut kubernetes);
+        if let Some((harm, told)) = kubernetes.world.nodes.harm() {
             let checker = if harm == Harm::Disruption { "disruption" } else { "departure" };
             self.kernel.broken(checker, told.lines().next().unwrap_or_default().to_owned());
         }
-        self.tended = Some(tended);
-        self.kernel.after(SECOND_US, Event::Tending);
+        self.kubernetes = Some(kubernetes);
+        self.kernel.after(SECOND_US, Event::KubernetesTick);
     }
 
     /// Updates the model's picture of the nodes, for its judge and its kubelets.
-    fn tell_the_truth(&mut self, tended: &mut Tended) {
+    fn tell_the_truth(&mut self, kubernetes: &mut Kubernetes) {
         let (newest, shape) = (self.kernel.newest().clone(), self.kernel.shape.clone());
-        let nodes = &mut tended.world.nodes;
+        let nodes = &mut kubernetes.world.nodes;
         let ring_config = &newest.ring_config;
         if nodes.version != newest.version {
             let pods = |of: &[u8]| of.iter().map(|node| shape.pod(*node)).collect();
@@ -154,50 +154,50 @@ impl World {
         for (number, host) in self.hosts.iter().enumerate() {
             let pod = shape.pod(number as u8);
             let Some(node) = host.node.as_ref().filter(|node| !node.is_stopping()) else { continue };
-            if let Some(disk) = &tended.mounted[number].0 {
+            if let Some(disk) = &kubernetes.mounted[number].0 {
                 nodes.disks.insert(pod.clone(), (disk.clone(), node.whole_in(&newest)));
             }
             nodes.up.insert(pod);
         }
         let fallen: Vec<PodId> = before.difference(&nodes.up).cloned().collect();
-        let now = tended.world.now;
-        tended.world.fell.extend(fallen.into_iter().map(|pod| (pod, now)));
-        let nodes = &mut tended.world.nodes;
+        let now = kubernetes.world.now;
+        kubernetes.world.fell.extend(fallen.into_iter().map(|pod| (pod, now)));
+        let nodes = &mut kubernetes.world.nodes;
         let serving: Vec<PodId> = nodes.members.iter().filter(|pod| nodes.serves(pod)).cloned().collect();
         let wrong = serving.len() < nodes.members.len();
         nodes.filled.extend(serving);
-        if wrong != tended.wrong {
-            tended.wrong = wrong;
+        if wrong != kubernetes.wrong {
+            kubernetes.wrong = wrong;
             self.kernel.seals.fault(wrong, self.kernel.now);
         }
     }
 
     /// Passes the nodes' answers to operators, and ends questions that have taken too long.
-    fn deliver(&mut self, tended: &mut Tended) {
+    fn deliver(&mut self, kubernetes: &mut Kubernetes) {
         let now = self.kernel.now;
         let mut told: Vec<(usize, Option<Heard>)> = Vec::new();
         for news in std::mem::take(&mut self.kernel.news) {
             match news {
                 News::Changed { request, made } => {
                     let operator = operator_of(request);
-                    if tended.changes.get(&operator).is_some_and(|(asked, _)| *asked == request) {
-                        tended.changes.remove(&operator);
+                    if kubernetes.changes.get(&operator).is_some_and(|(asked, _)| *asked == request) {
+                        kubernetes.changes.remove(&operator);
                         if made {
                             cover!("operator.ring_changed")
                         } else {
                             cover!("operator.ring_refused")
                         }
-                        tended.world.nodes.asked.insert(operator, if made { Asked::Done } else { Asked::Failed });
+                        kubernetes.world.nodes.asked.insert(operator, if made { Asked::Done } else { Asked::Failed });
                     }
                 }
                 News::Looked { request, node, ring } => {
                     let operator = operator_of(request);
-                    let Some(look) = tended.looks.get_mut(&operator) else { continue };
+                    let Some(look) = kubernetes.looks.get_mut(&operator) else { continue };
                     if !look.waits.remove(&request) {
                         continue;
                     }
                     if ring.confirmed {
-                        tended.looks.remove(&operator);
+                        kubernetes.looks.remove(&operator);
                         told.push((operator, Some((node, ring))));
                     } else if look.newest.as_ref().is_none_or(|(_, newest)| newest.version < ring.version) {
                         look.newest = Some((node, ring));
@@ -205,7 +205,7 @@ impl World {
                 }
             }
         }
-        tended.looks.retain(|operator, look| {
+        kubernetes.looks.retain(|operator, look| {
             let goes_on = !look.waits.is_empty() && now < look.since + LOOK_US;
             if !goes_on {
                 if look.newest.is_some() {
@@ -216,22 +216,22 @@ impl World {
             goes_on
         });
         for (operator, heard) in told {
-            self.tell(tended, operator, heard);
+            self.tell(kubernetes, operator, heard);
         }
-        let late: Vec<usize> = tended
+        let late: Vec<usize> = kubernetes
             .changes
             .iter()
             .filter(|(_, (_, since))| now >= since + CHANGE_US)
             .map(|(operator, _)| *operator)
             .collect();
         for operator in late {
-            tended.changes.remove(&operator);
-            tended.world.nodes.asked.insert(operator, Asked::Failed);
+            kubernetes.changes.remove(&operator);
+            kubernetes.world.nodes.asked.insert(operator, Asked::Failed);
         }
     }
 
     /// Tells an operator the ring, and the receipts of nodes that are not in it.
-    fn tell(&self, tended: &mut Tended, operator: usize, heard: Option<Heard>) {
+    fn tell(&self, kubernetes: &mut Kubernetes, operator: usize, heard: Option<Heard>) {
         let (now, shape) = (self.kernel.now, &self.kernel.shape);
         let receipts = heard.iter().filter(|(_, ring)| ring.confirmed).flat_map(|(_, ring)| {
             let running = self.hosts.iter().enumerate().filter(|(_, host)| host.paused_until <= now);
@@ -240,14 +240,14 @@ impl World {
         });
         let receipts = receipts.collect();
         if let Some((node, _)) = &heard {
-            tended.asked.insert(operator, *node);
+            kubernetes.asked.insert(operator, *node);
         }
         let ring = heard.map(|(_, ring)| *ring);
-        tended.world.nodes.told.insert(operator, Some(Told { ring, receipts }));
+        kubernetes.world.nodes.told.insert(operator, Some(Told { ring, receipts }));
     }
 
     /// Carries out what the model wants from the nodes.
-    fn grant(&mut self, tended: &mut Tended, wish: Wish) {
+    fn grant(&mut self, kubernetes: &mut Kubernetes, wish: Wish) {
         let shape = self.kernel.shape.clone();
         match wish {
             Wish::Found(pods) => {
@@ -258,31 +258,31 @@ impl World {
                     self.kernel.broken("operator", format!("{pods:?} are to be the first ring's members"));
                 }
             }
-            Wish::Start { pod, disk, retired } => self.start_pod(tended, &pod, &disk, retired),
+            Wish::Start { pod, disk, retired } => self.start_pod(kubernetes, &pod, &disk, retired),
             Wish::Stop(pod) => {
                 self.stop(shape.node_of(&pod));
                 self.kernel.changed();
             }
             Wish::Look { operator } => {
-                let mut targets = self.targets(&tended.world.kube);
-                let first = tended.first % targets.len().max(1);
+                let mut targets = self.targets(&kubernetes.world.kube);
+                let first = kubernetes.first % targets.len().max(1);
                 targets.rotate_left(first);
-                tended.first += 1;
+                kubernetes.first += 1;
                 let mut look = Look { since: self.kernel.now, waits: BTreeSet::new(), newest: None };
                 for node in targets.into_iter().take(ASKED_MAX) {
-                    let request = tended.request(operator);
+                    let request = kubernetes.request(operator);
                     look.waits.insert(request);
                     let kernel = &mut self.kernel;
                     if let Some(node) = &mut self.hosts[usize::from(node)].node {
                         node.operator_looks(request, kernel);
                     }
                 }
-                tended.looks.insert(operator, look);
+                kubernetes.looks.insert(operator, look);
             }
             Wish::Change { operator, change } => {
-                let request = tended.request(operator);
-                tended.changes.insert(operator, (request, self.kernel.now));
-                let Some(by) = tended.asked.get(&operator) else { return };
+                let request = kubernetes.request(operator);
+                kubernetes.changes.insert(operator, (request, self.kernel.now));
+                let Some(by) = kubernetes.asked.get(&operator) else { return };
                 let (host, kernel) = (&mut self.hosts[usize::from(*by)], &mut self.kernel);
                 if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= kernel.now) {
                     say!(kernel, "operator {operator} asks node-{by} for {change:?}");
@@ -303,18 +303,18 @@ impl World {
     }
 
     /// Runs a pod's process on the disk of its volume claim.
-    fn start_pod(&mut self, tended: &mut Tended, pod: &PodId, disk: &Uid, retired: Option<u64>) {
+    fn start_pod(&mut self, kubernetes: &mut Kubernetes, pod: &PodId, disk: &Uid, retired: Option<u64>) {
         let number = self.kernel.shape.node_of(pod);
-        let Some(uid) = tended.world.kube.pods.get(pod).map(|pod| pod.uid.clone()) else { return };
+        let Some(uid) = kubernetes.world.kube.pods.get(pod).map(|pod| pod.uid.clone()) else { return };
         if self.hosts[usize::from(number)].node.is_some() || self.hosts[usize::from(number)].held_down > 0 {
             return;
         }
-        let mounted = tended.mounted[usize::from(number)].clone();
+        let mounted = kubernetes.mounted[usize::from(number)].clone();
         if mounted.1.as_ref() != Some(&uid) {
             if mounted.1.is_some() {
-                self.move_to_a_new_place(tended, number);
+                self.move_to_a_new_place(kubernetes, number);
             }
-            tended.mounted[usize::from(number)].1 = Some(uid);
+            kubernetes.mounted[usize::from(number)].1 = Some(uid);
         }
         if mounted.0.as_ref() != Some(disk) {
             if mounted.0.is_some() {
@@ -326,7 +326,7 @@ impl World {
             } else if number < self.kernel.shape.plan.cluster.nodes - self.kernel.shape.plan.cluster.spares {
                 self.give_buckets(number);
             }
-            tended.mounted[usize::from(number)].0 = Some(disk.clone());
+            kubernetes.mounted[usize::from(number)].0 = Some(disk.clone());
         } else if let Some(retired) = retired {
             self.retire(number, retired);
         }
@@ -348,23 +348,25 @@ impl World {
     }
 
     /// Gives a new pod its own address.
-    fn move_to_a_new_place(&mut self, tended: &mut Tended, number: u8) {
+    fn move_to_a_new_place(&mut self, kubernetes: &mut Kubernetes, number: u8) {
         loop {
-            tended.next_place = tended.next_place.wrapping_add(1);
-            if self.kernel.resident(tended.next_place).is_none() && tended.next_place >= self.kernel.shape.nodes() {
+            kubernetes.next_place = kubernetes.next_place.wrapping_add(1);
+            if self.kernel.resident(kubernetes.next_place).is_none()
+                && kubernetes.next_place >= self.kernel.shape.nodes()
+            {
                 break;
             }
         }
-        self.kernel.places[usize::from(number)] = tended.next_place;
+        self.kernel.places[usize::from(number)] = kubernetes.next_place;
     }
 
     /// Ends the nodes whose pod or machine is gone.
-    fn sweep(&mut self, tended: &mut Tended) {
+    fn sweep(&mut self, kubernetes: &mut Kubernetes) {
         let shape = self.kernel.shape.clone();
         for number in 0..shape.nodes() {
-            let pod = tended.world.kube.pods.get(&shape.pod(number));
+            let pod = kubernetes.world.kube.pods.get(&shape.pod(number));
             let machine = pod.and_then(|pod| pod.host.as_ref());
-            let off = machine.is_some_and(|machine| tended.world.kube.is_gone(machine));
+            let off = machine.is_some_and(|machine| kubernetes.world.kube.is_gone(machine));
             if machine.is_none() || off {
                 self.hosts[usize::from(number)].absent = true;
                 if self.hosts[usize::from(number)].node.is_some() {
@@ -376,42 +378,43 @@ impl World {
 
     /// Carries out an event of the plan.
     pub(super) fn deed(&mut self, number: u16) {
-        let Some(mut tended) = self.tended.take() else { return };
+        let Some(mut kubernetes) = self.kubernetes.take() else { return };
         let shape = self.kernel.shape.clone();
-        let deed = shape.plan.tending.as_ref().map(|plan| &plan.deeds[usize::from(number)].deed);
+        let deed = shape.plan.kubernetes.as_ref().map(|plan| &plan.deeds[usize::from(number)].deed);
         if let Some(deed) = deed {
             say!(self.kernel, "*** {deed:?}");
-            self.tell_the_truth(&mut tended);
+            self.tell_the_truth(&mut kubernetes);
             let hints: u64 =
                 self.hosts.iter().filter_map(|host| host.node.as_ref()).map(|node| node.hints_held()).sum();
-            perform(&mut tended.world, deed, &shape, hints == 0);
-            for wish in std::mem::take(&mut tended.world.nodes.wishes) {
-                self.grant(&mut tended, wish);
+            perform(&mut kubernetes.world, deed, &shape, hints == 0);
+            for wish in std::mem::take(&mut kubernetes.world.nodes.wishes) {
+                self.grant(&mut kubernetes, wish);
             }
         }
-        self.tended = Some(tended);
+        self.kubernetes = Some(kubernetes);
     }
 
     /// Ends all disturbances that people would end.
     pub(super) fn calm_down(&mut self) {
-        if let Some(tended) = &mut self.tended {
-            tended.world.calm();
-            tended.world.leaders.iter_mut().for_each(|leader| leader.asleep_until = 0);
+        if let Some(kubernetes) = &mut self.kubernetes {
+            kubernetes.world.calm();
+            kubernetes.world.leaders.iter_mut().for_each(|leader| leader.asleep_until = 0);
         }
     }
 
     /// What the operators still have to do.
-    pub(super) fn untended(&self) -> Option<String> {
-        self.tended.as_ref()?.world.is_settled().err()
+    pub(super) fn unreconciled(&self) -> Option<String> {
+        self.kubernetes.as_ref()?.world.is_settled().err()
     }
 
     /// Checks that nothing writes to a settled cluster.
     pub(super) fn rests(&mut self) -> Option<Violation> {
-        self.tended.as_ref()?;
+        self.kubernetes.as_ref()?;
         self.run_until(self.kernel.now + REST_US.0);
-        let before = self.tended.as_ref().map(|tended| (tended.world.writes, tended.world.log.len()))?;
+        let before =
+            self.kubernetes.as_ref().map(|kubernetes| (kubernetes.world.writes, kubernetes.world.log.len()))?;
         self.run_until(self.kernel.now + REST_US.1);
-        let world = &self.tended.as_ref()?.world;
+        let world = &self.kubernetes.as_ref()?.world;
         let log = world.log.get(before.1).cloned().unwrap_or_default();
         let why = world.is_settled().err().or_else(|| (world.writes > before.0).then_some(log));
         why.map(|why| Violation::new("operator", None, format!("a settled cluster is written to: {why}")))
@@ -464,8 +467,8 @@ fn perform(world: &mut model::World<Nodes>, deed: &Deed, shape: &Shape, drained:
 }
 
 /// Counts which rare branches were taken in this second.
-fn count(tended: &mut Tended) {
-    let world = &tended.world;
+fn count(kubernetes: &mut Kubernetes) {
+    let world = &kubernetes.world;
     for (action, made) in &world.carried {
         match action {
             _ if !made => cover!("operator.conflict"),
@@ -480,8 +483,8 @@ fn count(tended: &mut Tended) {
             _ => {}
         }
     }
-    for _ in tended.deaths..world.deaths {
+    for _ in kubernetes.deaths..world.deaths {
         cover!("operator.died");
     }
-    tended.deaths = world.deaths;
+    kubernetes.deaths = world.deaths;
 }

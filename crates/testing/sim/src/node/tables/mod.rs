@@ -1,0 +1,219 @@
+//! Drives [`Tables`], as `node/src/tables/` does in a real node. `tamper` has the known-bad variants.
+
+mod tamper;
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{Action, codec::Codec};
+use dynamo_maintenance::Started;
+use dynamo_request::{Class, Lost};
+use dynamo_ring::NodeId;
+use dynamo_storage::{
+    DiskState, Op, Outcome, Read, StoreError,
+    tables::{TableOutcome, TableRead},
+};
+use dynamo_table::{
+    Effect, Event, Fitness, Settings, Tables,
+    message::{Answer, Question},
+};
+use dynamo_wire::v1::TableMessage;
+
+use self::tamper::Tamper;
+use super::{Done, Node, store::Store};
+use crate::{
+    coverage::cover,
+    message::{About, PeerRequest, Place},
+    table_client::DEADLINE_US,
+    world::{Kernel, NodeEvent, id_of, index_of, say},
+};
+
+/// Maintenance reports the result of switching tables on under this number.
+pub const SWITCH_REQUEST: u64 = 1 << 61;
+/// The share of gets that find their item in memory.
+const CACHED_PERMILLE: u32 = 500;
+/// How long a stopping node waits for its handover, and then for its requests.
+const DRAIN_US: u64 = 5_000_000;
+
+/// The machine, and everything that is under way for it.
+pub struct TableTask {
+    pub(super) machine: Tables,
+    /// For each open question of a peer: its stream, and the peer's number for it.
+    places: BTreeMap<u64, (Place, u64)>,
+    next_place: u64,
+    tick_at: Option<u64>,
+    /// Since when the node stops, and whether it has handed over.
+    stop: Option<(u64, bool)>,
+    tamper: Tamper,
+}
+
+impl TableTask {
+    pub fn new(me: u8, started: &Started, store: &Store, kernel: &Kernel) -> Self {
+        let tamper = Tamper::new(kernel.known_bad);
+        let settings = Settings {
+            me: id_of(me),
+            incarnation: tamper.incarnation(started.incarnation),
+            nonce: started.nonce,
+            deadline_us: DEADLINE_US,
+            in_flight: 1024,
+            evaluate: |_, _| unreachable!("simulated clients send no programs"),
+        };
+        let machine = Tables::new(settings, store.table_states(), kernel.clock_us());
+        Self { machine, places: BTreeMap::new(), next_place: 0, tick_at: None, stop: None, tamper }
+    }
+}
+
+fn table_outcome(outcome: Outcome) -> TableOutcome {
+    let Outcome::Table(outcome) = outcome else { unreachable!("the store answers in kind") };
+    *outcome
+}
+
+impl Node {
+    pub fn switch_tables_on(&mut self, kernel: &mut Kernel) {
+        self.drive_maintenance(kernel, |maintenance, at, effects| {
+            let next = maintenance.ring_config().with_tables().expect("a run has few partitions");
+            maintenance.change(SWITCH_REQUEST, maintenance.version(), next, at, effects);
+        });
+    }
+
+    /// Whether the node takes requests. If not, a real one tells its clients to ask another.
+    pub fn serves_tables(&self) -> bool {
+        self.view.ring_config.has_tables() && !matches!(self.tables.stop, Some((_, true)))
+    }
+
+    /// Advances an orderly stop: the node hands over, refuses new requests, and finishes the open ones. Returns whether
+    /// it may end.
+    pub fn drain_tables(&mut self, now: u64) -> bool {
+        let idle = self.requests_in_flight() + self.tables.places.len() + self.store_waits() == 0;
+        let (since, handed_over) = self.tables.stop.get_or_insert((now, false));
+        *handed_over |= self.tables.machine.summary().transferable == 0 || now >= *since + DRAIN_US;
+        *handed_over && (idle || now >= *since + 2 * DRAIN_US)
+    }
+
+    /// See [`Tables::exchange`].
+    pub(super) fn exchange_with_tables(&mut self, kernel: &mut Kernel) {
+        let fitness = Fitness { serving: !self.stopping, writable: self.store.disk_state() == DiskState::Ok };
+        self.tables.machine.exchange(&mut self.maintenance.machine, fitness, kernel.clock_us());
+        self.tables.tamper.report(&mut self.maintenance.machine);
+        self.drive_tables(kernel, |_, _| {});
+    }
+
+    pub(super) fn tables_time(&mut self, kernel: &mut Kernel) {
+        if self.tables.tick_at.take_if(|at| *at <= kernel.now).is_some() {
+            self.drive_tables(kernel, Tables::on_time);
+        }
+    }
+
+    pub(super) fn tables_asked(&mut self, from: NodeId, message: TableMessage, place: Place, kernel: &mut Kernel) {
+        let question = Question::decode(message.body).expect("a node has encoded it");
+        self.tables.next_place += 1;
+        let number = self.tables.next_place;
+        self.tables.places.insert(number, (place, message.call));
+        self.drive_tables(kernel, |tables, now| tables.on_question(from, number, question, now));
+    }
+
+    pub(super) fn tables_answered(&mut self, peer: u8, message: TableMessage, kernel: &mut Kernel) {
+        let mut answer = Answer::decode(message.body).expect("a node has encoded it");
+        self.tables.tamper.answer(message.call, &mut answer);
+        if !matches!(answer, Answer::Pong { .. }) {
+            say!(kernel, "node-{} hears from node-{peer} in call {}: {answer:?}", self.me, message.call);
+        }
+        self.drive_tables(kernel, |tables, now| tables.on_answer(message.call, Some(answer), now));
+    }
+
+    pub(super) fn tables_lost(&mut self, peer: u8, class: Class, lost: Lost, kernel: &mut Kernel) {
+        let lost = self.tables.tamper.lost(lost);
+        self.drive_tables(kernel, |tables, now| tables.on_stream_end(id_of(peer), class, lost, now));
+    }
+
+    pub(super) fn tables_stored(&mut self, ticket: u64, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
+        self.drive_tables(kernel, |tables, now| tables.on_stored(ticket, result.map(table_outcome), now));
+    }
+
+    /// A read has waited for its thread. Writes may overtake it before this, and before its result arrives.
+    pub(super) fn tables_read(&mut self, ticket: u64, read: &Read, kernel: &mut Kernel) {
+        let (done, result) = (Done::Table { ticket }, Box::new(self.read_table(read)));
+        kernel.node_after(self.read_time(), self.me, self.life, NodeEvent::Read { done, result });
+    }
+
+    fn read_table(&self, read: &Read) -> Result<Outcome, StoreError> {
+        let mut outcome = self.read_now(read)?;
+        self.tables.tamper.read(read, &mut outcome);
+        Ok(outcome)
+    }
+
+    /// Runs one step, and all its effects.
+    pub fn drive_tables(&mut self, kernel: &mut Kernel, step: impl FnOnce(&mut Tables, u64)) {
+        step(&mut self.tables.machine, kernel.clock_us());
+        while let Some(mut effect) = self.tables.machine.next_effect() {
+            self.tables.tamper.effect(&mut effect, &self.store);
+            self.carry_out_for_tables(effect, kernel);
+        }
+        let after = self.tables.machine.tick_us();
+        if self.view.ring_config.has_tables() && self.tables.tick_at.is_none_or(|at| at > kernel.now + after) {
+            self.tables.tick_at = Some(kernel.now + after);
+            kernel.node_after(after, self.me, self.life, NodeEvent::TableTick);
+        }
+    }
+
+    fn carry_out_for_tables(&mut self, effect: Effect, kernel: &mut Kernel) {
+        match effect {
+            Effect::Ask { to, call, question } => self.ask_for_tables(index_of(to), call, &question, kernel),
+            Effect::Answer { place, answer } => {
+                let (place, call) = self.tables.places.remove(&place).expect("each question gets one answer");
+                kernel.send_reply(place, answer.to_wire(call));
+            }
+            Effect::Submit { ticket, partition, op } => {
+                self.submit(Op::Table(partition, op), Done::Table { ticket }, kernel)
+            }
+            Effect::Read { ticket, partition, read } => {
+                let is_get = matches!(&read, TableRead::Serve(request) if matches!(request.action, Action::Get(_)));
+                let read = Box::new(Read::Table(partition, Box::new(read)));
+                if is_get && self.disk_chance.permille(CACHED_PERMILLE) {
+                    let result = self.read_table(&read).map(table_outcome);
+                    return self.tables.machine.on_stored(ticket, result, kernel.clock_us());
+                }
+                kernel.node_after(self.read_time(), self.me, self.life, NodeEvent::TableRead { ticket, read });
+            }
+            Effect::Reply { caller, result } => kernel.table_reply(caller, result),
+            Effect::Observe(partition, event) => {
+                say!(kernel, "node-{} in p{partition}: {event:?}", self.me);
+                count(event);
+            }
+        }
+    }
+
+    fn ask_for_tables(&mut self, peer: u8, call: u64, question: &Question, kernel: &mut Kernel) {
+        let me = self.me;
+        match question {
+            Question::Ping => {}
+            Question::Forward { request, .. } => {
+                say!(kernel, "node-{me} in p{}: forwards to node-{peer} in call {call}", request.partition);
+            }
+            Question::Replica { partition, ask } => {
+                say!(kernel, "node-{me} in p{partition}: asks node-{peer} in call {call}: {ask:?}");
+            }
+        }
+        let request = PeerRequest { about: About::default(), request: question.to_wire(call, self.view.epoch()) };
+        if self.send(peer, question.class(), request, kernel).is_err() {
+            self.tables.machine.on_unsent(call, kernel.clock_us());
+        }
+    }
+}
+
+fn count(event: Event) {
+    match event {
+        Event::Elected(_) => cover!("table.elected"),
+        Event::Referred => cover!("table.referred"),
+        Event::Transferred => cover!("table.transferred"),
+        Event::SteppedDown => cover!("table.stepped_down"),
+        Event::Vouched => cover!("table.vouched"),
+        Event::Copied(_) => cover!("table.copied"),
+        Event::HandedOver => cover!("table.handed_over"),
+        Event::Forgot => cover!("table.forgot"),
+        Event::RefusedLate => cover!("table.refused_late"),
+        Event::ReadAsFollower => cover!("table.read_as_follower"),
+        Event::Damaged => cover!("table.damaged"),
+        // No scenario loses most disks of a partition. The table crate has a test for that.
+        Event::Salvaged => {}
+    }
+}

@@ -1,0 +1,125 @@
+//! The known-bad variants of tables. Each falsifies messages or store operations, so that the real state machine acts
+//! as if it lacked a rule. Without a variant, nothing here changes anything.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{Error, Item, Response, Stamp};
+use dynamo_maintenance::{Maintenance, TableReport};
+use dynamo_request::Lost;
+use dynamo_storage::{
+    Outcome, Read,
+    tables::{Change, Detail, TableOp, TableRead},
+};
+use dynamo_table::{
+    Effect,
+    message::{Answer, Ask, Question, Status},
+};
+
+use crate::{
+    known_bad::{BadTable, KnownBad},
+    node::store::Store,
+};
+
+pub struct Tamper {
+    variant: Option<BadTable>,
+    /// The open questions to replicas, by call.
+    asked: BTreeMap<u64, Ask>,
+    /// Whether a ring change is under way.
+    changing: bool,
+}
+
+impl Tamper {
+    pub fn new(known_bad: Option<KnownBad>) -> Self {
+        let variant = if let Some(KnownBad::Table(variant)) = known_bad { Some(variant) } else { None };
+        Self { variant, asked: BTreeMap::new(), changing: false }
+    }
+
+    pub fn incarnation(&self, incarnation: u64) -> u64 {
+        if self.variant == Some(BadTable::OldDiskVotes) { 0 } else { incarnation }
+    }
+
+    pub fn lost(&self, lost: Lost) -> Lost {
+        if self.variant == Some(BadTable::UnknownRetried) { Lost::Ended } else { lost }
+    }
+
+    pub fn report(&mut self, maintenance: &mut Maintenance) {
+        if self.variant == Some(BadTable::NoHandover) {
+            self.changing = maintenance.ring_config().change().is_some();
+            let all: Vec<u16> = maintenance.ring_config().ring().partitions().iter().map(|its| its.0).collect();
+            maintenance.on_tables(TableReport { caught_up: all.clone(), handed_over: all, sealed: false });
+        }
+    }
+
+    pub fn effect(&mut self, effect: &mut Effect, store: &Store) {
+        let Some(variant) = self.variant else { return };
+        if let Effect::Ask { call, question: Question::Replica { ask, .. }, .. } = effect {
+            self.asked.insert(*call, ask.clone());
+        }
+        match (variant, effect) {
+            (
+                BadTable::NoHandover,
+                Effect::Ask { question: Question::Replica { ask: Ask::Follow { vouched, .. }, .. }, .. },
+            ) if self.changing => *vouched = None,
+            (_, Effect::Ask { question, .. }) => falsify_question(variant, question),
+            (BadTable::CopyKeepsDeleted, Effect::Submit { op: TableOp::Copy { changes, .. }, .. }) => {
+                changes.retain(|change| change.record.is_some());
+            }
+            (BadTable::HigherStampWins, Effect::Submit { op: TableOp::Copy { changes, .. }, .. }) => {
+                changes.retain(|change| !is_older(change, store));
+            }
+            (BadTable::UnknownCalledRefused, Effect::Reply { result: Err(error @ Error::MayBeWritten), .. }) => {
+                *error = Error::NoMajority;
+            }
+            _ => {}
+        }
+    }
+
+    pub fn answer(&mut self, call: u64, answer: &mut Answer) {
+        match (self.variant, self.asked.remove(&call), answer) {
+            (Some(variant), Some(ask), Answer::Status(status)) => falsify_status(variant, &ask, status),
+            (Some(BadTable::TreesMissItems), _, Answer::Leaves { leaves, .. }) => *leaves = None,
+            _ => {}
+        }
+    }
+
+    /// Makes what a read has found look chosen.
+    pub fn read(&self, read: &Read, outcome: &mut Outcome) {
+        if let (Read::Table(_, read), Outcome::Table(outcome)) = (read, outcome)
+            && let TableRead::Serve(request) = &**read
+            && self.variant == Some(if request.consistent { BadTable::UnchosenRead } else { BadTable::DirtyRead })
+        {
+            outcome.state.applied = Stamp::default();
+            if let Detail::Served { result: Ok(Response::Item(Some(item))), .. } = &mut outcome.detail {
+                item.version = Stamp::default();
+            }
+        }
+    }
+}
+
+fn is_older(change: &Change, store: &Store) -> bool {
+    let version = |record| Item::from_record(record).ok().map(|item| item.version);
+    change.record.clone().is_some_and(|(record, _)| version(record) < store.record(&change.slot).and_then(version))
+}
+
+fn falsify_question(variant: BadTable, question: &mut Question) {
+    match (variant, question) {
+        (BadTable::LateWritesTaken, Question::Forward { before: Some(before), .. }) => before.us = u64::MAX,
+        (BadTable::CandidatesDuel, Question::Replica { ask: Ask::Prepare { successor, .. }, .. }) => *successor = true,
+        _ => {}
+    }
+}
+
+fn falsify_status(variant: BadTable, ask: &Ask, status: &mut Status) {
+    match (variant, ask) {
+        (BadTable::PromiseBroken, Ask::Append { stamp, .. }) if status.promised > stamp.ballot => {
+            status.complete = *stamp
+        }
+        (BadTable::AnyHomeLeads, Ask::Poll { .. } | Ask::Prepare { .. }) => status.complete = Stamp::default(),
+        (BadTable::ServesTooEarly, Ask::Probe { ballot, .. }) => status.complete = status.complete.max(ballot.at(0)),
+        (BadTable::LeaderAlone, Ask::Append { stamp, .. }) => status.complete = stamp.ballot.at(u64::MAX),
+        (BadTable::UnconfirmedRead, Ask::Probe { ballot, .. }) => status.promised = status.promised.min(*ballot),
+        (BadTable::EmptyDiskVotes, Ask::Poll { .. } | Ask::Prepare { .. }) => status.blank = None,
+        (BadTable::CandidatesDuel, Ask::Poll { .. }) => (status.leader, status.complete) = Default::default(),
+        _ => {}
+    }
+}

@@ -1,0 +1,305 @@
+//! Scenarios with a table. They are short and have few partitions, and their faults come close together.
+
+use super::{
+    operator,
+    ring::edit,
+    workload::{Mix, add, faults, fill, five},
+};
+use crate::{
+    chance::{Chance, For},
+    edit::Edit,
+    fault::Fault,
+    kubernetes::Deed,
+    plan::{BucketPlan, DurabilityPlan, Plan},
+    table_plan::{RequestKind, TablePlan, TableRequest},
+};
+
+/// When requests begin, milliseconds. Tables are switched on by then.
+const BEGIN_MS: u64 = 3_000;
+/// The choices of N.
+const ANY_N: &[u8] = &[1, 2, 3, 3, 3, 3, 4, 5];
+const N_FROM_3: &[u8] = &[3, 3, 3, 4, 5];
+
+/// A cluster with N or N + 1 members, but at least `members_min`, and with requests to a table.
+fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8, spares: u8) -> Plan {
+    let mut plan = five(seed, shape, 30_000);
+    let cluster = &mut plan.cluster;
+    cluster.replication = *shape.pick(ns);
+    cluster.nodes = (cluster.replication + shape.below(2) as u8).max(members_min) + spares;
+    (cluster.spares, cluster.zones, cluster.partitions, cluster.collect_every_ms) = (spares, 1, 8, 3_000);
+    (plan.buckets, plan.keys, plan.settle_ms) = (vec![BucketPlan::STRICT], 2, 150_000);
+    add_requests(&mut plan, BEGIN_MS, 20);
+    plan
+}
+
+fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
+    use RequestKind::{Add, Delete, DeleteIf, EventualGet, EventualQuery, Get, Put, PutIf, Query};
+    // Few writes are blind, because those hide what was lost before them.
+    const READS: &[RequestKind] = &[Get, Get, Get, Query, EventualGet, EventualGet, EventualQuery];
+    const WRITES: &[RequestKind] = &[Add, Add, Add, Add, Add, PutIf, PutIf, PutIf, Put, Delete, DeleteIf];
+    let mut chance = Chance::new(plan.seed, For::Tables, 0);
+    let (items, writes, mut requests) = (*chance.pick(&[4, 16, 48]), *chance.pick(&[150, 400, 650]), Vec::new());
+    while at_ms < plan.run_ms.into() {
+        let kinds = if chance.permille(writes) { WRITES } else { READS };
+        let (item, via) = (chance.below(u64::from(items)) as u16, any_node(plan, &mut chance));
+        requests.push(TableRequest { at_ms: at_ms as u32, item, what: *chance.pick(kinds), via, must_succeed: false });
+        at_ms += chance.below(2 * every_ms);
+    }
+    plan.table = Some(TablePlan { items, requests });
+}
+
+fn must_succeed(plan: &mut Plan, which: impl Fn(&TableRequest) -> bool) {
+    let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
+    requests.for_each(|request| request.must_succeed |= which(request));
+}
+
+/// A client deletes keys of a bucket. The barriers for their tombstones switch the epoch under the table.
+fn add_barriers(plan: &mut Plan) {
+    fill(plan, Mix { clients: 1, per_second: 1, get: 0, put: 0, blind: 0, update: 40, anywhere: 0 });
+}
+
+fn any_node(plan: &Plan, chance: &mut Chance) -> u8 {
+    chance.below(plan.cluster.nodes.into()) as u8
+}
+
+fn members(plan: &Plan) -> u8 {
+    plan.cluster.nodes - plan.cluster.spares
+}
+
+fn others(plan: &Plan, nodes: &[u8]) -> Vec<u8> {
+    (0..plan.cluster.nodes).filter(|node| !nodes.contains(node)).collect()
+}
+
+fn cut(from: Vec<u8>, to: Vec<u8>, both: bool) -> Fault {
+    Fault::Cut { from, to, both, flap_ms: 0 }
+}
+
+/// Makes disks and links slow in most runs, so that faults meet writes and elections that are half done.
+fn slow_down(plan: &mut Plan, chance: &mut Chance) {
+    let (disks, links) = (*chance.pick(&[0, 500, 1000]), *chance.pick(&[0, 300, 700]));
+    for node in 0..plan.cluster.nodes {
+        if chance.permille(disks) {
+            add(plan, BEGIN_MS, 60_000, Fault::DiskSlow { node, times: chance.between(5, 80) as u32 });
+        }
+        for to in others(plan, &[node]) {
+            if chance.permille(links) {
+                let (slow_us, loss) = (chance.below(80_000) as u32, *chance.pick(&[0, 0, 0, 20]));
+                let bad = Fault::Bad { from: vec![node], to: vec![to], slow_us, loss, duplicate: 0, reorder: 0 };
+                add(plan, BEGIN_MS, 60_000, bad);
+            }
+        }
+    }
+}
+
+/// Adds faults for the whole run, at most `apart_ms` apart.
+fn scatter(plan: &mut Plan, chance: &mut Chance, apart_ms: u64, fault: fn(&Plan, &mut Chance) -> Fault) {
+    let mut at = BEGIN_MS + chance.below(apart_ms);
+    while at < plan.run_ms.into() {
+        let (what, longest) = (fault(plan, chance), *chance.pick(&[500, 4_000, 7_000]));
+        add(plan, at, chance.between(20, longest), what);
+        at += chance.below(apart_ms);
+    }
+}
+
+fn node_fault(plan: &Plan, chance: &mut Chance) -> Fault {
+    Fault::Crash { node: any_node(plan, chance), power: chance.permille(400) }
+}
+
+fn network_fault(plan: &Plan, chance: &mut Chance) -> Fault {
+    let pair = chance.some_of(plan.cluster.nodes, 2);
+    let (one, rest, both) = (vec![pair[0]], others(plan, &pair[..1]), chance.permille(500));
+    match chance.below(9) {
+        0 | 1 => Fault::Pause { node: pair[0] },
+        2 => Fault::Reset { one: pair[0], other: pair[1] },
+        3 => cut(one, rest, both),
+        4 => cut(rest, one, both),
+        5 => cut(others(plan, &pair), pair, both),
+        6 => Fault::Cut { from: one, to: rest, both, flap_ms: chance.between(100, 2_500) as u32 },
+        _ => cut(one, vec![pair[1]], both),
+    }
+}
+
+fn any_fault(plan: &Plan, chance: &mut Chance) -> Fault {
+    if chance.permille(500) { node_fault(plan, chance) } else { network_fault(plan, chance) }
+}
+
+pub fn crashes(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 1, 0), &mut faults(seed));
+    // This setting must not weaken tables.
+    plan.cluster.durability = *shape.pick(&[DurabilityPlan::Fsync, DurabilityPlan::Interval]);
+    slow_down(&mut plan, chance);
+    scatter(&mut plan, chance, 4_000, node_fault);
+    let blackout = chance.between(1_000, 30_000);
+    for node in 0..plan.cluster.nodes {
+        add(&mut plan, blackout, chance.between(20, 2_000), Fault::Crash { node, power: true });
+    }
+    plan
+}
+
+/// Disks are so slow that each step of a takeover can be interrupted.
+pub fn takeovers(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
+    plan.cluster.nodes = 3;
+    add_requests(&mut plan, BEGIN_MS, 10);
+    for node in 0..3 {
+        add(&mut plan, BEGIN_MS, 60_000, Fault::DiskSlow { node, times: *chance.pick(&[10, 60, 120]) });
+    }
+    for round in 0..4 {
+        let (nodes, at) = (chance.some_of(3, 3), 4_000 + round * 6_500);
+        if chance.permille(250) {
+            for node in nodes {
+                add(&mut plan, at, 100, Fault::Crash { node, power: true });
+            }
+            continue;
+        }
+        let slow = Fault::Bad {
+            from: vec![nodes[0]],
+            to: nodes[1..].to_vec(),
+            slow_us: 500_000,
+            loss: 0,
+            duplicate: 0,
+            reorder: 0,
+        };
+        add(&mut plan, at - 300, 299, slow);
+        let takes = chance.between(100, 2_000);
+        add(&mut plan, at, takes - 50, Fault::Crash { node: nodes[0], power: false });
+        add(&mut plan, at + takes + chance.below(800), 2_000, Fault::Crash { node: nodes[1], power: false });
+    }
+    plan
+}
+
+pub fn network(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 3, 0), &mut faults(seed));
+    add_barriers(&mut plan);
+    slow_down(&mut plan, chance);
+    scatter(&mut plan, chance, 4_000, network_fault);
+    scatter(&mut plan, chance, 20_000, node_fault);
+    plan
+}
+
+/// Bits flip on one node only, so that each chosen write keeps a sound copy.
+pub fn disks(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 2, 0), &mut faults(seed));
+    scatter(&mut plan, chance, 5_000, |plan, chance| match (any_node(plan, chance), chance.below(3)) {
+        (node, 0) => Fault::DiskFull { node },
+        (node, 1) => Fault::DiskFailing { node },
+        (node, _) => Fault::DiskSlow { node, times: *chance.pick(&[50, 300, 2_000]) },
+    });
+    scatter(&mut plan, chance, 12_000, any_fault);
+    if plan.cluster.replication >= 3 && chance.permille(500) {
+        let node = any_node(&plan, chance);
+        for _ in 0..4 {
+            add(&mut plan, chance.between(5_000, 25_000), 1, Fault::BitFlips { node, count: 3 });
+        }
+    }
+    plan
+}
+
+/// A home misses writes. Then another loses them with its disk, and a third one is out of reach for a while.
+pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, &ANY_N[1..], 3, 0), &mut faults(seed));
+    slow_down(&mut plan, chance);
+    let roles = chance.some_of(plan.cluster.nodes, 3);
+    let (node, behind, ahead) = (roles[0], roles[1], roles[2]);
+    let loss = chance.pick(&[Fault::Wipe { node }, Fault::RollBack { node }, Fault::PutBack { node }]).clone();
+    // A rollback takes its copy here. All nodes hear of the next start, and so can tell that the copy is old.
+    add(&mut plan, chance.between(3_000, 4_000), 50, loss.clone());
+    let (at, missed) = (chance.between(13_000, 16_000), chance.between(1_000, 4_000));
+    add(&mut plan, at - missed, missed, Fault::Crash { node: behind, power: false });
+    add(&mut plan, at, chance.between(20, 1_000), loss.clone());
+    let away = [Fault::Pause { node: ahead }, cut(vec![ahead], others(&plan, &[ahead]), true)];
+    add(&mut plan, at + chance.below(500), chance.between(500, 9_000), chance.pick(&away).clone());
+    if loss == (Fault::Wipe { node }) {
+        scatter(&mut plan, chance, 10_000, any_fault);
+        if plan.cluster.replication == 5 {
+            add(&mut plan, chance.between(12_000, 20_000), 200, Fault::Wipe { node: ahead });
+        }
+    }
+    plan
+}
+
+pub fn ring(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 3, 2), &mut faults(seed));
+    slow_down(&mut plan, chance);
+    scatter(&mut plan, chance, 8_000, any_fault);
+    let (spare, node) = (members(&plan), chance.below(members(&plan).into()) as u8);
+    let mut changes = [Edit::Join { node: spare }, Edit::Leave { node }, Edit::Join { node: spare + 1 }];
+    match chance.below(3) {
+        _ if plan.cluster.replication == 1 => {}
+        0 => {
+            add(&mut plan, chance.between(4_000, 7_000), 60_000, Fault::Crash { node, power: false });
+            changes[1] = *chance.pick(&[Edit::Remove { node }, Edit::Replace { node, with: spare + 1 }]);
+        }
+        1 => {
+            let node = *chance.pick(&[node, spare]);
+            add(&mut plan, chance.between(4_000, 16_000), chance.between(20, 2_000), Fault::Wipe { node });
+        }
+        _ => {}
+    }
+    for (at, change) in [3_000, 11_000, 18_000].into_iter().zip(changes) {
+        let (at, via) = (at + chance.below(3_000), chance.below(spare.into()) as u8);
+        edit(&mut plan, at, via, change);
+        if chance.permille(200) {
+            edit(&mut plan, at + chance.between(50, 2_000), via, Edit::Cancel);
+        }
+    }
+    plan
+}
+
+/// One node or link fails at a time. Soon afterwards, all requests to the other nodes succeed.
+pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, N_FROM_3, 3, 0), &mut faults(seed));
+    for at in [4_000, 19_000] {
+        let pair = chance.some_of(plan.cluster.nodes, 2);
+        let (node, at) = (pair[0], at + chance.below(1_000));
+        let (fault, concerned) = match chance.below(6) {
+            0 => (Fault::Crash { node, power: chance.permille(500) }, 1),
+            1 => (Fault::Pause { node }, 1),
+            2 => (Fault::DiskFull { node }, 1),
+            3 => (Fault::DiskFailing { node }, 1),
+            4 => (cut(vec![node], others(&plan, &[node]), chance.permille(500)), 1),
+            _ => (cut(vec![node], vec![pair[1]], true), 2),
+        };
+        add(&mut plan, at, 9_000, fault);
+        let time = at + 3_000..at + 8_000;
+        must_succeed(&mut plan, |its| time.contains(&its.at_ms.into()) && !pair[..concerned].contains(&its.via));
+    }
+    plan
+}
+
+/// A rolling restart, or ring changes and barriers without any fault. No request fails.
+pub fn planned(seed: u64, shape: &mut Chance) -> Plan {
+    let chance = &mut faults(seed);
+    let restarts = chance.permille(500);
+    let mut plan = if restarts { cluster(seed, shape, N_FROM_3, 3, 0) } else { cluster(seed, shape, ANY_N, 1, 2) };
+    must_succeed(&mut plan, |_| true);
+    let members = members(&plan);
+    if restarts {
+        for node in 0..members {
+            let at = 4_000 + 4_000 * u64::from(node) + chance.below(500);
+            add(&mut plan, at, chance.between(1_000, 1_500), Fault::Restart { node });
+        }
+        return plan;
+    }
+    add_barriers(&mut plan);
+    edit(&mut plan, chance.between(4_000, 8_000), 0, Edit::Join { node: members });
+    edit(&mut plan, chance.between(12_000, 16_000), 0, Edit::Leave { node: chance.below(members.into()) as u8 });
+    edit(&mut plan, 22_000, members, Edit::Join { node: members + 1 });
+    edit(&mut plan, 22_000 + chance.below(1_000), members, Edit::Cancel);
+    plan
+}
+
+/// An operator restarts all pods and scales the cluster, and no request fails. Or it replaces disks.
+pub fn in_kubernetes(seed: u64, shape: &mut Chance) -> Plan {
+    let planned = shape.permille(600);
+    let mut plan =
+        if planned { operator::in_kubernetes(seed, shape, 80_000, 1) } else { operator::replace(seed, shape) };
+    plan.clients.clear();
+    add_requests(&mut plan, 15_000, 80);
+    if planned {
+        must_succeed(&mut plan, |_| true);
+        operator::deed(&mut plan, 16_000, Deed::Roll { template: "two".into() });
+        operator::deed(&mut plan, shape.between(16_000, 50_000), Deed::Scale { replicas: shape.between(3, 5) as u32 });
+    }
+    plan
+}

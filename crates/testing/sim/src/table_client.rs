@@ -1,0 +1,167 @@
+//! The clients of the table: turns planned requests into real ones, and their results into a history.
+//!
+//! A client sits on its coordinator's host. So the history has the shortest times that any client could see.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_history::tables::{Command, Operation, Outcome, Value};
+use dynamo_item::{Action, Condition, Error, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId};
+
+use crate::{
+    chance::{Chance, For},
+    coverage::cover,
+    table_plan::{RequestKind, TableRequest},
+    world::{Kernel, Shape, say},
+};
+
+/// The time for a whole request, as in a real node.
+pub const DEADLINE_US: u64 = 5_000_000;
+/// Few partitions have items, so that requests meet.
+const PARTITIONS_USED: u16 = 4;
+/// A write is left out while its item has this many open ones at its coordinator, or in all. This bounds the checker's
+/// search.
+const OPEN_WRITES_MAX: (usize, usize) = (2, 7);
+
+/// What the clients have done and seen.
+pub struct TableClients {
+    pub history: Vec<Operation>,
+    /// The unanswered requests, by their place in the history.
+    open: BTreeMap<usize, TableRequest>,
+    /// The version and value that each item had in its last answer.
+    seen: BTreeMap<u16, (Stamp, i64)>,
+    chance: Chance,
+}
+
+impl TableClients {
+    pub fn new(seed: u64) -> Self {
+        let (history, open, seen) = Default::default();
+        Self { history, open, seen, chance: Chance::new(seed, For::Tables, 1) }
+    }
+
+    /// The numbers of successful writes and reads.
+    pub fn successes(&self) -> (u64, u64) {
+        let done = || self.history.iter().filter(|operation| matches!(operation.outcome, Outcome::Done(_)));
+        let writes = done().filter(|operation| operation.command.is_write()).count();
+        (writes as u64, (done().count() - writes) as u64)
+    }
+
+    fn is_crowded(&self, planned: &TableRequest, now: u64) -> bool {
+        let counts = |its: &Operation| its.item == planned.item && its.command.is_write() && its.ended_us > now;
+        let open = || self.open.iter().filter(|(at, _)| counts(&self.history[**at]));
+        open().filter(|(_, its)| its.via == planned.via).count() >= OPEN_WRITES_MAX.0
+            || open().count() >= OPEN_WRITES_MAX.1
+    }
+
+    /// The request as the checker sees it, and as the node does.
+    fn compose(&mut self, planned: &TableRequest) -> (Command, Action) {
+        let (key, number) = (key_of(planned.item), self.chance.below(1 << 48) as i64);
+        let seen = self.seen.get(&planned.item);
+        let unchanged = seen.map_or(Condition::Absent, |(version, _)| Condition::Version(*version));
+        let set_if = |value| Command::SetIf { expected: seen.map(|(_, number)| *number), value };
+        let put = |condition| Mutation::Put { condition, value: number.to_string().into() };
+        let (command, mutation) = match planned.what {
+            RequestKind::Get => return (Command::Get, Action::Get(key)),
+            RequestKind::EventualGet => return (Command::EventualGet, Action::Get(key)),
+            RequestKind::Query => return (Command::Get, query(key)),
+            RequestKind::EventualQuery => return (Command::EventualGet, query(key)),
+            RequestKind::Put => (Command::Set(Some(number)), put(Condition::Always)),
+            RequestKind::PutIf => (set_if(Some(number)), put(unchanged)),
+            RequestKind::Add => (Command::Add(number), Mutation::Add(number)),
+            RequestKind::Delete => (Command::Set(None), Mutation::Delete(Condition::Always)),
+            RequestKind::DeleteIf => (set_if(None), Mutation::Delete(unchanged)),
+        };
+        (command, Action::Write { key, mutation })
+    }
+
+    fn outcome_of(&mut self, operation: Operation, response: Response) -> Outcome {
+        let (version, value) = match (response, operation.command) {
+            (Response::Item(item), _) => item.map(|item| (item.version, number_in(&item.value))).unzip(),
+            (Response::Page { items, .. }, _) => {
+                let find = |item| -> Value {
+                    items.iter().find(|(key, _)| *key == key_of(item)).map(|(_, item)| number_in(&item.value))
+                };
+                let item = operation.item ^ 1;
+                self.history.push(Operation { item, outcome: Outcome::Done(find(item)), ..operation });
+                return Outcome::Done(find(operation.item));
+            }
+            (Response::Written { applied: false, .. }, _) => {
+                cover!("table.condition_failed");
+                return Outcome::ConditionFailed;
+            }
+            (Response::Written { version, .. }, Command::Set(value) | Command::SetIf { value, .. }) => (version, value),
+            (Response::Written { version, answer, .. }, _) => (version, Some(number_in(&answer))),
+            (response, command) => panic!("{response:?} answers {command:?}"),
+        };
+        // Only a known-bad variant gives the default version.
+        match version.filter(|version| *version != Stamp::default()).zip(value) {
+            Some(seen) => self.seen.insert(operation.item, seen),
+            None => self.seen.remove(&operation.item),
+        };
+        Outcome::Done(value)
+    }
+}
+
+fn key_of(item: u16) -> Key {
+    Key { partition_key: format!("pair-{}", item / 2).into(), sort_key: format!("item-{item}").into() }
+}
+
+fn query(Key { partition_key, .. }: Key) -> Action {
+    let size = PageSize { items: u32::MAX, bytes: u32::MAX };
+    Action::Query(Query { partition_key, index: None, from: Bytes::new(), until: None, backward: false, size })
+}
+
+fn number_in(value: &[u8]) -> i64 {
+    String::from_utf8_lossy(value).parse().expect("clients write only numbers")
+}
+
+/// Behind the plan's items comes one for each partition, which the end of the run writes.
+fn partition_of(item: u16, shape: &Shape) -> u16 {
+    let (items, partitions) = (shape.plan.table.as_ref().map_or(0, |table| table.items), shape.plan.cluster.partitions);
+    item.checked_sub(items).unwrap_or(item / 2 % PARTITIONS_USED * (partitions as u16 / PARTITIONS_USED))
+}
+
+impl Kernel {
+    /// Records the beginning of a request. Until it is answered, it counts as one whose coordinator was lost.
+    pub fn table_request(&mut self, planned: TableRequest) -> Option<(u64, Request)> {
+        let (clients, now, item) = (&mut self.table_clients, self.now, planned.item);
+        let (command, action) = clients.compose(&planned);
+        if command.is_write() && clients.is_crowded(&planned, now) {
+            return None;
+        }
+        let (caller, partition) = (clients.history.len(), partition_of(item, &self.shape));
+        let (outcome, ended_us) = (Outcome::Unknown, now + DEADLINE_US);
+        clients.history.push(Operation { item, command, outcome, began_us: now, ended_us });
+        clients.open.insert(caller, planned);
+        say!(self, "node-{} begins request {caller} to item-{item} in p{partition}: {command:?}", planned.via);
+        let (table, consistent) = (TableId::of_bucket("table"), command != Command::EventualGet);
+        Some((caller as u64, Request { partition, table, consistent, action }))
+    }
+
+    /// Records a request's result.
+    pub fn table_reply(&mut self, caller: u64, result: Result<Response, Error>) {
+        let (clients, at, error) = (&mut self.table_clients, caller as usize, result.as_ref().err().copied());
+        let planned = clients.open.remove(&at).expect("each request gets one reply");
+        let mut operation = Operation { ended_us: self.now, ..clients.history[at] };
+        operation.outcome = match result {
+            Ok(response) => clients.outcome_of(operation, response),
+            Err(Error::MayBeWritten) => Outcome::Unknown,
+            Err(_) => Outcome::Refused,
+        };
+        clients.history[at] = operation;
+        let (node, item) = (planned.via, planned.item);
+        let Some(error) = error else {
+            return say!(self, "node-{node} answers request {caller} to item-{item}: {:?}", operation.outcome);
+        };
+        say!(self, "node-{node} fails request {caller} to item-{item}: {error:?}");
+        match error {
+            Error::MayBeWritten => cover!("table.may_be_written"),
+            Error::NoMajority => cover!("table.no_majority"),
+            Error::DiskFull => cover!("table.disk_full"),
+            _ => {}
+        }
+        if planned.must_succeed {
+            self.broken("availability", format!("item-{item}: node-{node} answers {error:?} to {operation}"));
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! The requests to a table, as data.
+
+use serde::{Deserialize, Serialize};
+
+/// The table of a run. A node switches tables on as soon as all members run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TablePlan {
+    /// How many items there are. Two share a partition key, and they use at most four partitions.
+    pub items: u16,
+    /// The requests, by time. None waits for another.
+    pub requests: Vec<TableRequest>,
+}
+
+/// A planned request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TableRequest {
+    /// When it begins, milliseconds.
+    pub at_ms: u32,
+    /// The item.
+    pub item: u16,
+    /// The kind of request.
+    pub what: RequestKind,
+    /// The coordinator. If it does not run or is about to stop, the next node is asked.
+    pub via: u8,
+    /// Whether an error is a violation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub must_succeed: bool,
+}
+
+/// What a client does to an item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RequestKind {
+    /// A consistent read.
+    Get,
+    /// An eventually consistent read.
+    EventualGet,
+    /// A consistent read of all items of the partition key.
+    Query,
+    /// The same, eventually consistent.
+    EventualQuery,
+    /// Sets the value.
+    Put,
+    /// Sets the value, if the item is still as a client last saw it.
+    PutIf,
+    /// Adds to the value.
+    Add,
+    /// Deletes the item.
+    Delete,
+    /// Deletes the item, if it is still as a client last saw it.
+    DeleteIf,
+}

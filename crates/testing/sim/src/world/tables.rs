@@ -1,0 +1,94 @@
+//! The table's part of a run: switches tables on, begins the planned requests, and checks the end.
+
+use dynamo_ring::{Partition, ring_config::TABLE_PARTITIONS_MAX};
+use dynamo_storage::engine::{Reading, Scan, Space};
+
+use super::{Event, World};
+use crate::{
+    history::Violation,
+    table_client::DEADLINE_US,
+    table_plan::{RequestKind, TableRequest},
+};
+
+/// How often the switch is tried.
+const SWITCH_US: u64 = 500_000;
+/// How often the last requests are checked.
+const STEP_US: u64 = 100_000;
+
+impl World {
+    pub(super) fn plan_table(&mut self) {
+        let shape = self.kernel.shape.clone();
+        let Some(table) = &shape.plan.table else { return };
+        self.kernel.after(2 * SWITCH_US, Event::SwitchTablesOn);
+        for request in table.requests.iter().filter(|request| request.at_ms < shape.plan.run_ms) {
+            self.kernel.at(u64::from(request.at_ms) * 1000, Event::TableRequest(*request));
+        }
+    }
+
+    /// As in a real node, the switch needs all members.
+    pub(super) fn switch_tables_on(&mut self) {
+        let newest = self.kernel.newest().clone();
+        if newest.ring_config.has_tables() {
+            return;
+        }
+        self.kernel.after(SWITCH_US, Event::SwitchTablesOn);
+        let members = newest.walk(Partition(0));
+        let host = &mut self.hosts[usize::from(members[0])];
+        if let Some(node) = host.node.as_mut().filter(|node| node.thinks_well_of(members))
+            && host.paused_until <= self.kernel.now
+        {
+            node.switch_tables_on(&mut self.kernel);
+        }
+    }
+
+    pub(super) fn table_request(&mut self, request: TableRequest) {
+        let nodes = self.kernel.shape.nodes();
+        let serves = |node: &u8| self.hosts[usize::from(*node)].node.as_ref().is_some_and(|node| node.serves_tables());
+        let Some(via) = (0..nodes).map(|step| (request.via + step) % nodes).find(serves) else { return };
+        if let Some(((node, request), kernel)) = self.awake(via, Event::TableRequest, TableRequest { via, ..request })
+            && let Some((caller, request)) = kernel.table_request(request)
+        {
+            node.drive_tables(kernel, |tables, now| tables.begin(caller, request, now));
+        }
+    }
+
+    /// Reads each item for the checkers, and writes to each partition. In a settled cluster all of that must succeed.
+    pub fn last_table_requests(&mut self, must_succeed: bool) -> Option<Violation> {
+        let shape = self.kernel.shape.clone();
+        let (items, via) = (shape.plan.table.as_ref()?.items, self.kernel.newest().walk(Partition(0))[0]);
+        for item in 0..items + shape.plan.cluster.partitions as u16 {
+            let what = if item < items { RequestKind::Get } else { RequestKind::Add };
+            self.table_request(TableRequest { at_ms: 0, item, what, via, must_succeed });
+        }
+        for _ in 0..=DEADLINE_US / STEP_US {
+            self.run_until(self.kernel.now + STEP_US);
+            if self.hosts.iter().filter_map(|host| host.node.as_ref()).all(|node| node.requests_in_flight() == 0) {
+                return None;
+            }
+        }
+        Some(Violation::new("settle", None, "a request to the table is open after its deadline".into()))
+    }
+
+    /// The first partition whose homes have different items, or of which another node has some.
+    pub(super) fn table_difference(&self) -> Option<Violation> {
+        self.kernel.shape.plan.table.as_ref()?;
+        let newest = self.kernel.newest();
+        let what = newest.ring().partitions().iter().find_map(|partition| {
+            let prefix = &(partition.0 | TABLE_PARTITIONS_MAX as u16).to_be_bytes();
+            let items = |node: u8| {
+                let (limit, bytes_max) = (usize::MAX, usize::MAX);
+                let scan = Scan { space: Space::Data, prefix, after: None, until: None, limit, bytes_max };
+                self.hosts[usize::from(node)].disk.scan(scan).expect("a simulated disk can be read").entries
+            };
+            let (homes, number) = (newest.homes(partition), partition.0);
+            if let Some(other) = homes.iter().find(|home| items(**home) != items(homes[0])) {
+                return Some(format!("node-{} and node-{other} have different items in p{number}", homes[0]));
+            }
+            let mut others =
+                (0..self.kernel.shape.nodes()).filter(|node| !homes.contains(node) && !self.is_away(*node));
+            let keeps = others.find(|node| !items(*node).is_empty())?;
+            Some(format!("node-{keeps} is no home of p{number}, and keeps items of it"))
+        });
+        what.map(|what| Violation::new("convergence", None, what))
+    }
+}

@@ -109,7 +109,8 @@ impl Coordinator {
         pending.attempts += 1;
 
         match (here.or(leader).or(next_home), replica) {
-            (Some(to), _) if to != node.me() => {
+            (Some(to), replica) if to != node.me() => {
+                let promised = replica.and_then(|replica| replica.promise_as_voter(node));
                 let window_us = pending.window_us.min(node.settings.deadline_us - age);
                 let before = node.peers.clock_after(to, node.now, window_us).filter(|_| request.is_write());
                 // Without a time the leader refuses the write, and tells its clock.
@@ -117,13 +118,13 @@ impl Coordinator {
                 node.call(
                     to,
                     partition,
-                    Question::Forward { request, at_least, before },
+                    Question::Forward { request, at_least, before, promised },
                     Asked::Forward { request: id },
                 );
             }
             (Some(_), Some(replica)) => {
                 pending.unknown_after = request.is_write().then_some(node.now);
-                replica.serve(request, at_least, Origin::Here(id), node);
+                replica.serve(request, at_least, None, Origin::Here(id), node);
             }
             _ => self.retry(id, node),
         }

@@ -19,6 +19,8 @@ pub enum Question {
         at_least: Stamp,
         /// A write may begin only before this time on the receiver's clock.
         before: Option<Moment>,
+        /// The sender's promise, if it is a voter. For a consistent read, it counts like the answer to a probe.
+        promised: Option<Ballot>,
     },
     /// A question to the peer's replica of a partition.
     Replica {
@@ -190,7 +192,7 @@ pub enum Served {
     Late(Moment),
 }
 
-enum_codec!(Question { 1 => Ping, 2 => Forward { request, at_least, before }, 3 => Replica { partition, ask } });
+enum_codec!(Question { 1 => Ping, 2 => Forward { request, at_least, before, promised }, 3 => Replica { partition, ask } });
 enum_codec!(Ask {
     1 => Poll { epoch },
     2 => Prepare { ballot, successor },

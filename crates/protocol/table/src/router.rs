@@ -145,7 +145,8 @@ impl Tables {
         node.peers.on_question(from, node.now);
         let answer = match question {
             Question::Ping => Answer::Pong { clock: node.clock(), health: node.health(node.me()) },
-            Question::Forward { request, at_least, before } => {
+            Question::Forward { request, at_least, before, promised } => {
+                let witness = promised.map(|promised| (from, promised));
                 let in_time = before.is_some_and(|before| before.nonce == node.settings.nonce && node.now < before.us);
                 Answer::Served(match self.replicas.get_mut(&request.partition) {
                     None => Served::retry(None),
@@ -154,7 +155,7 @@ impl Tables {
                         node.observe(request.partition, Event::RefusedLate);
                         Served::Late(node.clock())
                     }
-                    Some(replica) => return replica.serve(request, at_least, Origin::Peer(place), node),
+                    Some(replica) => return replica.serve(request, at_least, witness, Origin::Peer(place), node),
                 })
             }
             Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {

@@ -39,6 +39,8 @@ pub(super) struct Leader {
     pub chosen: Option<u64>,
     /// The last round that was begun.
     pub round: u64,
+    /// A round asks only a majority at first. If it is still open at the next tick, up to this one, it asks all homes.
+    pub overdue: u64,
     pub requests: Requests,
     pub ending: Option<Ending>,
     /// When a quorum last accepted the ballot.
@@ -58,6 +60,7 @@ impl Leader {
             durable: 0,
             chosen: None,
             round: 0,
+            overdue: 0,
             requests: Requests::default(),
             ending: None,
             supported_at: node.now,
@@ -145,6 +148,12 @@ impl Leader {
         }
     }
 
+    /// Whether only requests wait for rounds, and none has waited long.
+    fn is_calm(&self) -> bool {
+        let confirmed = |other: &Progress| other.confirmed.1 && other.confirmed.0 >= self.overdue;
+        self.ending.is_none() && self.others.iter().all(|other| other.in_sync) && self.has_majority(confirmed)
+    }
+
     /// Opens the streams that may begin, and sends the probes that are due.
     fn contact_replicas(&mut self, node: &mut Node) {
         let (ballot, chosen, round) = (self.ballot, self.chosen, self.round);
@@ -158,6 +167,8 @@ impl Leader {
                 Stream::Wanted { blank: Some((nonce, round)) } if confirmed(round) => Some(Some(nonce)),
                 _ => None,
             };
+            let asked = |its: &Progress| its.in_sync && its.probed >= round;
+            let enough = self.is_calm() && self.has_majority(asked);
             let other = &mut self.others[at];
             if node.peers.is_down(other.node) {
                 other.on_down();
@@ -178,10 +189,11 @@ impl Leader {
             }
             // A replica whose disk is full takes no writes, but it still confirms reads.
             let counts = self.homes.all.contains(&other.node) || matches!(self.ending, Some(Ending::Moving { .. }));
-            let needed = counts && other.vote(ballot).is_some() && other.confirmed.0 < round;
+            let needed = counts && !enough && other.vote(ballot).is_some() && other.confirmed.0 < round;
             let news = other.urgent != urgent && !other.in_sync;
             if !other.probing && (needed || news || node.now >= other.probe_at) {
                 (other.probing, other.probe_at, other.urgent) = (true, node.now + PROBE_US, urgent);
+                other.probed = round;
                 let asked = Asked::Probe { ballot, stream: other.stream_id(), round };
                 node.ask(other.node, self.partition, Ask::Probe { ballot, chosen, urgent }, asked);
             }

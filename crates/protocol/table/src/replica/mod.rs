@@ -124,6 +124,10 @@ impl Replica {
         self.durable.0.incarnation == Some(node.settings.incarnation)
     }
 
+    pub fn promise_as_voter(&self, node: &Node) -> Option<Ballot> {
+        (node.verified && self.is_voter(node) && self.homes.is_present(node.me())).then_some(self.promised)
+    }
+
     /// The node that this one takes for a working leader, or for a candidate that is about to win.
     pub fn leader(&self, node: &Node) -> Option<NodeId> {
         let leader = match self.trusted {

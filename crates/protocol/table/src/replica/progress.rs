@@ -24,6 +24,8 @@ pub(super) struct Progress {
     /// Whether it was last told that clients wait for it.
     pub urgent: bool,
     pub probing: bool,
+    /// The round of the last probe.
+    pub probed: u64,
     pub probe_at: u64,
     pub seal: Seal,
     failures: u32,
@@ -66,6 +68,7 @@ impl Progress {
             seal,
             failures,
             retry_at: 0,
+            probed: 0,
         }
     }
 

@@ -7,6 +7,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp};
+use dynamo_ring::NodeId;
 use dynamo_storage::{
     StoreError,
     tables::{Detail, ReplicaState, TableOp, TableOutcome, TableRead},
@@ -21,6 +22,10 @@ use crate::{
 
 /// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
 const BACKLOG_BUSY: usize = 16 << 20;
+
+/// The voter that has forwarded a request, and its promise after the request came. With three homes, it and the leader
+/// are a majority, so a consistent read needs no round.
+type Witness = Option<(NodeId, Ballot)>;
 
 /// The requests that a leader has begun.
 #[derive(Default)]
@@ -123,14 +128,16 @@ impl Leader {
         }
     }
 
-    fn begin(&mut self, request: Request, origin: Origin, node: &mut Node) {
+    fn begin(&mut self, request: Request, witness: Witness, origin: Origin, node: &mut Node) {
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let op = match request.action {
             Action::Write { key, mutation } => TableOp::Write { ballot, table, key, mutation, evaluate },
             Action::Purge => TableOp::Purge { ballot, table },
             _ if request.consistent => {
-                self.round += 1;
-                let (after, round) = (node.fresh(), self.round);
+                let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);
+                let confirmed = self.has_majority(|other| Some(other.node) == witness);
+                self.round += u64::from(!confirmed);
+                let (after, round) = (node.fresh(), if confirmed { 0 } else { self.round });
                 self.requests.queued.push_back(QueuedRead { after, request, origin, round });
                 return self.start_reads(node);
             }
@@ -164,11 +171,11 @@ impl Leader {
 
 impl Replica {
     /// Begins a request at once, or refuses it.
-    pub fn serve(&mut self, request: Request, at_least: Stamp, origin: Origin, node: &mut Node) {
+    pub fn serve(&mut self, request: Request, at_least: Stamp, witness: Witness, origin: Origin, node: &mut Node) {
         let refused = match &mut self.role {
             Role::Leader(leader) if leader.ballot >= at_least.ballot => match leader.admit(&request, node) {
                 Ok(()) => {
-                    leader.begin(request, origin, node);
+                    leader.begin(request, witness, origin, node);
                     return self.lead(node);
                 }
                 Err(refused) => refused,

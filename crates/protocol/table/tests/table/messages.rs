@@ -40,7 +40,10 @@ fn check<T: Codec + PartialEq + Debug>(message: T, golden: &str) {
 fn questions_keep_their_bytes() {
     check(Question::Ping, "1");
     let request = Request { partition: 6, table: TableId(7), consistent: true, action: Action::Count };
-    check(Question::Forward { request, at_least: STAMP, before: Some(CLOCK) }, "2 6:2 7:8 1 5 stamp 1 4:8 5:8");
+    check(
+        Question::Forward { request, at_least: STAMP, before: Some(CLOCK), promised: Some(BALLOT) },
+        "2 6:2 7:8 1 5 stamp 1 4:8 5:8 1 ballot",
+    );
     check(Question::Replica { partition: 6, ask: Ask::CaughtUp }, "3 6:2 9");
     check(Ask::Poll { epoch: 6 }, "1 6:8");
     check(Ask::Prepare { ballot: BALLOT, successor: true }, "2 ballot 1");

@@ -146,7 +146,8 @@ impl<'a> Planner<'a> {
 
     fn own(&self, key: &RecordKey) -> Result<Option<(Record, usize)>, StoreError> {
         let slot = key.as_bytes();
-        let planned = self.overlay.get(&(Space::Data, slot.clone())).cloned();
+        let planned =
+            if self.overlay.is_empty() { None } else { self.overlay.get(&(Space::Data, slot.clone())).cloned() };
         let record = match planned.or_else(|| self.live.engine.at_hand(Space::Data, slot).map(Some)) {
             Some(known) => known.map(|bytes| (bytes.len(), decode_checked(slot, bytes, key))),
             None => self.stored(Space::Data, slot)?.map(|bytes| (bytes.len(), decode(slot, bytes, key))),
@@ -241,8 +242,7 @@ impl<'a> Planner<'a> {
         let Some(target) = hint_for else {
             let own = self.own(key)?;
             let bytes = own.as_ref().map(|(_, bytes)| *bytes);
-            let slot = key.as_bytes().clone();
-            return Ok(Place { slot, target: None, bytes, note: false, current: own.map(|(record, _)| record) });
+            return Ok(Place { hint: None, bytes, note: false, current: own.map(|(record, _)| record) });
         };
         let slot = hint_key(target, key);
         let stored = self.raw(Space::Hints, &slot)?;
@@ -256,7 +256,7 @@ impl<'a> Planner<'a> {
             Some(_) if note => self.own(key)?.map(|(record, _)| Record { own_epoch: None, ..record }),
             Some(body) => Some(decode(&slot, body, key)?),
         };
-        Ok(Place { slot, target: Some(target), bytes, note, current })
+        Ok(Place { hint: Some((target, slot)), bytes, note, current })
     }
 
     /// Puts the new state of a record into the overlay, and counts it.
@@ -268,10 +268,11 @@ impl<'a> Planner<'a> {
     ) -> Result<Applied, StoreError> {
         let next = next.map_err(|error| apply_error(error, key))?;
         if next.changed || place.note {
-            let (slot, value) = next.record.encode_with_key(&place.slot);
+            let (slot, value) =
+                next.record.encode_with_key(place.hint.as_ref().map_or(key.as_bytes(), |(_, slot)| slot));
             let bytes = slot.len() + value.len();
-            match place.target {
-                Some(target) => {
+            match place.hint {
+                Some((target, _)) => {
                     self.check_hint_bound(place.bytes.unwrap_or(0), bytes)?;
                     self.totals.hint_changed(target, place.bytes, Some(bytes));
                     self.overlay.insert((Space::Hints, slot), Some(value));
@@ -295,10 +296,8 @@ impl<'a> Planner<'a> {
 }
 
 struct Place {
-    /// The engine's key.
-    slot: Bytes,
-    /// `Some` for a hint: the node that it is for.
-    target: Option<NodeId>,
+    /// `Some` for a hint: the node that it is for, and its key in the engine.
+    hint: Option<(NodeId, Bytes)>,
     /// The bytes that the entry takes now.
     bytes: Option<usize>,
     /// The entry is a note, which has no body.

@@ -78,16 +78,6 @@ pub fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    pub fn the_simulator_runs_requests_with_a_nodes_defaults() {
-        assert_eq!(request_settings(&Config::default()), dynamo_request::Settings::default());
-    }
-}
-
 /// The settings of the tables.
 pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_table::Settings {
     dynamo_table::Settings {
@@ -97,5 +87,15 @@ pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_tabl
         deadline_us: config.timeouts.request_ms * 1000,
         in_flight: config.limits.inflight,
         evaluate: dynamo_dynamodb::evaluate,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    pub fn the_simulator_runs_requests_with_a_nodes_defaults() {
+        assert_eq!(request_settings(&Config::default()), dynamo_request::Settings::default());
     }
 }

@@ -192,8 +192,8 @@ impl Nodes {
     }
 
     /// Whether a peer has shown that it knows this node's address. Until then its answers may go astray, so this node
-    /// has to introduce itself before it asks. A peer that is up and answers no digest may have restarted, and forgotten
-    /// the address.
+    /// has to introduce itself before it asks. A peer that is up and answers no digest may have restarted, and
+    /// forgotten the address.
     pub fn can_answer(&self, peer: NodeId) -> bool {
         self.get(peer).is_some_and(|peer| peer.sees >= self.settled && peer.unanswered <= UNANSWERED_MAX)
     }

@@ -219,9 +219,11 @@ impl Host for Cluster {
     fn forwarded_by(peer: usize, id: u64) -> Caller {
         Caller::Peer(peer, id)
     }
-    fn ask_tables(&mut self, _: NodeId, _: dynamo_wire::v1::TableMessage, _: Self::Place) { unreachable!("these nodes have no tables") }
+    fn ask_tables(&mut self, _: NodeId, _: dynamo_wire::v1::TableMessage, _: Self::Place) {
+        unreachable!("these nodes have no tables")
+    }
 
-fn ask_maintenance(&mut self, _: NodeId, _: u64, _: Bytes, _: usize) {
+    fn ask_maintenance(&mut self, _: NodeId, _: u64, _: Bytes, _: usize) {
         unreachable!("these nodes have no maintenance that could ask");
     }
     fn submit(&mut self, op: Op, waiter: Waiter<usize>) {

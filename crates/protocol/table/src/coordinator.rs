@@ -25,6 +25,8 @@ const PAUSE_MAX_US: u64 = 64_000;
 const FRESH_US: u64 = 300_000;
 /// A request fails after this time if most homes seem to be down. The client then tries another node sooner.
 const MINORITY_US: u64 = 1_000_000;
+/// For this long after its start a node may still look for its peers at old addresses, so they only seem to be down.
+const CONNECTING_US: u64 = 3_000_000;
 
 struct Pending {
     caller: u64,
@@ -92,7 +94,8 @@ impl Coordinator {
         let partition = request.partition;
         let mut homes = ring.preference_list(Partition(partition));
         homes.retain(|home| !node.peers.is_down(*home));
-        let hopeless = 2 * homes.len() <= ring.homes() && !request.is_eventual() && age >= MINORITY_US;
+        let waited = age >= MINORITY_US && node.now >= node.started_at + CONNECTING_US;
+        let hopeless = 2 * homes.len() <= ring.homes() && !request.is_eventual() && waited;
         if pending.unknown_after.is_some() || hopeless || age >= node.settings.deadline_us {
             return Err(pending.error());
         }

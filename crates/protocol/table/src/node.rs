@@ -149,6 +149,7 @@ pub(crate) struct Ticket {
 pub(crate) struct Node {
     pub settings: Settings,
     pub now: u64,
+    pub started_at: u64,
     pub fitness: Fitness,
     /// Whether rollback detection has found that the disk is no old copy.
     pub verified: bool,
@@ -173,6 +174,7 @@ impl Node {
         Node {
             settings,
             now,
+            started_at: now,
             fitness,
             verified,
             sealing,

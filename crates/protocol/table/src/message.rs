@@ -192,7 +192,11 @@ pub enum Served {
     Late(Moment),
 }
 
-enum_codec!(Question { 1 => Ping, 2 => Forward { request, at_least, before, promised }, 3 => Replica { partition, ask } });
+enum_codec!(Question {
+    1 => Ping,
+    2 => Forward { request, at_least, before, promised },
+    3 => Replica { partition, ask },
+});
 enum_codec!(Ask {
     1 => Poll { epoch },
     2 => Prepare { ballot, successor },

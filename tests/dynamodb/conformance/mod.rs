@@ -1,5 +1,5 @@
-//! Compares the API with what others have seen of DynamoDB: moto's tests, and the emulator dynoxide. Both come from
-//! their registries at the first run. docs/using/DYNAMODB-SUPPORT.md has the results.
+//! Compares the API with what others have seen of DynamoDB: the tests of moto and guregu/dynamo, and the emulator
+//! dynoxide. All come from their registries at the first run. docs/using/DYNAMODB-SUPPORT.md has the results.
 
 use std::{env, fs, process::Command};
 
@@ -8,6 +8,7 @@ use crate::harness::{client, cluster, endpoints, installed, ok, python_with, rep
 const REQUIREMENTS: &str = include_str!("requirements.txt");
 /// Built once, without optimisation. The prebuilt 1.2.1 on npm is older, and updates lists wrongly.
 const DYNOXIDE: &str = "dynoxide-rs@3.2.0";
+const GUREGU: &str = "github.com/guregu/dynamo/v2@v2.1.1";
 
 #[test]
 fn motos_tests_that_were_verified_on_aws_pass_except_for_the_listed_ones() {
@@ -26,6 +27,24 @@ fn motos_tests_that_were_verified_on_aws_pass_except_for_the_listed_ones() {
     // One node, because the tests expect that an eventually consistent read shows the last write.
     let (cluster, script) = (cluster(1, &[]), repository("tests/dynamodb/conformance/run_moto.py"));
     print!("{}", ok(client(python, &endpoints(&cluster)[0]).arg(script).current_dir(source)));
+}
+
+#[test]
+fn the_tests_of_guregu_dynamo_pass_except_for_the_listed_ones() {
+    let Some(python) = python_with(REQUIREMENTS) else { return };
+    let Some(folder) = installed("guregu-tests", GUREGU, |folder| {
+        run(Command::new("go").args(["mod", "download", GUREGU]).current_dir(folder))?;
+        let source = run(Command::new("go").args(["list", "-m", "-f={{.Dir}}", GUREGU]).current_dir(folder))?;
+        // Built without optimisation, in the module's own folder, whose go.sum pins the SDK.
+        let mut go = Command::new("go");
+        go.args(["test", "-c", "-vet=off", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", "-o"]);
+        run(go.arg(folder.join("tests")).env("CGO_ENABLED", "0").current_dir(source.trim())).map(drop)
+    }) else {
+        return;
+    };
+    // One node, for the same reason as with moto.
+    let (cluster, script) = (cluster(1, &[]), repository("tests/dynamodb/conformance/run_guregu.py"));
+    print!("{}", ok(client(python, &endpoints(&cluster)[0]).arg(script).arg(folder.join("tests"))));
 }
 
 /// `DYNAMO_TEST_SEEDS` names other seeds, with spaces between them.

@@ -3,7 +3,6 @@
 The working directory holds moto's `tests`. Exactly the tests in moto_failures.txt must fail, each for its reason.
 """
 
-import collections
 import inspect
 import os
 import pathlib
@@ -12,8 +11,9 @@ import urllib.parse
 
 import pytest
 
+from expectations import review
+
 ENDPOINT = urllib.parse.urlsplit(os.environ["AWS_ENDPOINT_URL"])
-HERE = pathlib.Path(__file__).parent
 
 
 def allow_only_the_endpoint(event, arguments):
@@ -43,44 +43,19 @@ class Results:
             self.errors[name] += call.excinfo.exconly()
 
 
-def expected_failures():
-    """Maps each listed test to its reason, and to a text that its error must have."""
-    expected = {}
-    for block in (HERE / "moto_failures.txt").read_text().split("\n\n")[1:]:
-        reason, text, *names = block.splitlines()
-        expected.update({name.strip(): (reason, text.removeprefix("error: ")) for name in names})
-    return expected
-
-
-def surprises(errors, expected):
-    for name, error in errors.items():
-        if name in expected and not error:
-            yield f"{name} passes: remove it from moto_failures.txt"
-        elif error and (name not in expected or expected[name][1] not in error):
-            yield f"{name} fails: {error!r:.600}"
-    yield from (f"{name} did not run" for name in expected.keys() - errors.keys())
-
-
 def main():
     sys.addaudithook(allow_only_the_endpoint)
     os.environ.pop("MOTO_TEST_ALLOW_AWS_REQUEST", None)
     os.environ.update(TEST_SERVER_MODE="true", TEST_SERVER_MODE_ENDPOINT=ENDPOINT.geturl(), MOTO_CALL_RESET_API="false")
     files = sorted(pathlib.Path("tests/test_dynamodb").rglob("test_*.py"))
     files = [str(file) for file in files if "aws_verified" in file.read_text()]
-    results, expected = Results(), expected_failures()
+    results = Results()
     options = ["-qq", "--tb=no", "-rE", "-Wignore", "--rootdir=.", "-p", "no:cacheprovider"]
     status = pytest.main(options + files, plugins=[results])
 
-    passed = sum(not error for error in results.errors.values())
-    summary = f"{passed} of {len(results.errors)} pass"
-    print(summary)
-    for reason, count in collections.Counter(reason for reason, _ in expected.values()).most_common():
-        print(f"{count:4} {reason}")
-    problems = list(surprises(results.errors, expected))
+    problems = review(results.errors, "moto_failures.txt")
     if status not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
         problems.append(f"pytest ended with {status!r}")
-    if summary not in (HERE / "../../../docs/using/DYNAMODB-SUPPORT.md").read_text():
-        problems.append(f"docs/using/DYNAMODB-SUPPORT.md does not say '{summary}'")
     sys.exit("\n".join(problems) or None)
 
 

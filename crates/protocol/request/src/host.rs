@@ -77,8 +77,8 @@ pub trait Host: Surroundings {
     fn forwarded_by(place: Self::Place, id: u64) -> Self::Caller;
     /// Passes a peer's question to maintenance, which replies to it.
     fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Self::Place);
-/// Passes a peer's question to the tables, which reply to it.
-fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Self::Place);
+    /// Passes a peer's question to the tables, which reply to it.
+    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Self::Place);
 
     /// Queues a change of the store. The waiter gets the result later, even if the queue is full.
     fn submit(&mut self, op: Op, waiter: Waiter<Self::Place>);

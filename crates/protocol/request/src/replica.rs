@@ -67,7 +67,7 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, place: H::Place, ho
             return coordinator::begin(ClientRequest::Forwarded(put), H::forwarded_by(place, id), host);
         }
         Some(Request::Table(question)) => return host.ask_tables(from, question, place),
-Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, place),
+        Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, place),
         None => Rejection::Invalid("a replica request of a kind that this node does not know".to_owned()),
     };
     host.observe(Observation::Rejected(&rejection));

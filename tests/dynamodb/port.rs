@@ -195,6 +195,7 @@ fn a_node_that_starts_answers_503() {
     let cluster = cluster(3, &[]);
     // Without its peers, the node waits for some seconds before it serves.
     cluster.kill_at_once(&["node-1", "node-2", "node-3"]);
+    cluster.until("the killed node has closed its port", || TcpStream::connect(address(&cluster, 0)).is_err());
     std::thread::scope(|scope| {
         scope.spawn(|| cluster.restart("node-1"));
         cluster.until("the port is open", || TcpStream::connect(address(&cluster, 0)).is_ok());

@@ -145,6 +145,7 @@ fn a_copy_that_is_started_beside_the_original_is_refused() {
         "--set=node.client_listen=127.0.0.1:0",
         "--set=node.peer_listen=127.0.0.1:0",
         "--set=node.http_listen=127.0.0.1:0",
+        "--set=dynamodb.listen=127.0.0.1:0",
         "--set=node.advertise_peer=127.0.0.1:9",
     ];
     let output = cluster.run(&[&args[..], &elsewhere[..]].concat());

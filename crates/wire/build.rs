@@ -4,10 +4,11 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 6] = [
+const FILES: [&str; 7] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
     "dynamo/v1/tables.proto",
+    "dynamo/v1/records.proto",
     "dynamo/v1/ring.proto",
     "dynamo/v1/replica.proto",
     "dynamo/v1/gossip.proto",

@@ -3,13 +3,17 @@
 //! This crate decides nothing. The crates that use the messages (`node`, `client`) convert them to the types of the
 //! protocol crates. Byte fields are [`bytes::Bytes`], so that a value is not copied between socket and engine.
 
+mod records;
 mod tables;
 
+pub use records::{KNOWN_MAX, fingerprint};
 pub use tables::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, is_table_context};
 
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
-pub const PEER_PROTOCOL: u32 = 3;
+pub const PEER_PROTOCOL: u32 = 4;
+/// The first version that has scans, and can delete buckets.
+pub const PEER_PROTOCOL_SCANS: u32 = 4;
 /// The first version that has tables.
 pub const PEER_PROTOCOL_TABLES: u32 = 3;
 /// The oldest version that this release knows. Each release knows the newest version of the release before, so that

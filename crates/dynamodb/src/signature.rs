@@ -2,12 +2,54 @@
 
 use aws_lc_rs::{constant_time, digest, hmac};
 use http::request::Parts;
+use parking_lot::RwLock;
 use time::Date;
 
 use crate::error::{ApiError, ErrorKind, Result};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const SKEW_MAX_SECONDS: i64 = 15 * 60;
+
+/// A secret access key. It has no `Debug`, so it can't get into a log.
+pub struct Secret {
+    text: String,
+    /// The scope of the last valid signature, and its signing key. Deriving that key takes four HMACs.
+    last: RwLock<Option<(String, hmac::Key)>>,
+}
+
+impl Secret {
+    /// A secret that has verified nothing yet.
+    pub fn new(text: String) -> Secret {
+        Secret { text, last: RwLock::new(None) }
+    }
+
+    /// The secret in plain text.
+    pub fn expose(&self) -> &str {
+        &self.text
+    }
+
+    /// `scope` is `day/region/service/aws4_request`.
+    fn has_signed(&self, scope: &str, text: &[u8], signature: &str) -> bool {
+        let matches = |key: &hmac::Key| {
+            constant_time::verify_slices_are_equal(&hex(hmac::sign(key, text).as_ref()), signature.as_bytes()).is_ok()
+        };
+        if let Some((_, key)) = self.last.read().as_ref().filter(|(known, _)| known == scope) {
+            return matches(key);
+        }
+        let key = self.signing_key(scope);
+        let is_valid = matches(&key);
+        if is_valid {
+            *self.last.write() = Some((scope.to_owned(), key));
+        }
+        is_valid
+    }
+
+    fn signing_key(&self, scope: &str) -> hmac::Key {
+        let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
+        let first = key(["AWS4", &self.text].concat().as_bytes());
+        scope.split('/').fold(first, |last, part| key(hmac::sign(&last, part.as_bytes()).as_ref()))
+    }
+}
 
 /// What a request claims about its sender. Only [`Signed::verify`] proves it.
 #[derive(Debug, Clone)]
@@ -73,22 +115,19 @@ impl Signed {
     ///
     /// # Errors
     /// `InvalidSignatureException`, or `IncompleteSignatureException` for an unreadable date.
-    pub fn verify(&self, request: &Parts, body: &[u8], secret: &str, wall_ms: u64) -> Result<(), ApiError> {
+    pub fn verify(&self, request: &Parts, body: &[u8], secret: &Secret, wall_ms: u64) -> Result<(), ApiError> {
         self.check_date(wall_ms)?;
         self.check_scope()?;
-        let sign = |key: &[u8], text: &[u8]| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text);
-        let day_key = sign(["AWS4", secret].concat().as_bytes(), self.part(1).as_bytes());
-        let key = self.credential.split('/').skip(2).fold(day_key, |key, part| sign(key.as_ref(), part.as_bytes()));
         let scope = &self.credential[self.key_id().len() + 1..];
         let digest = sha256(&self.canonical(request, body));
         let text = [ALGORITHM.as_bytes(), self.date.as_bytes(), scope.as_bytes(), &digest].join(&b'\n');
-        let expected = hex(sign(key.as_ref(), &text).as_ref());
-        constant_time::verify_slices_are_equal(&expected, self.signature.as_bytes()).map_err(|_| {
-            invalid(
-                "The request signature we calculated does not match the signature you provided. Check the secret \
-                 access key, and that no proxy changes the Host header.",
-            )
-        })
+        if secret.has_signed(scope, &text, &self.signature) {
+            return Ok(());
+        }
+        Err(invalid(
+            "The request signature we calculated does not match the signature you provided. Check the secret access \
+             key, and that no proxy changes the Host header.",
+        ))
     }
 
     /// SDKs correct their clock when they see the beginnings of these messages.

@@ -1,6 +1,6 @@
 //! Signature Version 4. `tests/dynamodb` checks it with the signatures of real SDKs.
 
-use dynamo_dynamodb::signature::Signed;
+use dynamo_dynamodb::signature::{Secret, Signed};
 
 use crate::memory::START_SECONDS;
 
@@ -15,6 +15,10 @@ authorization: AWS4-HMAC-SHA256 Credential=app/20270115/here/dynamodb/aws4_reque
 
 /// The key and the region, or the error.
 fn check(headers: &str, body: &str, secret: &str, seconds: u64) -> String {
+    check_with(headers, body, &Secret::new(secret.to_owned()), seconds)
+}
+
+fn check_with(headers: &str, body: &str, secret: &Secret, seconds: u64) -> String {
     let headers = headers.lines().filter_map(|line| line.split_once(": "));
     let request = headers.fold(http::Request::post("/"), |request, (name, value)| request.header(name, value));
     let parts = request.body(()).unwrap().into_parts().0;
@@ -54,5 +58,24 @@ fn a_changed_request_is_refused() {
     }
     for end in 0..HEADERS.len() {
         assert!(check(&HEADERS[..end], "{}", "secret", START_SECONDS).contains("Exception"));
+    }
+}
+
+#[test]
+fn a_cached_signing_key_serves_only_its_own_scope() {
+    let there = |signature: &str| HEADERS[..HEADERS.len() - 64].replace("/here", "/there") + signature;
+    let with_its_key = there("68c375662d3177398bdc2ea38bc53dd8653a31453097be3c99e4e8b1f94dd599");
+    let with_the_cached_key = there("36b9464404ec3929c054620db5d7953f627333742fadac328cbbb1e920aca150");
+    let secret = Secret::new("secret".to_owned());
+    for (headers, body, text) in [
+        (HEADERS, "{}", "app here"),
+        (HEADERS, "{}", "app here"),
+        (HEADERS, "{ }", "does not match"),
+        (with_the_cached_key.as_str(), "{}", "does not match"),
+        (with_its_key.as_str(), "{}", "app there"),
+        (HEADERS, "{}", "app here"),
+    ] {
+        let result = check_with(headers, body, &secret, START_SECONDS);
+        assert!(result.contains(text), "{headers}: {result}");
     }
 }

@@ -6,7 +6,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{anyhow, ensure};
 use arc_swap::ArcSwap;
-use dynamo_dynamodb::{ApiError, Rights};
+use dynamo_dynamodb::{ApiError, Rights, signature::Secret};
 use dynamo_tls::{Files, Material, ServerConfig, server};
 use metrics::{describe_gauge, gauge};
 
@@ -35,7 +35,7 @@ pub(super) enum Claim {
 
 impl Claim {
     /// The rights of the first key whose secret `verify` accepts.
-    pub fn prove(self, verify: impl Fn(&str) -> Result<(), ApiError>) -> Result<Arc<Rights>, ApiError> {
+    pub fn prove(self, verify: impl Fn(&Secret) -> Result<(), ApiError>) -> Result<Arc<Rights>, ApiError> {
         let keys = match self {
             Self::Open(rights) => return Ok(rights),
             Self::Keys(keys) => keys,

@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use dynamo_dynamodb::Rights;
+use dynamo_dynamodb::{Rights, signature::Secret};
 use dynamo_tls::TOKEN_BYTES_MIN;
 
 const ID: &str = "aws_access_key_id";
@@ -22,7 +22,7 @@ const SECRET: &str = "aws_secret_access_key";
 #[derive(Clone)]
 pub(super) struct AccessKey {
     pub id: String,
-    pub secret: String,
+    pub secret: Arc<Secret>,
     pub rights: Arc<Rights>,
 }
 
@@ -79,7 +79,7 @@ impl Section {
         let Self { line, id, secret, read, write, manage } = self;
         let lacks = |name| format!("line {line}: the section that begins here has no {name}");
         let (id, secret) = (id.ok_or_else(|| lacks(ID))?, secret.ok_or_else(|| lacks(SECRET))?);
-        Ok(AccessKey { id, secret, rights: Arc::new(Rights { read, write, manage }) })
+        Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), rights: Arc::new(Rights { read, write, manage }) })
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
             FILE.replace("[shop]\n", "").replace(" = ", "=\"").replace('\n', "\"\n").replace("aws", "AWS"),
         ] {
             let [key] = &parse(&text).unwrap()[..] else { panic!("{text}") };
-            assert_eq!((key.id.as_str(), key.secret.as_str()), ("one", "hunter2#hunter2/+:="), "{text}");
+            assert_eq!((key.id.as_str(), key.secret.expose()), ("one", "hunter2#hunter2/+:="), "{text}");
             assert!(key.rights.read == ["a", "b*"] && key.rights.write.is_empty(), "{text}");
         }
         assert_eq!(parse(&format!("{FILE}\u{feff}{FILE}")).unwrap().len(), 2);

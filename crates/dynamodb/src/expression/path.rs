@@ -19,7 +19,7 @@ pub(crate) enum Segment {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Path(pub Vec<Segment>);
 
-/// Sorted paths, of which none lies inside another.
+/// Sorted paths. None lies inside another.
 #[derive(Debug, Clone)]
 pub(crate) struct Projection(Vec<Path>);
 

@@ -37,7 +37,7 @@ impl TableId {
         TableId(self.0 | Self::MARKER)
     }
 
-    /// The table of which this one is the drop marker, if it is one.
+    /// If this is a drop marker: the table that it marks.
     pub fn marks(self) -> Option<TableId> {
         (self.0 & Self::MARKER != 0).then_some(TableId(self.0 & !Self::MARKER))
     }

@@ -76,7 +76,7 @@ pub enum Event {
     Copied(usize),
     /// As the leader, it has handed the partition over to the homes of the next ring.
     HandedOver,
-    /// It has deleted the items of a partition of which it is no home any more.
+    /// It has deleted the items of a surrendered partition.
     Forgot,
     /// It has refused a forwarded write that came too late.
     RefusedLate,

@@ -51,9 +51,9 @@ pub struct Summary {
     pub led: Vec<u16>,
     /// Those that it leads, and that another home could take over. A node that stops waits until there are none.
     pub transferable: usize,
-    /// Those of which it is a home, and has not caught up since its start or since it missed writes.
+    /// Its home partitions in which it has not caught up since its start or since it missed writes.
     pub behind: usize,
-    /// Those of which it is a home, and knows no leader.
+    /// Its home partitions in which it knows no leader.
     pub leaderless: usize,
 }
 

@@ -32,7 +32,7 @@ use crate::{
     node::{Asked, Node, Waiter},
 };
 
-/// How long a home relies on a leader of which it has heard nothing about this partition.
+/// How long a home relies on a leader that sends nothing about this partition.
 const TRUST_US: u64 = 3_000_000;
 
 enum Role {

@@ -46,6 +46,8 @@ pub struct Node {
     pub paused: bool,
     /// Operations wait while this is set. Reads go on.
     pub disk_busy: bool,
+    /// Reads wait while this is set.
+    pub reader_busy: bool,
     pub events: Vec<Event>,
     pub engine: Arc<dyn Engine>,
     pub core: Core,
@@ -53,6 +55,7 @@ pub struct Node {
     maintenance: Maintenance,
 
     operations: Vec<(u64, Op)>,
+    reads: Vec<(u64, Read)>,
 }
 
 pub struct Cluster {
@@ -117,12 +120,14 @@ impl Node {
         Node {
             paused: false,
             disk_busy: false,
+            reader_busy: false,
             events: Vec::new(),
             tables: Tables::new(settings, Vec::new(), now),
             maintenance: maintenance(node, config),
             core: Core::open(engine.clone(), store, OpenFacts::NothingKept).unwrap().0,
             engine,
             operations: Vec::new(),
+            reads: Vec::new(),
         }
     }
 
@@ -134,6 +139,9 @@ impl Node {
     }
 
     fn next_effect(&mut self, now: u64) -> Option<Effect> {
+        for (ticket, read) in self.reads.extract_if(.., |_| !self.reader_busy) {
+            self.tables.on_stored(ticket, Ok(table_outcome(self.core.read(&read))), now);
+        }
         for (ticket, op) in self.operations.extract_if(.., |_| !self.disk_busy) {
             let outcome = table_outcome(self.core.apply(vec![op]).remove(0));
             self.tables.on_applied(ticket, &outcome, now);
@@ -276,8 +284,7 @@ impl Cluster {
             }
             Effect::Submit { ticket, partition, op } => node.operations.push((ticket, Op::Table(partition, op))),
             Effect::Read { ticket, partition, read } => {
-                let outcome = table_outcome(node.core.read(&Read::Table(partition, Box::new(read))));
-                node.tables.on_stored(ticket, Ok(outcome), self.now);
+                node.reads.push((ticket, Read::Table(partition, Box::new(read))));
             }
             Effect::Reply { caller, result } => drop(self.replies.insert(caller, result)),
             Effect::Observe(0, event) => node.events.push(event),

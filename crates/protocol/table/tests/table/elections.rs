@@ -42,6 +42,18 @@ fn a_promise_that_was_lost_with_its_disk_elects_no_leader() {
 }
 
 #[test]
+fn a_candidate_that_lacks_a_write_asks_a_home_that_has_it_to_run() {
+    let mut cluster = Cluster::new(3);
+    cluster.hold = |message| matches!((message.between, message.ask()), ((0, 1), Some(Ask::Append { .. })));
+    cluster.request(0, put("x", "new")).unwrap();
+    cluster.nodes[0].paused = true;
+    // Node 2 can't begin an election by itself.
+    cluster.hold = |message| matches!((message.between, message.ask()), ((2, _), Some(Ask::Poll { .. })));
+    cluster.run_until(|cluster| cluster.nodes[1].events.contains(&Event::Referred));
+    assert_eq!(cluster.get(1).unwrap(), "new");
+}
+
+#[test]
 fn a_late_candidate_interrupts_no_write() {
     let mut cluster = Cluster::new(3);
     cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));

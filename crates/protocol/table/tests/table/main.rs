@@ -4,4 +4,5 @@ mod catching_up;
 mod cluster;
 mod elections;
 mod messages;
+mod model;
 mod ring_changes;

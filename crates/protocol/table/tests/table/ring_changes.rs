@@ -1,13 +1,13 @@
 //! How a partition moves to other homes.
 
-use dynamo_item::Error;
+use dynamo_item::{Action, Error};
 use dynamo_ring::{
     NodeId,
     ring_config::{Move, Proposed, RingConfig},
 };
 use dynamo_table::{Event, message::Ask};
 
-use crate::cluster::{Cluster, id, member, put};
+use crate::cluster::{Cluster, id, key, member, put};
 
 /// Begins a change in which the spare takes the place of node 0.
 fn replacing(config: &RingConfig, lost: Vec<NodeId>) -> RingConfig {
@@ -39,6 +39,22 @@ fn after_a_handover_the_old_homes_take_no_writes() {
     cluster.adopt(0..=3, &change.switch_epoch().unwrap());
     assert_eq!(cluster.get(1).unwrap(), "old");
     assert_eq!(cluster.nodes[0].items(), []);
+}
+
+#[test]
+fn a_read_that_ends_after_the_leaders_own_seal_does_not_stop_the_handover() {
+    let (mut cluster, _) = changing(3);
+    cluster.hold = |message| matches!(message.ask(), Some(Ask::Seal { .. }));
+    cluster.nodes[0].reader_busy = true;
+    cluster.begin(0, Action::Get(key("x")));
+    cluster.run(10);
+    cluster.seal(0);
+    cluster.run_until(Cluster::is_holding);
+    cluster.nodes[0].reader_busy = false;
+    cluster.run(10);
+    cluster.hold = |_| false;
+    cluster.run(10);
+    assert!(cluster.nodes[0].events.contains(&Event::HandedOver));
 }
 
 #[test]

@@ -52,7 +52,7 @@ pub struct Command {
     /// Clients that send requests at the same time
     #[arg(long, default_value_t = 32, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: u16,
-    /// Parts of a run, in each of which the stores take turns
+    /// Parts of a run. The stores take turns in each
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     slices: u32,
     /// Memory of each node, with its page cache; needs root [default: no limit]

@@ -1,0 +1,74 @@
+//! A model checker for the rules of docs/internals/TABLES.md. It visits every state of a small cluster.
+//!
+//! It checks the rules, and the simulator checks the code. Change a rule in both places. The model has no clocks and no
+//! reads at followers (rules 6 and 7), no cancelled ring changes, and at most three homes. Scripted tests cover these.
+
+#![expect(clippy::disallowed_types, reason = "nothing depends on the order of the set of states")]
+
+mod state;
+mod steps;
+
+use std::collections::{HashSet, VecDeque};
+
+use state::{Bounds, Flaw, State};
+use steps::Step;
+
+const ELECTIONS: Bounds =
+    Bounds { homes: 3, items: 1, elections: 2, writes: 1, reads: 0, wipes: 0, replaced: 0, flaw: None };
+const TWO_ITEMS: Bounds = Bounds { items: 2, elections: 1, writes: 2, ..ELECTIONS };
+const READS: Bounds = Bounds { reads: 1, ..ELECTIONS };
+const WIPE: Bounds = Bounds { elections: 1, wipes: 1, ..ELECTIONS };
+const TWO_HOMES: Bounds = Bounds { homes: 2, elections: 2, reads: 1, ..WIPE };
+const RING_CHANGE: Bounds = Bounds { replaced: 1, elections: 1, ..ELECTIONS };
+
+const TWO_NEW_HOMES: Bounds = Bounds { replaced: 2, ..RING_CHANGE };
+
+/// The number of states, or the shortest way to a wrong answer.
+fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
+    let (first, steps) = (State::first(bounds), Step::all(bounds));
+    let mut reached_by: Vec<(usize, Step)> = Vec::new();
+    let mut seen = HashSet::from([first]);
+    let mut open = VecDeque::from([(first, usize::MAX)]);
+    while let Some((state, place)) = open.pop_front() {
+        if state.clients.wrong {
+            let back = std::iter::successors(reached_by.get(place), |(before, _)| reached_by.get(*before));
+            let mut way: Vec<Step> = back.map(|(_, step)| *step).collect();
+            way.reverse();
+            return Err(way);
+        }
+        for &step in &steps {
+            if let Some(next) = state.after(step, bounds).filter(|next| *next != state && seen.insert(*next)) {
+                open.push_back((next, reached_by.len()));
+                reached_by.push((place, step));
+            }
+        }
+    }
+    Ok(seen.len())
+}
+
+#[test]
+fn no_order_of_events_gives_a_client_a_wrong_answer() {
+    for bounds in [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES] {
+        let states = check(bounds).unwrap_or_else(|way| panic!("{bounds:?}: {way:#?}"));
+        assert!(states > 10_000, "{bounds:?} gets stuck after {states} states");
+    }
+}
+
+#[test]
+fn each_rule_is_needed() {
+    for (flaw, bounds) in [
+        (Flaw::CountsHomesThatHaveMore, ELECTIONS),
+        (Flaw::AppendsDespitePromise, ELECTIONS),
+        (Flaw::CopiesOverNewerWrite, ELECTIONS),
+        (Flaw::KeepsOwnNewerRecord, READS),
+        (Flaw::ServesAtOnce, ELECTIONS),
+        (Flaw::SkipsGaps, TWO_ITEMS),
+        (Flaw::CountsUnsyncedWrite, ELECTIONS),
+        (Flaw::ReadsWithoutRound, READS),
+        (Flaw::BlankDiskFollowsAtOnce, WIPE),
+        (Flaw::SealsBeforeLearnersHaveAll, RING_CHANGE),
+        (Flaw::SwitchesWithoutSeals, TWO_NEW_HOMES),
+    ] {
+        assert!(check(Bounds { flaw: Some(flaw), ..bounds }).is_err(), "{flaw:?} does no harm");
+    }
+}

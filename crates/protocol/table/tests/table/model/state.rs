@@ -1,0 +1,191 @@
+//! The model's state, and the judge of what clients see.
+//!
+//! Each write adds its own bit to one item. So a value shows all writes that it builds on, and the items are
+//! linearizable if each answer contains the earlier ones. Sets of nodes are bits, too.
+
+pub const NODES: usize = 5;
+pub const WRITES: usize = 2;
+/// Ballots below this one belong to the first epoch, and the one above it to the second. No leader has ballot 0.
+pub const SEAL: u8 = 4;
+pub const BALLOTS: usize = 6;
+
+/// A ballot, and the number of a write under it.
+pub type Stamp = (u8, u8);
+
+/// How much may happen.
+#[derive(Debug, Clone, Copy)]
+pub struct Bounds {
+    pub homes: u8,
+    /// One or two.
+    pub items: u8,
+    /// In the first epoch. The second has one.
+    pub elections: u8,
+    pub writes: u8,
+    pub reads: u8,
+    pub wipes: u8,
+    /// A ring change replaces so many homes by spares.
+    pub replaced: u8,
+    pub flaw: Option<Flaw>,
+}
+
+/// A rule that is switched off.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Flaw {
+    CountsHomesThatHaveMore,
+    AppendsDespitePromise,
+    CopiesOverNewerWrite,
+    KeepsOwnNewerRecord,
+    ServesAtOnce,
+    SkipsGaps,
+    CountsUnsyncedWrite,
+    ReadsWithoutRound,
+    BlankDiskFollowsAtOnce,
+
+    SealsBeforeLearnersHaveAll,
+    SwitchesWithoutSeals,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct State {
+    pub disks: [Disk; NODES],
+    /// By ballot.
+    pub terms: [Term; BALLOTS],
+    pub clients: Clients,
+    pub wipes: u8,
+    pub switched: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Disk {
+    pub promised: u8,
+    pub complete: Stamp,
+    pub applied: Stamp,
+    pub voter: bool,
+    pub values: u8,
+    /// The number of items that the follower still has to compare.
+    pub to_compare: u8,
+}
+
+/// What was sent under a ballot. Each message may arrive at any later time, again, or never.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Term {
+    pub used: bool,
+    /// The number of the last write, once there was a leader.
+    pub last: Option<u8>,
+    /// The leader's values after each write.
+    pub values: [u8; WRITES + 1],
+    /// The blank disks that may follow, and the earliest write at which their stream begins.
+    pub vouched: u8,
+    pub vouched_from: u8,
+    pub sent_seals: bool,
+    pub owner: Option<Owner>,
+}
+
+/// The memory of a candidate or leader. Answers land here at once, and the owner acts on them at any later time.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Owner {
+    pub node: u8,
+    /// In the present phase: promises, confirmations for a blank disk, or seals.
+    pub votes: Votes,
+
+    /// The last write that each node has confirmed.
+    pub acked: [Option<u8>; NODES],
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Votes {
+    pub voters: u8,
+    pub blank: u8,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Clients {
+    pub writes: u8,
+    pub reads: u8,
+    pub read: Option<Read>,
+    /// The writes that an answer has shown, and the highest ballot that has answered.
+    pub shown: u8,
+    pub ballot: u8,
+    /// The writes that a later consistent read has missed.
+    pub missed: u8,
+    pub wrong: bool,
+}
+
+/// A consistent read under way.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub struct Read {
+    pub ballot: u8,
+    pub shown_before: u8,
+    pub begun_before: u8,
+    pub confirmed: u8,
+    /// The write after which the leader has read.
+    pub after: Option<u8>,
+}
+
+impl Bounds {
+    pub fn has(self, flaw: Flaw) -> bool {
+        self.flaw == Some(flaw)
+    }
+
+    pub fn nodes(self) -> u8 {
+        self.homes + self.replaced
+    }
+
+    pub fn homes_of(self, ballot: u8) -> u8 {
+        ((1 << self.homes) - 1) << if ballot >= SEAL { self.replaced } else { 0 }
+    }
+
+    /// The writes that go to an item.
+    pub fn writes_of(self, item: u8) -> u8 {
+        if self.items == 1 { u8::MAX } else { 0x55 << (item % 2) }
+    }
+
+    pub fn is_majority(self, nodes: u8, ballot: u8) -> bool {
+        2 * (nodes & self.homes_of(ballot)).count_ones() > self.homes.into()
+    }
+
+    pub fn is_quorum(self, Votes { voters, blank }: Votes, ballot: u8) -> bool {
+        2 * voters.count_ones() + u32::from(blank != 0) > self.homes.into() || voters | blank == self.homes_of(ballot)
+    }
+}
+
+impl Votes {
+    pub fn with(self, node: u8, voter: bool) -> Votes {
+        let (voters, blank) = (self.voters & !(1 << node), self.blank & !(1 << node));
+        Votes { voters: voters | u8::from(voter) << node, blank: blank | u8::from(!voter) << node }
+    }
+}
+
+impl Owner {
+    /// The nodes that have confirmed this write.
+    pub fn having(&self, write: u8) -> u8 {
+        (0..NODES).map(|node| u8::from(self.acked[node] >= Some(write)) << node).sum()
+    }
+}
+
+impl Clients {
+    /// A replaced leader may answer late, but only with writes that the later leaders have.
+    pub fn show(&mut self, values: u8, ballot: u8) {
+        let (earlier, later) = if ballot < self.ballot { (values, self.shown) } else { (self.shown, values) };
+        self.wrong |= earlier & !later != 0 || values & self.missed != 0;
+        (self.shown, self.ballot) = (later, self.ballot.max(ballot));
+    }
+
+    pub fn answer(&mut self, read: Read, values: u8) {
+        self.missed |= read.begun_before & !values;
+        self.wrong |= read.shown_before & !values != 0 || self.shown & self.missed != 0;
+        self.read = None;
+    }
+}
+
+impl State {
+    /// Node 0 leads under ballot 1, and all homes are complete.
+    pub fn first(bounds: Bounds) -> State {
+        let (mut state, mut owner, homes) = (State::default(), Owner::default(), usize::from(bounds.homes));
+        let disk = Disk { promised: 1, complete: (1, 0), applied: (1, 0), voter: true, ..Disk::default() };
+        state.disks[..homes].fill(disk);
+        owner.acked[..homes].fill(Some(0));
+        state.terms[1] = Term { used: true, last: Some(0), owner: Some(owner), ..Term::default() };
+        state
+    }
+}

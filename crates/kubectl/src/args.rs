@@ -5,12 +5,15 @@ use std::{env, ffi::OsString, path::PathBuf};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
+use crate::backup::Backup;
+
 const EXAMPLES: &str = "\
 Examples:
   kubectl dynamo status                    # the only DynamoCluster of the current namespace
   kubectl dynamo -n shop -c carts why      # what it waits for, and what to do
   kubectl dynamo put greeting hello
   kubectl dynamo get greeting
+  kubectl dynamo backup                    # now, to the place of its schedule
   kubectl dynamo restart
   kubectl dynamo replace carts-a-1         # gives it an empty disk, filled from the other replicas
 
@@ -146,6 +149,12 @@ pub enum Command {
     },
     /// Lets the operator work again after pause
     Resume,
+    /// Backs up the cluster now, in a Job, and waits for the result
+    #[command(after_help = "With create, list, verify, prune or restore as its first word, this runs `dynamo backup` \
+        on your machine instead.")]
+    Backup(Box<Backup>),
+    /// Shows the cluster's backup schedules, drills and recent backups
+    Backups(Output),
     /// Forwards a port of this machine to the nodes, until Ctrl-C
     Forward {
         /// The port here; 0 for any that is free
@@ -182,6 +191,24 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Lists the keys of a bucket (`dynamo list`)
+    #[command(disable_help_flag = true)]
+    List {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Writes a bucket or table to a file (`dynamo export`)
+    #[command(disable_help_flag = true)]
+    Export {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Reads an export into the cluster (`dynamo import`)
+    #[command(disable_help_flag = true)]
+    Import {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Buckets (`dynamo bucket`)
     #[command(disable_help_flag = true)]
     Bucket {
@@ -213,7 +240,8 @@ pub enum Command {
 const WITH_VALUE: [&str; 6] = ["-n", "--namespace", "-c", "--cluster", "--context", "--kubeconfig"];
 /// Commands that are passed on to `dynamo`. All words after them belong to `dynamo`, even if this program has a flag
 /// of the same name.
-const PASSED: [&str; 8] = ["ring", "nodes", "get", "put", "delete", "bucket", "bench", "__complete"];
+const PASSED: [&str; 11] =
+    ["ring", "nodes", "get", "put", "delete", "list", "export", "import", "bucket", "bench", "__complete"];
 
 impl Cli {
     /// Parses a command line.
@@ -231,9 +259,13 @@ impl Cli {
             | Command::Get { arguments }
             | Command::Put { arguments }
             | Command::Delete { arguments }
+            | Command::List { arguments }
+            | Command::Export { arguments }
+            | Command::Import { arguments }
             | Command::Bucket { arguments }
             | Command::Bench { arguments }
             | Command::Complete { arguments } => *arguments = passed,
+            Command::Backup(backup) => backup.arguments = passed,
             _ => {}
         }
         Ok(cli)
@@ -256,7 +288,8 @@ fn own(line: &[OsString]) -> usize {
         if WITH_VALUE.contains(&word) {
             at += 1;
         } else if !word.starts_with('-') {
-            return if PASSED.contains(&word) { at } else { line.len() };
+            let has_command = line.get(at).is_some_and(|next| !next.as_encoded_bytes().starts_with(b"-"));
+            return if PASSED.contains(&word) || word == "backup" && has_command { at } else { line.len() };
         }
     }
     line.len()

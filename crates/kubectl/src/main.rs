@@ -8,6 +8,7 @@
 //! - `target`: which cluster is meant.
 //! - `show`: what the status says.
 //! - `ask`: commands for the operator.
+//! - `backup`: backups that the operator runs.
 //! - `forward`: the forwarded port.
 //! - `pass`: commands that `dynamo` carries out.
 //! - `complete`: completions for the shell.
@@ -16,6 +17,7 @@
 
 mod args;
 mod ask;
+mod backup;
 mod complete;
 mod failure;
 mod forward;
@@ -66,11 +68,17 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Rotate { authority, sure } => ask::rotate(&target, authority, &sure).await?,
         Command::Pause { plan_only } => ask::pause(&target, plan_only).await?,
         Command::Resume => ask::resume(&target).await?,
+        Command::Backups(output) => backup::list(&target, output.json()).await?,
+        Command::Backup(backup) if backup.arguments.is_empty() => backup.run(&target).await?,
+        Command::Backup(backup) => return pass::run(&target, "backup", &backup.arguments).await,
         Command::Forward { port } => forward::until_interrupted(&target, port).await?,
         Command::Ring { arguments } => return pass::run(&target, "ring", &arguments).await,
         Command::Get { arguments } => return pass::run(&target, "get", &arguments).await,
         Command::Put { arguments } => return pass::run(&target, "put", &arguments).await,
         Command::Delete { arguments } => return pass::run(&target, "delete", &arguments).await,
+        Command::List { arguments } => return pass::run(&target, "list", &arguments).await,
+        Command::Export { arguments } => return pass::run(&target, "export", &arguments).await,
+        Command::Import { arguments } => return pass::run(&target, "import", &arguments).await,
         Command::Bucket { arguments } => return pass::run(&target, "bucket", &arguments).await,
         Command::Nodes { arguments } => return pass::run(&target, "status", &arguments).await,
         Command::Bench { arguments } => return pass::run(&target, "bench", &arguments).await,

@@ -1,6 +1,6 @@
 //! Connects to the API server, and finds the DynamoCluster that a command refers to.
 
-use dynamo_crd::DynamoCluster;
+use dynamo_crd::{DynamoCluster, backup::LABEL_SCHEDULE};
 use kube::{
     Api, Client, Config, ResourceExt,
     config::{KubeConfigOptions, Kubeconfig},
@@ -60,6 +60,8 @@ async fn find(client: &Client, namespace: &str, name: Option<&str>) -> Result<Dy
 }
 
 fn only(mut found: Vec<DynamoCluster>, namespace: &str) -> Result<DynamoCluster, Failure> {
+    // A drill's cluster comes and goes by itself, and must not make commands ambiguous.
+    found.retain(|cluster| !cluster.labels().contains_key(LABEL_SCHEDULE));
     if found.len() > 1 {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         let names = names.join(", ");
@@ -96,7 +98,9 @@ mod tests {
 
     #[test]
     fn the_only_cluster_is_meant_and_of_several_none() {
-        assert_eq!(only(vec![cluster("a")], "n").unwrap().name_any(), "a");
+        let mut drill = cluster("drill");
+        drill.labels_mut().insert(LABEL_SCHEDULE.to_owned(), "nightly".to_owned());
+        assert_eq!(only(vec![cluster("a"), drill], "n").unwrap().name_any(), "a");
         assert!(matches!(only(vec![], "n"), Err(Failure::NotFound(_))));
         match only(vec![cluster("a"), cluster("b")], "n") {
             Err(Failure::Usage(message)) => assert!(message.ends_with("a, b"), "{message}"),

@@ -1,0 +1,226 @@
+//! Asks the operator for a backup, and shows the backups and schedules of a cluster.
+
+use std::{ffi::OsString, time::Duration};
+
+use clap::Args;
+use dynamo_crd::backup::{
+    DynamoBackup, DynamoBackupSchedule, DynamoBackupSpec, LABEL_SCHEDULE, Location, Phase, S3Location,
+};
+use kube::{Api, ResourceExt, api::PostParams};
+use serde_json::json;
+
+use crate::{
+    args::Output,
+    failure::Failure,
+    show::{document, print, table},
+    target::Target,
+};
+
+const POLL: Duration = Duration::from_secs(1);
+/// The command gives up after this many polls in a row have failed.
+const FAILED_POLLS_MAX: u32 = 30;
+
+/// The flags of `kubectl dynamo backup`.
+#[derive(Debug, Args)]
+pub struct Backup {
+    /// Use the destination and the settings of this schedule [default: the cluster's only one]
+    #[arg(long, value_name = "NAME", conflicts_with = "to")]
+    schedule: Option<String>,
+    /// Back up to s3://BUCKET/PATH instead
+    #[arg(long, value_name = "URL", requires = "s3_secret")]
+    to: Option<String>,
+    /// The Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    #[arg(long, value_name = "NAME", requires = "to")]
+    s3_secret: Option<String>,
+    /// The address of a store other than AWS
+    #[arg(long, value_name = "URL", requires = "to")]
+    s3_endpoint: Option<String>,
+    /// The region of the S3 bucket
+    #[arg(long, value_name = "REGION", requires = "to")]
+    s3_region: Option<String>,
+    /// The name of the DynamoBackup [default: the cluster's, with a suffix]
+    #[arg(long)]
+    name: Option<String>,
+    /// Write all records, and share nothing with earlier backups
+    #[arg(long)]
+    full: bool,
+    /// Return at once
+    #[arg(long)]
+    no_wait: bool,
+    #[command(flatten)]
+    output: Output,
+    /// A command of `dynamo backup`, with its arguments.
+    #[arg(skip)]
+    pub arguments: Vec<OsString>,
+}
+
+impl Backup {
+    pub async fn run(&self, target: &Target) -> Result<(), Failure> {
+        let schedules = if self.to.is_some() { Vec::new() } else { schedules(target).await? };
+        let backups = Api::namespaced(target.client.clone(), &target.namespace);
+        let created = backups.create(&PostParams::default(), &self.resource(&target.name, schedules)?).await;
+        let mut backup = created.map_err(|error| failure("creating a DynamoBackup", &error))?;
+        let name = backup.name_any();
+        if !self.no_wait {
+            dynamo_output::errln!("created DynamoBackup {name}; it goes on if you press Ctrl-C");
+            backup = wait(&backups, &name).await?;
+        }
+        if self.output.json() {
+            document(&backup)?;
+        }
+        match backup.phase() {
+            Phase::Failed => Err(Failure::Unavailable(format!("DynamoBackup {name} failed: {}", progress(&backup)))),
+            _ if self.output.json() => Ok(()),
+            Phase::Completed => print(&format!("{name} is complete: {}\n", progress(&backup))),
+            _ => print(&format!("created DynamoBackup {name}: `{} backups` says how far it is\n", target.called)),
+        }
+    }
+
+    /// It has no retention rules, so asking for a backup never removes another one.
+    fn resource(&self, cluster: &str, schedules: Vec<DynamoBackupSchedule>) -> Result<DynamoBackup, Failure> {
+        let mut backup = DynamoBackup::new("", DynamoBackupSpec { cluster: cluster.to_owned(), ..Default::default() });
+        if let Some((url, credentials_secret_name)) = self.to.clone().zip(self.s3_secret.clone()) {
+            let (endpoint, region) = (self.s3_endpoint.clone(), self.s3_region.clone());
+            let s3 = S3Location { url, endpoint, region, credentials_secret_name, ca_secret_name: None };
+            backup.spec.destination = Location { s3: Some(s3), volume: None };
+        } else {
+            let schedule = self.choose(cluster, schedules)?;
+            backup.spec = DynamoBackupSpec { retention: None, ..schedule.spec.backup() };
+            backup.labels_mut().insert(LABEL_SCHEDULE.to_owned(), schedule.name_any());
+        }
+        backup.spec.full = self.full;
+        backup.metadata.name = self.name.clone();
+        backup.metadata.generate_name = self.name.is_none().then(|| format!("{cluster}-"));
+        Ok(backup)
+    }
+
+    fn choose(&self, cluster: &str, mut schedules: Vec<DynamoBackupSchedule>) -> Result<DynamoBackupSchedule, Failure> {
+        let names = schedules.iter().map(ResourceExt::name_any).collect::<Vec<_>>().join(", ");
+        schedules.retain(|schedule| self.schedule.as_ref().is_none_or(|name| *name == schedule.name_any()));
+        let why = match schedules.len() {
+            1 => return Ok(schedules.remove(0)),
+            _ if names.is_empty() => "has no DynamoBackupSchedule: name a place with --to and --s3-secret".to_owned(),
+            _ => format!("has the schedules {names}: choose one of them with --schedule"),
+        };
+        Err(Failure::Usage(format!("no backup was started, because {cluster} {why}")))
+    }
+}
+
+/// Prints the cluster's schedules, and its DynamoBackups with the oldest first.
+pub async fn list(target: &Target, as_json: bool) -> Result<(), Failure> {
+    let schedules = schedules(target).await?;
+    let api: Api<DynamoBackup> = Api::namespaced(target.client.clone(), &target.namespace);
+    let listed = api.list(&Default::default()).await;
+    let mut backups = listed.map_err(|error| failure("listing DynamoBackups", &error))?.items;
+    backups.retain(|backup| backup.spec.cluster == target.name);
+    backups.sort_by_key(ResourceExt::creation_timestamp);
+    if as_json {
+        return document(&json!({ "schedules": schedules, "backups": backups }));
+    }
+    let mut parts: Vec<String> = schedules.iter().map(schedule_text).collect();
+    parts.push(match backups.is_empty() {
+        true => format!("{} has no DynamoBackup: `{} backup` starts one\n", target.name, target.called),
+        false => table(&["BACKUP", "PHASE", "STARTED", "MESSAGE"], backups.iter().map(row).collect()),
+    });
+    print(&parts.join("\n"))
+}
+
+fn schedule_text(schedule: &DynamoBackupSchedule) -> String {
+    let (name, spec) = (schedule.name_any(), &schedule.spec);
+    let conditions = schedule.status.iter().flat_map(|status| status.conditions.clone());
+    let rows = conditions.map(|its| vec![its.type_, its.status, its.reason, its.message]).collect();
+    let conditions = table(&["CONDITION", "STATUS", "REASON", "MESSAGE"], rows);
+    format!("schedule {name}: {} ({}) to {}\n{conditions}", spec.schedule, spec.time_zone, spec.destination)
+}
+
+fn row(backup: &DynamoBackup) -> Vec<String> {
+    let started = backup.result().and_then(|result| result.started_at.as_ref());
+    let started = started.map_or("-".to_owned(), |time| time.0.to_string());
+    vec![backup.name_any(), format!("{:?}", backup.phase()), started, progress(backup).to_owned()]
+}
+
+fn progress(backup: &DynamoBackup) -> &str {
+    backup.progress().map_or("the operator has not seen it yet", |condition| &condition.message)
+}
+
+/// Waits until the backup has ended, and prints each change of its progress.
+async fn wait(backups: &Api<DynamoBackup>, name: &str) -> Result<DynamoBackup, Failure> {
+    let (mut printed, mut failed) = (String::new(), 0);
+    loop {
+        tokio::time::sleep(POLL).await;
+        match backups.get_opt(name).await {
+            Ok(None) => return Err(Failure::NotFound(format!("DynamoBackup {name} was deleted before it ended"))),
+            Ok(Some(backup)) if backup.phase().is_final() => return Ok(backup),
+            Ok(Some(backup)) => {
+                failed = 0;
+                if printed != progress(&backup) {
+                    progress(&backup).clone_into(&mut printed);
+                    dynamo_output::errln!("{printed}");
+                }
+            }
+            Err(_) if failed < FAILED_POLLS_MAX => failed += 1,
+            Err(error) => {
+                return Err(Failure::Unavailable(format!("DynamoBackup {name} goes on, but can't be read: {error}")));
+            }
+        }
+    }
+}
+
+async fn schedules(target: &Target) -> Result<Vec<DynamoBackupSchedule>, Failure> {
+    let api: Api<DynamoBackupSchedule> = Api::namespaced(target.client.clone(), &target.namespace);
+    let all = api.list(&Default::default()).await.map_err(|error| failure("listing DynamoBackupSchedules", &error))?;
+    Ok(all.into_iter().filter(|schedule| schedule.spec.cluster == target.name).collect())
+}
+
+fn failure(doing: &str, error: &kube::Error) -> Failure {
+    match error {
+        kube::Error::Api(status) if status.code == 404 => {
+            Failure::Unavailable(format!("{doing}: Kubernetes does not know this resource; upgrade the operator"))
+        }
+        kube::Error::Api(status) if matches!(status.code, 409 | 422) => {
+            Failure::Usage(format!("no backup was started: {}", status.message))
+        }
+        error => Failure::api(doing, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::{Cli, Command};
+
+    fn flags(line: &str) -> Box<Backup> {
+        let words = ["kubectl-dynamo", "backup"].into_iter().chain(line.split_whitespace());
+        let Command::Backup(backup) = Cli::of(words.map(OsString::from)).unwrap().command else { panic!("{line}") };
+        backup
+    }
+
+    fn schedule(name: &str) -> DynamoBackupSchedule {
+        let (destination, retention) = (json!({ "volume": { "claimName": name } }), json!({ "keepLast": 1 }));
+        let spec =
+            json!({ "cluster": "shop", "schedule": "@daily", "destination": destination, "retention": retention });
+        DynamoBackupSchedule::new(name, serde_json::from_value(spec).unwrap())
+    }
+
+    #[test]
+    fn a_backup_goes_where_the_schedule_writes_and_removes_nothing() {
+        let backup = flags("").resource("shop", vec![schedule("a")]).unwrap();
+        assert_eq!((backup.spec.destination.to_string().as_str(), backup.spec.retention), ("volume a", None));
+        let backup = flags("--schedule b").resource("shop", vec![schedule("a"), schedule("b")]).unwrap();
+        assert_eq!(backup.labels()[LABEL_SCHEDULE], "b");
+    }
+
+    #[test]
+    fn the_command_never_guesses_a_place() {
+        for (line, names) in [("", &[][..]), ("", &["a", "b"]), ("--schedule c", &["a"])] {
+            let refused = flags(line).resource("shop", names.iter().copied().map(schedule).collect());
+            assert!(matches!(refused, Err(Failure::Usage(_))), "{line} {names:?}");
+        }
+    }
+
+    #[test]
+    fn a_word_after_backup_is_a_command_of_dynamo() {
+        assert_eq!(flags("create --to file:///b").arguments, ["create", "--to", "file:///b"]);
+        assert!(flags("--name create").arguments.is_empty());
+    }
+}

@@ -40,6 +40,7 @@ mod store;
 pub mod tables;
 mod trees;
 
+pub use answer::RangeRead;
 pub use counters::{Counters, DiskState, HintCount};
 pub use directory::{DIRECTORY_FORMAT, DataDir};
 pub use error::StoreError;

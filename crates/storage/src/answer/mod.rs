@@ -1,6 +1,7 @@
 //! Answers questions ([`Read`]) from the live engine or from a snapshot. Questions about single records and hints are
-//! here, questions about many records in [`records`].
+//! here, questions about many records in [`records`] and [`range`].
 
+mod range;
 mod records;
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
@@ -8,6 +9,7 @@ use std::{collections::BTreeSet, sync::atomic::Ordering};
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::{Mode, SiblingSet};
+pub use range::RangeRead;
 
 use crate::{
     counters::Totals,
@@ -35,6 +37,7 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
         Read::Scan { partition, after, limit, bytes_max } => {
             records::page(engine, &live.counters, *partition, after.as_ref(), *limit, *bytes_max)
         }
+        Read::Range(range) => range::read(engine, &live.counters, range),
         Read::Leaf { partition, leaf, after, entries_max, bytes_max } => {
             let shape = live.trees.shape();
             records::leaf(engine, shape, *partition, *leaf, after.as_deref(), *entries_max, *bytes_max)

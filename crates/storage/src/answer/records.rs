@@ -105,7 +105,7 @@ pub(super) fn several(
     found
 }
 
-fn count_corrupt<T>(counters: &Counters, state: &Result<T, StoreError>) {
+pub(super) fn count_corrupt<T>(counters: &Counters, state: &Result<T, StoreError>) {
     if matches!(state, Err(StoreError::Corrupt { .. })) {
         counters.corrupt.fetch_add(1, Ordering::Relaxed);
     }

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 use super::Durability;
 use crate::{
+    answer::RangeRead,
     error::StoreError,
     key::RecordKey,
     tables::{TableOp, TableOutcome, TableRead},
@@ -237,6 +238,8 @@ pub enum Read {
         /// Stop after the record that reaches this many bytes.
         bytes_max: usize,
     },
+    /// The records and hints in a range of a partition's keys.
+    Range(Box<RangeRead>),
     /// The keys and digests of the records in one leaf of a partition's hash tree, in key order.
     Leaf {
         /// Which partition.
@@ -377,6 +380,13 @@ pub enum Outcome {
         entries: Vec<ScanEntry>,
         /// True if there are no more.
         end: bool,
+    },
+    /// `Read::Range`.
+    Range {
+        /// The hints for each target in key order, then the records.
+        entries: Vec<ScanEntry>,
+        /// The last key that the entries cover, if the limit on bytes ended the range early.
+        cut: Option<Bytes>,
     },
     /// `Read::Leaf`.
     Leaf {

@@ -88,3 +88,13 @@ pub(crate) fn index_entry(slot: &[u8], key: &IndexKey) -> Option<(Bytes, Bytes)>
     let (collection, sort_key) = slot.split_at(sort_key_at(slot)?);
     Some(([collection, &[key.index], &key.order].concat().into(), Bytes::copy_from_slice(sort_key)))
 }
+
+/// An item's place in its table and partition. The byte order of cursors is the order of a scan.
+pub fn cursor_of(key: &Key) -> Bytes {
+    slot(0, TableId(0), key).slice(HASH_AT..)
+}
+
+/// The key of a cursor. `None` if [`cursor_of`] does not make these bytes.
+pub fn key_at(cursor: &[u8]) -> Option<Key> {
+    key_of(&[&[0; HASH_AT], cursor].concat().into()).filter(|key| cursor_of(key) == *cursor)
+}

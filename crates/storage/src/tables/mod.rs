@@ -14,6 +14,7 @@ pub(crate) mod state;
 
 use bytes::Bytes;
 use dynamo_item::{Action, Ballot, Error, Evaluate, Key, Mutation, Request, Response, Stamp, TableId, struct_codec};
+pub use layout::{cursor_of, key_at};
 pub use state::ReplicaState;
 
 use crate::{

@@ -1,0 +1,102 @@
+//! The messages between the coordinator of a scan and the nodes that it reads. Keys are encoded record keys.
+
+use bytes::Bytes;
+use dynamo_item::{enum_codec, struct_codec};
+
+/// What a coordinator asks a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Question {
+    /// The epoch of the coordinator's ring. A node with another epoch answers [`Answer::OtherEpoch`].
+    pub epoch: u64,
+    /// The partition that is scanned.
+    pub partition: u16,
+    /// What the coordinator wants.
+    pub wanted: Wanted,
+}
+
+/// The kinds of questions, in the order in which a coordinator asks them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Wanted {
+    /// The partitions for which the node is a holder: [`Answer::Holds`].
+    Survey,
+    /// The node's hints and, if it is no home, its records.
+    Held(Range),
+    /// A home's records.
+    States(Range),
+    /// A home's keys and digests.
+    Digests {
+        /// Which.
+        range: Range,
+        /// A home whose hash tree has this root answers [`Answer::Same`] instead.
+        unless_root: Option<u64>,
+    },
+    /// Some of a home's records, by their keys in ascending order.
+    Fetch(Vec<Bytes>),
+}
+
+/// The keys that a question is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Range {
+    /// Only keys greater than this.
+    pub after: Bytes,
+    /// Only keys up to and including this.
+    pub until: Option<Bytes>,
+    /// Only keys of these buckets. The names are sorted.
+    pub buckets: Vec<Bytes>,
+    /// Only records whose key, as the client wrote it, begins with these bytes.
+    pub prefix: Bytes,
+    /// About how many bytes to read, including the records that are left out.
+    pub bytes: u32,
+}
+
+/// What a node answers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// The partitions for which the node has hints, or has records and is no home.
+    Holds(Vec<u16>),
+    /// What it has read.
+    Found(Found),
+    /// It is a complete home, and its hash tree has the root that the question names.
+    Same,
+    /// Its ring has this epoch, which is not that of the question.
+    OtherEpoch(u64),
+    /// Its disk failed, or the question makes no sense.
+    Failed,
+}
+
+/// The records or hints that a node has read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Found {
+    /// A key appears once for its record, and once for each of its hints.
+    pub entries: Vec<Entry>,
+    /// The last key that the node has read, if it stopped early.
+    pub cut: Option<Bytes>,
+    /// The root of the partition's hash tree before the read.
+    pub root: u64,
+    /// False if the answer may lack writes that the node has acknowledged. Its entries are still valid.
+    pub complete: bool,
+}
+
+/// A key's state at one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The key.
+    pub key: Bytes,
+    /// The digest of the state.
+    pub digest: u64,
+    /// The encoded sibling set. Empty if only digests were wanted.
+    pub set: Bytes,
+}
+
+struct_codec!(Question { epoch, partition, wanted });
+struct_codec!(Range { after, until, buckets, prefix, bytes });
+struct_codec!(Found { entries, cut, root, complete });
+struct_codec!(Entry { key, digest, set });
+enum_codec!(Wanted {
+    1 => Survey,
+    2 => Held(range),
+    3 => States(range),
+    4 => Digests { range, unless_root },
+    5 => Fetch(keys),
+});
+enum_codec!(Answer { 1 => Holds(partitions), 2 => Found(found), 3 => Same, 4 => OtherEpoch(epoch), 5 => Failed });

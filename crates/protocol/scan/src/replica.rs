@@ -1,0 +1,162 @@
+//! Answers the questions of a scan from this node's store. The node keeps nothing between two questions.
+
+use bytes::Bytes;
+use dynamo_request::Surroundings;
+use dynamo_ring::Partition;
+use dynamo_storage::{Completion, Core, Hinted, Outcome, RangeRead, Read, RecordKey, ScanEntry, Store, StoreError};
+
+use crate::{Answer, Entry, Found, Question, Range, Wanted};
+
+/// A node reads about this much for one question at most, whatever the question asks for.
+const READ_BYTES_MAX: usize = 2 << 20;
+
+/// What a store knows without waiting for its disk.
+pub trait Disk {
+    /// The root of the partition's hash tree. 0 if the partition has no records.
+    fn root(&self, partition: Partition) -> u64;
+    /// The lowest epoch that the store accepts for the partition.
+    fn fence(&self, partition: Partition) -> u64;
+}
+
+impl Disk for Core {
+    fn root(&self, partition: Partition) -> u64 {
+        self.with_tree(partition, |tree| tree.root())
+    }
+
+    fn fence(&self, partition: Partition) -> u64 {
+        Core::fence(self, partition)
+    }
+}
+
+impl<C: Completion> Disk for Store<C> {
+    fn root(&self, partition: Partition) -> u64 {
+        self.with_tree(partition, |tree| tree.root())
+    }
+
+    fn fence(&self, partition: Partition) -> u64 {
+        Store::fence(self, partition)
+    }
+}
+
+/// What the driver does with a question.
+#[derive(Debug)]
+pub enum Served {
+    /// It sends this answer.
+    Answer(Answer),
+    /// It asks the store, and passes the result to [`Reading::finish`].
+    Read(Read, Reading),
+}
+
+/// A question that waits for the store.
+#[derive(Debug)]
+pub struct Reading {
+    question: Box<Question>,
+    root: u64,
+    was_complete: bool,
+}
+
+/// Begins to answer a question.
+pub fn serve(question: Question, node: &impl Surroundings, disk: &impl Disk) -> Served {
+    let (ring, partition) = (node.ring(), Partition(question.partition));
+    if question.epoch != ring.epoch() {
+        return Served::Answer(Answer::OtherEpoch(ring.epoch()));
+    }
+    if !ring.partitions().contains(partition) {
+        return Served::Answer(Answer::Failed);
+    }
+    let was_complete = is_complete(&question, node, disk);
+    let root = disk.root(partition);
+    let read_range = |range: &Range, records, hints| {
+        let (after, until) = (range.after.clone(), range.until.clone());
+        let bytes_max = READ_BYTES_MAX.min(range.bytes as usize);
+        Read::Range(Box::new(RangeRead { partition, after, until, records, hints, bytes_max }))
+    };
+    let read = match &question.wanted {
+        // An old copy of a disk can't promise that it has no hints. So the coordinator has to ask for each page.
+        Wanted::Survey if node.is_quarantined() => {
+            return Served::Answer(Answer::Holds(ring.partitions().iter().map(|partition| partition.0).collect()));
+        }
+        Wanted::Survey => Read::Hinted,
+        Wanted::Held(range) => read_range(range, !ring.is_home(partition, node.me()), true),
+        Wanted::Digests { unless_root, .. }
+            if *unless_root == Some(root) && was_complete && is_complete(&question, node, disk) =>
+        {
+            return Served::Answer(Answer::Same);
+        }
+        Wanted::States(range) | Wanted::Digests { range, .. } => read_range(range, true, false),
+        Wanted::Fetch(keys) => match keys.iter().map(|key| RecordKey::decode(key)).collect() {
+            Ok(keys) => Read::Records { keys, bytes_max: READ_BYTES_MAX },
+            Err(_) => return Served::Answer(Answer::Failed),
+        },
+    };
+    Served::Read(read, Reading { question: Box::new(question), root, was_complete })
+}
+
+/// Whether the node has all that the question expects of it. Behind a fence, other homes may take newer writes.
+fn is_complete(question: &Question, node: &impl Surroundings, disk: &impl Disk) -> bool {
+    let partition = Partition(question.partition);
+    let as_holder = matches!(question.wanted, Wanted::Survey | Wanted::Held(_));
+    !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= question.epoch
+}
+
+impl Reading {
+    /// Makes the answer. Also returns the damaged records, which the driver reports to maintenance.
+    ///
+    /// `node` must show the state after the read: meanwhile the node may have deleted records or collected tombstones.
+    pub fn finish(
+        self,
+        result: Result<Outcome, StoreError>,
+        node: &impl Surroundings,
+        disk: &impl Disk,
+    ) -> (Answer, Vec<RecordKey>) {
+        let (entries, cut) = match (result, &self.question.wanted) {
+            _ if node.ring().epoch() != self.question.epoch => {
+                return (Answer::OtherEpoch(node.ring().epoch()), Vec::new());
+            }
+            (Ok(Outcome::Hinted(hinted)), _) => return (holds(&hinted, node, disk), Vec::new()),
+            (
+                Ok(Outcome::Range { mut entries, cut }),
+                Wanted::Held(range) | Wanted::States(range) | Wanted::Digests { range, .. },
+            ) => {
+                entries.retain(|entry| selects(range, &entry.key));
+                (entries, cut)
+            }
+            (Ok(Outcome::Records(records)), Wanted::Fetch(keys)) => {
+                let cut = records.last().filter(|_| records.len() < keys.len()).map(|(key, _)| key.as_bytes().clone());
+                let found =
+                    records.into_iter().filter_map(|(key, state)| Some(ScanEntry { key, state: state.transpose()? }));
+                (found.collect(), cut)
+            }
+            _ => return (Answer::Failed, Vec::new()),
+        };
+        self.found(entries, cut, is_complete(&self.question, node, disk))
+    }
+
+    fn found(&self, read: Vec<ScanEntry>, cut: Option<Bytes>, still_complete: bool) -> (Answer, Vec<RecordKey>) {
+        let complete = self.was_complete && still_complete && read.iter().all(|entry| entry.state.is_ok());
+        let digests_only = matches!(self.question.wanted, Wanted::Digests { .. });
+        let (mut entries, mut damaged) = (Vec::with_capacity(read.len()), Vec::new());
+        for ScanEntry { key, state } in read {
+            match state {
+                Ok((set, digest)) => {
+                    let set = if digests_only { Bytes::new() } else { set };
+                    entries.push(Entry { key: key.as_bytes().clone(), digest, set });
+                }
+                Err(StoreError::Corrupt { record, .. }) => damaged.extend(record),
+                Err(_) => {}
+            }
+        }
+        (Answer::Found(Found { entries, cut, root: self.root, complete }), damaged)
+    }
+}
+
+fn selects(range: &Range, key: &RecordKey) -> bool {
+    let parts = key.parts();
+    range.buckets.binary_search(&parts.bucket).is_ok() && parts.key.starts_with(&range.prefix)
+}
+
+fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl Disk) -> Answer {
+    let has_records = |partition| !node.ring().is_home(partition, node.me()) && disk.root(partition) != 0;
+    let held = node.ring().partitions().iter().filter(|one| hinted.held.contains(one) || has_records(*one));
+    Answer::Holds(held.map(|partition| partition.0).collect())
+}

@@ -1,0 +1,143 @@
+//! Writes a record into a bucket as new versions, with ordinary requests.
+//!
+//! Each value is put with the same context. So the values replace what the key had, and stay siblings of each other.
+
+use bytes::Bytes;
+use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused, Standing, Surroundings, buckets::BucketSettings};
+use dynamo_ring::Position;
+use dynamo_version::Mode;
+use dynamo_wire::v1::{DeleteRequest, ErrorCode, GetRequest, GetResponse, PutRequest, Record};
+
+use crate::page::invalid;
+
+/// What has happened to a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stored {
+    /// It was written.
+    Written,
+    /// With `keep_existing`: nothing was written, because the key has exactly the record's values.
+    Equal,
+    /// With `keep_existing`: nothing was written, because the key has a value that the record does not have.
+    Kept,
+}
+
+/// What the driver of a [`Restore`] does next.
+#[derive(Debug)]
+pub enum RestoreStep {
+    /// It coordinates this request, and passes the answer to the next step.
+    Request(ClientRequest),
+    /// It reports the result, and makes no further step.
+    Done(Result<Stored, Refused>),
+}
+
+/// Stores one record in a bucket that is no table. It can be repeated after any failure.
+#[derive(Debug)]
+pub struct Restore {
+    bucket: String,
+    /// Its values are those that are still to be put.
+    record: Record,
+    keep_existing: bool,
+    /// The R of the read that is under way or comes first. 0: the bucket's R.
+    r: u32,
+    written: usize,
+}
+
+impl Restore {
+    /// Checks all values first, so a value that is too large does not leave the key with half of its siblings.
+    pub fn new(
+        bucket: &str,
+        mut record: Record,
+        keep_existing: bool,
+        node: &impl Surroundings,
+    ) -> Result<Self, Refused> {
+        let settings = node.bucket(bucket)?;
+        record.values.sort_unstable();
+        record.values.dedup();
+        record.values.iter().try_for_each(|value| node.settings().check_value(value.len()))?;
+        if !record.sort_key.is_empty() {
+            return Err(invalid("the record has a sort key, and a bucket has none", "store it in a DynamoDB table"));
+        }
+        if settings.mode == Mode::LastWriteWins && record.values.len() > 1 {
+            let what = format!("the record has {} values, and bucket {bucket:?} keeps only one", record.values.len());
+            return Err(invalid(what, "store it in a bucket that keeps siblings"));
+        }
+        let r = widest_read(&settings, &record.key, node);
+        Ok(Self { bucket: bucket.to_owned(), record, keep_existing, r, written: 0 })
+    }
+
+    /// Takes the answer to the last step's request: none at first.
+    pub fn step(&mut self, answer: Option<Answer>) -> RestoreStep {
+        let was_wide = answer.is_some() && std::mem::take(&mut self.r) > 0;
+        match answer {
+            None if self.keep_existing || self.record.context.is_empty() => self.get(),
+            None => {
+                self.r = 0;
+                self.write()
+            }
+            Some(Err(refused)) if was_wide && refused.code == ErrorCode::NotEnoughReplicas => self.get(),
+            Some(Err(refused)) => RestoreStep::Done(Err(self.explain(refused))),
+            Some(Ok(ClientResponse::Get(found))) => self.on_found(found),
+            Some(Ok(ClientResponse::Written { .. })) => {
+                self.written += 1;
+                self.write()
+            }
+        }
+    }
+
+    fn get(&self) -> RestoreStep {
+        let (bucket, key) = (self.bucket.clone(), self.record.key.clone());
+        RestoreStep::Request(ClientRequest::Get(GetRequest { bucket, key, r: self.r }))
+    }
+
+    /// Without `keep_existing` it also writes values that look equal: a deletion that the read missed may cover them.
+    fn on_found(&mut self, found: GetResponse) -> RestoreStep {
+        let Record { values, context, .. } = &mut self.record;
+        if context.is_empty() {
+            *context = found.context;
+        }
+        if self.keep_existing {
+            if found.values.iter().any(|value| values.binary_search(value).is_err()) {
+                return RestoreStep::Done(Ok(Stored::Kept));
+            }
+            values.retain(|value| !found.values.contains(value));
+            if values.is_empty() {
+                return RestoreStep::Done(Ok(Stored::Equal));
+            }
+            // An earlier attempt may have stopped between two siblings. The others join them, and replace nothing.
+            if !found.values.is_empty() {
+                *context = Bytes::new();
+            }
+        }
+        self.write()
+    }
+
+    fn write(&mut self) -> RestoreStep {
+        let (bucket, key, context) = (self.bucket.clone(), self.record.key.clone(), self.record.context.clone());
+        RestoreStep::Request(match self.record.values.pop() {
+            Some(value) => ClientRequest::Put(PutRequest { bucket, key, value, context, w: 0 }),
+            None if self.written > 0 || context.is_empty() => return RestoreStep::Done(Ok(Stored::Written)),
+            None => ClientRequest::Delete(DeleteRequest { bucket, key, context, w: 0 }),
+        })
+    }
+
+    fn explain(&self, refused: Refused) -> Refused {
+        if self.written == 0 {
+            return refused;
+        }
+        let (written, all) = (self.written, self.written + 1 + self.record.values.len());
+        let message =
+            format!("the key got {written} of its {all} values, and the next one failed: {}", refused.message);
+        Refused::new(refused.code, message)
+    }
+}
+
+/// The R that reaches all replicas that are up, or 0 if the bucket's R is no lower. A version that the read misses
+/// would stay beside the restored ones.
+fn widest_read(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -> u32 {
+    let ring = node.ring();
+    let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(key)));
+    let replicas = if bucket.strict { &walk[..ring.homes()] } else { walk };
+    let is_up = |index: &&u16| matches!(node.member(usize::from(**index)).standing, Standing::Up | Standing::ReadOnly);
+    let up = replicas.iter().filter(is_up).take(ring.homes()).count() as u32;
+    if up > u32::from(bucket.r.unwrap_or(ring.n() / 2 + 1)) { up } else { 0 }
+}

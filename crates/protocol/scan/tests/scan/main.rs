@@ -1,0 +1,152 @@
+//! Examples of the rules of scans and restores, one step at a time. The simulator runs the same code among faults.
+
+#[path = "../../../request/tests/request/cluster.rs"]
+mod cluster;
+mod coverage;
+mod pages;
+mod restoring;
+
+use bytes::Bytes;
+use dynamo_item::codec::Codec;
+use dynamo_request::{
+    Refused, Surroundings as _,
+    buckets::{BucketSettings, BucketTable},
+};
+use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring};
+use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, Surveys, Wanted, serve};
+use dynamo_storage::{Op, RecordKey};
+use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
+use dynamo_wire::v1::{Bucket, ScanRequest, ScanResponse};
+
+use crate::cluster::Cluster;
+
+const SLOPPY: &str = "default";
+const STRICT: &str = "strict";
+const LATEST: &str = "latest";
+const PARTITION: Partition = Partition(3);
+/// What a call to a node without a connection costs.
+const TIMEOUT_US: u64 = 1_000_000;
+
+/// Five nodes, numbered by the preference list of [`PARTITION`]: homes 0 to 2, and fallbacks 3 and 4. Node 0 scans.
+struct Scene {
+    cluster: Cluster,
+    surveys: Surveys,
+    limits: Limits,
+    /// The questions for the last page.
+    asked: Vec<(usize, Wanted)>,
+}
+
+fn request(buckets: &[&str]) -> ScanRequest {
+    let datasets = buckets.iter().map(|name| Bucket { name: (*name).into(), ..Bucket::default() }.into()).collect();
+    ScanRequest { scan: 1, datasets, partition: PARTITION.0.into(), ..ScanRequest::default() }
+}
+
+fn record_key(bucket: &str, key: &str) -> RecordKey {
+    RecordKey::new(PARTITION, bucket.as_bytes(), key.as_bytes(), None).unwrap()
+}
+
+/// The state after one writer's writes, each of which replaces the one before. An empty value is a delete.
+fn state(writer: u128, values: &[&'static str]) -> Bytes {
+    let mut set = SiblingSet::new();
+    for (counter, value) in (1..).zip(values) {
+        let dot = Dot { actor: Actor { node: writer, incarnation: 1, key_epoch: 1 }, counter };
+        let payload = if value.is_empty() { Payload::Tombstone } else { Payload::Value(Bytes::from(*value)) };
+        let seen: Causality = set.causality().clone();
+        set.write(&seen, dot, Timestamp(counter), payload, Mode::Siblings);
+    }
+    set.encode()
+}
+
+/// Each record as `key=value,value`, sorted.
+fn shown(page: &ScanResponse) -> Vec<String> {
+    let lines = page.records.iter().map(|its| [&its.key[..], b"=", &its.values.join(&b',')].concat());
+    let mut lines: Vec<String> = lines.map(|line| String::from_utf8(line).unwrap()).collect();
+    lines.sort();
+    lines
+}
+
+impl Scene {
+    fn new() -> Self {
+        let member = |id: u128| Member { id: NodeId(id), name: format!("n{id}"), zone: "z".into(), weight: 1 };
+        let ring = Ring::bootstrap(3, PartitionCount::try_from(16).unwrap(), (1..=5).map(member).collect()).unwrap();
+        let named =
+            |name: &str| BucketSettings::from_wire(&Bucket { name: name.into(), ..Bucket::default() }, 3).unwrap();
+        let (mut strict, mut latest) = (named(STRICT), named(LATEST));
+        (strict.strict, latest.mode) = (true, Mode::LastWriteWins);
+        let cluster = Cluster::new(ring, BucketTable::new([strict, latest, BucketSettings::table("table").unwrap()]));
+        Self { cluster, surveys: Surveys::default(), limits: Limits::default(), asked: Vec::new() }
+    }
+
+    fn index(&self, node: usize) -> usize {
+        self.cluster.ring().walk_ids(PARTITION)[node].into()
+    }
+
+    fn id(&self, node: usize) -> NodeId {
+        self.cluster.id(self.index(node))
+    }
+
+    fn node(&mut self, node: usize) -> &mut cluster::Node {
+        let index = self.index(node);
+        &mut self.cluster.nodes[index]
+    }
+
+    fn apply(&mut self, node: usize, op: Op) {
+        self.node(node).store.apply(vec![op]).pop().unwrap().unwrap();
+    }
+
+    fn store(&mut self, node: usize, hint_for: Option<usize>, key: RecordKey, set: Bytes) {
+        let (digest, hint_for) = (SiblingSet::digest(&set), hint_for.map(|home| self.id(home)));
+        self.apply(node, Op::Merge { key, set, digest, mode: Mode::Siblings, hint_for, epoch: u64::MAX, sync: false });
+    }
+
+    /// A node's answer. `meanwhile` runs after its store has read.
+    fn ask(&mut self, node: usize, question: Question, meanwhile: impl FnOnce(&mut Self)) -> (Answer, Vec<RecordKey>) {
+        let at = self.index(node);
+        self.cluster.at = at;
+        match serve(question, &self.cluster, &self.cluster.nodes[at].store) {
+            Served::Answer(answer) => (answer, Vec::new()),
+            Served::Read(read, reading) => {
+                let result = self.node(node).store.read(&read);
+                meanwhile(self);
+                reading.finish(result, &self.cluster, &self.cluster.nodes[at].store)
+            }
+        }
+    }
+
+    fn page(&mut self, request: ScanRequest) -> Result<ScanResponse, Refused> {
+        self.page_with(request, |_, _| {})
+    }
+
+    /// `between` runs after each answer, and may change its bytes.
+    fn page_with(
+        &mut self,
+        request: ScanRequest,
+        mut between: impl FnMut(&mut Self, &mut Vec<u8>),
+    ) -> Result<ScanResponse, Refused> {
+        let (mut scan, mut answers) = (BucketScan::new(request, self.limits, &self.cluster)?, Vec::new());
+        self.asked.clear();
+        loop {
+            self.cluster.at = self.index(0);
+            let questions = match scan.step(std::mem::take(&mut answers), &mut self.surveys, &self.cluster) {
+                Step::Ask(questions) => questions,
+                Step::Done(result) => return result,
+            };
+            for (to, question) in questions {
+                let node = (0..5).find(|node| self.id(*node) == to).unwrap();
+                self.asked.push((node, question.wanted.clone()));
+                if !self.node(node).connected {
+                    self.cluster.now_us += TIMEOUT_US;
+                    continue;
+                }
+                let mut answer =
+                    self.ask(node, Question::decode(question.encode()).unwrap(), |_| {}).0.encode().to_vec();
+                between(self, &mut answer);
+                answers.push((to, Answer::decode(answer.into())));
+            }
+        }
+    }
+
+    fn was_asked(&self, node: usize) -> bool {
+        self.asked.iter().any(|(asked, _)| *asked == node)
+    }
+}

@@ -1,0 +1,85 @@
+//! Writes records back through the real request path.
+
+use dynamo_request::{ClientRequest, ClientResponse, Standing};
+use dynamo_ring::Position;
+use dynamo_scan::{Restore, RestoreStep, Stored};
+use dynamo_wire::v1::{ErrorCode, GetRequest, Record};
+
+use super::*;
+
+impl Scene {
+    fn record(&self, values: &[&'static str]) -> Record {
+        let fits =
+            |key: &String| self.cluster.ring().partitions().partition_of(Position::of(key.as_bytes())) == PARTITION;
+        let key = (0..1000).map(|key| key.to_string()).find(fits).unwrap().into();
+        Record { key, values: values.iter().copied().map(Bytes::from).collect(), ..Record::default() }
+    }
+
+    fn call(&mut self, request: ClientRequest) -> Option<dynamo_request::Answer> {
+        self.cluster.begin(self.index(0), request);
+        Some(self.cluster.run().expect("the request has an answer"))
+    }
+
+    /// Returns the result, and the key's values afterwards.
+    fn restore(&mut self, record: Record, keep_existing: bool) -> (Stored, String) {
+        let get = ClientRequest::Get(GetRequest { bucket: STRICT.into(), key: record.key.clone(), r: 0 });
+        let (mut restore, mut answer) = (Restore::new(STRICT, record, keep_existing, &self.cluster).unwrap(), None);
+        let stored = loop {
+            match restore.step(answer) {
+                RestoreStep::Request(request) => answer = self.call(request),
+                RestoreStep::Done(result) => break result.unwrap(),
+            }
+        };
+        let Some(Ok(ClientResponse::Get(mut found))) = self.call(get) else { panic!("the key can't be read") };
+        found.values.sort();
+        (stored, String::from_utf8(found.values.concat()).unwrap())
+    }
+}
+
+#[test]
+fn a_record_replaces_what_the_key_has_also_while_a_home_is_down() {
+    let mut scene = Scene::new();
+    for (standing, connected) in [(Standing::Up, true), (Standing::Down, false)] {
+        scene.node(2).connected = connected;
+        scene.node(2).standing = standing;
+        for values in [&[][..], &["a"], &["b", "c"], &["b", "c"], &[], &["a"]] {
+            assert_eq!(scene.restore(scene.record(values), false), (Stored::Written, values.concat()));
+        }
+    }
+}
+
+#[test]
+fn an_existing_key_is_kept_and_half_a_record_is_completed() {
+    let mut scene = Scene::new();
+    for (values, stored, after) in [
+        (&["b"][..], Stored::Written, "b"),
+        (&["c", "b", "a"], Stored::Written, "abc"),
+        (&["a", "b", "c"], Stored::Equal, "abc"),
+        (&["a", "d"], Stored::Kept, "abc"),
+        (&[], Stored::Kept, "abc"),
+    ] {
+        assert_eq!(scene.restore(scene.record(values), true), (stored, after.to_owned()));
+    }
+}
+
+#[test]
+fn the_context_of_a_scan_deletes_only_what_the_scan_has_seen() {
+    let mut scene = Scene::new();
+    scene.restore(scene.record(&["a"]), false);
+    let listed = scene.page(ScanRequest { without_values: true, ..request(&[STRICT]) }).unwrap().records.remove(0);
+    scene.restore(scene.record(&["a", "b"]), true);
+    assert_eq!(scene.restore(listed, false), (Stored::Written, "b".to_owned()));
+}
+
+#[test]
+fn a_record_that_does_not_fit_its_bucket_is_refused_whole() {
+    let mut scene = Scene::new();
+    scene.cluster.settings.value_bytes = 3;
+    for (bucket, record) in [
+        (SLOPPY, scene.record(&["a", "long"])),
+        (LATEST, scene.record(&["a", "b"])),
+        (SLOPPY, Record { sort_key: "s".into(), ..scene.record(&["a"]) }),
+    ] {
+        assert_eq!(Restore::new(bucket, record, false, &scene.cluster).unwrap_err().code, ErrorCode::InvalidArgument);
+    }
+}

@@ -71,7 +71,7 @@ impl Table {
 }
 
 impl Definition {
-    fn schema(&self) -> Option<Schema> {
+    pub fn schema(&self) -> Option<Schema> {
         let sort = match &self.sort_key {
             Some(name) => Some(self.attribute(name)?),
             None => None,

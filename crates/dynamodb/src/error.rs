@@ -40,7 +40,7 @@ pub struct ApiError {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
     /// The item for which a condition failed, if the client has asked for it.
-    item: Option<Box<Document>>,
+    pub(crate) item: Option<Box<Document>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,6 +139,11 @@ impl ApiError {
     /// The error's type, for example `ValidationException`.
     pub fn name(&self) -> &'static str {
         self.namespace_and_name().1
+    }
+
+    /// What went wrong, without the error's type.
+    pub fn message(&self) -> &str {
+        &self.message
     }
 
     fn namespace_and_name(&self) -> (&'static str, &'static str) {

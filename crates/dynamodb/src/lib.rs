@@ -12,6 +12,7 @@
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables` | the operations |
 //! | `catalog` | where the definitions of tables are stored, and each node's cache of them |
+//! | [`portable`] | tables and items on their way into and out of backups and exports |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
@@ -25,6 +26,7 @@ mod items;
 mod janitor;
 mod operation;
 mod parameters;
+pub mod portable;
 mod program;
 mod rights;
 mod schema;

@@ -43,7 +43,8 @@ impl Operation {
         Self::ALL.iter().copied().find(|operation| Some(operation.name()) == name).ok_or_else(|| {
             let message = format!(
                 "the operation \"{}\" is not supported: nothing was read or written; this store has no transactions, \
-                 streams, PartiQL or backups, see docs/using/DYNAMODB-SUPPORT.md",
+                 streams or PartiQL, and the command `dynamo` makes its backups and exports, see \
+                 docs/using/DYNAMODB-SUPPORT.md",
                 name.unwrap_or(target)
             );
             ApiError::new(ErrorKind::UnknownOperation, message)

@@ -67,7 +67,7 @@ pub(crate) struct Written {
     pub units: Vec<u32>,
 }
 
-/// A successful write of which nothing is wanted has no bytes as its answer.
+/// The answer to a successful write is empty unless the client wants something back.
 enum Answer {
     Written(Written),
     ConditionFailed(Option<Bytes>),

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use crate::{
     Backend,
     backend::{CONCURRENCY, ResponseExt, eventual, send_all},
-    definition::{Billing, IndexDefinition, Table},
+    definition::{Billing, Definition, IndexDefinition, Table},
 };
 
 /// Sums the partitions' counts. It stops at the first failure, so partitions that are down cost one deadline in all.
@@ -24,15 +24,14 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Count {
 pub(super) fn table(table: &Table, count: Count, region: &str) -> Json {
     let (definition, id) = (&table.definition, table.id.0);
     let arn = format!("arn:aws:dynamodb:{region}:000000000000:table/{}", table.name);
-    let attribute = |(name, kind): &(String, String)| json!({ "AttributeName": name, "AttributeType": kind });
     let mut description = json!({
         "TableName": *table.name,
         "TableArn": arn,
         "TableId": format!("{:08x}-0000-4000-8000-{:012x}", id >> 32, id as u32),
         "TableStatus": if definition.deleting { "DELETING" } else { "ACTIVE" },
         "CreationDateTime": definition.created_ms as f64 / 1000.0,
-        "AttributeDefinitions": definition.attributes.iter().map(attribute).collect::<Json>(),
-        "KeySchema": key_schema(table, definition.sort_key.as_deref()),
+        "AttributeDefinitions": attributes(definition),
+        "KeySchema": key_schema(definition, definition.sort_key.as_deref()),
         "ItemCount": count.items,
         "TableSizeBytes": count.bytes,
         "DeletionProtectionEnabled": definition.deletion_protection,
@@ -44,22 +43,29 @@ pub(super) fn table(table: &Table, count: Count, region: &str) -> Json {
     description
 }
 
-fn key_schema(table: &Table, sort_key: Option<&str>) -> Json {
-    let names = [&table.definition.partition_key[..]].into_iter().chain(sort_key);
+pub(super) fn attributes(definition: &Definition) -> Json {
+    definition.attributes.iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind })).collect()
+}
+
+pub(super) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
+    let names = [&definition.partition_key[..]].into_iter().chain(sort_key);
     names.zip(["HASH", "RANGE"]).map(|(name, kind)| json!({ "AttributeName": name, "KeyType": kind })).collect()
 }
 
-fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
-    let projection = match index.projected.as_deref() {
+pub(super) fn projection(index: &IndexDefinition) -> Json {
+    match index.projected.as_deref() {
         None => json!({ "ProjectionType": "ALL" }),
         Some([]) => json!({ "ProjectionType": "KEYS_ONLY" }),
         Some(names) => json!({ "ProjectionType": "INCLUDE", "NonKeyAttributes": names }),
-    };
+    }
+}
+
+fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
     json!({
         "IndexName": index.name,
         "IndexArn": format!("{table_arn}/index/{}", index.name),
-        "KeySchema": key_schema(table, Some(&index.sort_key)),
-        "Projection": projection,
+        "KeySchema": key_schema(&table.definition, Some(&index.sort_key)),
+        "Projection": projection(index),
         // The store does not count the entries of an index.
         "ItemCount": 0,
         "IndexSizeBytes": 0,

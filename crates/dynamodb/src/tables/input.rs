@@ -28,7 +28,7 @@ pub(super) struct Input {
     pub deletion_protection_enabled: Option<bool>,
     #[serde(rename = "SSESpecification")]
     pub sse_specification: Option<IgnoredAny>,
-    time_to_live_specification: Option<Switch>,
+    pub time_to_live_specification: Option<Switch>,
     pub tags: Few<Tag>,
     pub tag_keys: Few<String>,
 

@@ -4,6 +4,7 @@ mod describe;
 mod input;
 mod keys;
 mod settings;
+pub(crate) mod template;
 
 use std::sync::Arc;
 
@@ -14,9 +15,9 @@ use serde_json::{Value as Json, json};
 
 use self::input::Input;
 use crate::{
-    Operation,
+    Backend, Operation,
     api::Context,
-    catalog,
+    catalog::{self, Catalog},
     definition::{Definition, Table},
     error::{ApiError, ErrorKind, Result, ensure},
     parameters::{check_name, parse, table_name, within},
@@ -103,17 +104,35 @@ async fn change(
 }
 
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let (backend, name) = (context.backend, table_name(input.table_name.as_deref())?);
+    let name = table_name(input.table_name.as_deref())?;
     context.call.rights.check(Access::Manage, name)?;
+    let (table, true) = find_or_create(context.backend, context.catalog, name, define(input)?).await? else {
+        return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
+    };
+    context.used.push(table.name.clone());
+    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), context.call.region) }))
+}
+
+fn define(input: &Input) -> Result<Definition> {
     input.check_supported()?;
+    let mut definition = keys::define(input)?;
+    settings::initial(input, &mut definition).map(|()| definition)
+}
+
+/// The table of this name, and whether it is new.
+pub(crate) async fn find_or_create(
+    backend: &dyn Backend,
+    catalog: &Catalog,
+    name: &str,
+    definition: Definition,
+) -> Result<(Arc<Table>, bool)> {
     let id = TableId::from_random(backend.random()).0;
-    let mut definition = Definition { id, created_ms: backend.wall_ms(), ..keys::define(input)? };
-    settings::initial(input, &mut definition)?;
+    let definition = Definition { id, created_ms: backend.wall_ms(), ..definition };
     backend.activate().await?;
     for _ in 0..ATTEMPTS_MAX {
-        if let Some(old) = context.catalog.read(backend, name).await? {
+        if let Some(old) = catalog.read(backend, name).await? {
             if !old.definition.deleting {
-                return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
+                return Ok((old, false));
             }
             catalog::finish_deletion(backend, &old).await.map_err(|_| being_deleted(name))?;
         }
@@ -121,9 +140,8 @@ async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
             let message = format!("a cluster has at most {TABLES_MAX} tables: nothing was created; delete one first");
             return Err(ApiError::new(ErrorKind::LimitExceeded, message));
         }
-        if let Some(table) = context.catalog.write(backend, name, &definition, Condition::Absent).await? {
-            context.used.push(table.name.clone());
-            return Ok(json!({ "TableDescription": describe::table(&table, Count::default(), context.call.region) }));
+        if let Some(table) = catalog.write(backend, name, &definition, Condition::Absent).await? {
+            return Ok((table, true));
         }
     }
     Err(contended())

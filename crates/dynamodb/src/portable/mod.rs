@@ -1,0 +1,102 @@
+//! Tables and items on their way into and out of backups and exports.
+//!
+//! A definition is a JSON text here: the parameters of `CreateTable` without the table's name, and
+//! `TimeToLiveSpecification`. It says nothing about its cluster, so tables with equal settings have equal texts. Items
+//! travel in the stored format. The caller checks rights.
+
+mod item;
+
+use serde_json::json;
+
+pub use self::item::ItemFormat;
+use crate::{
+    Api, Backend, catalog,
+    definition::{Definition, Table},
+    error::{ApiError, ErrorKind, Result},
+    parameters::check_name,
+    tables::{find_or_create, template},
+};
+
+/// A table of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortableTable {
+    /// Its name.
+    pub name: String,
+    /// The number in its [`TableId`](dynamo_item::TableId).
+    pub id: u64,
+    /// Its keys, indexes and settings.
+    pub definition: String,
+}
+
+impl PortableTable {
+    fn of(table: &Table) -> Self {
+        Self { name: table.name.to_string(), id: table.id.0, definition: template::write(&table.definition) }
+    }
+}
+
+/// All tables by name, without those that are being deleted. Fails if a later release has defined one of them.
+pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
+    let (mut tables, mut after) = (Vec::new(), String::new());
+    let mut has_more = backend.are_tables_active().await?;
+    while has_more {
+        let (entries, end) = catalog::entries(backend, &after).await?;
+        for (name, entry) in entries {
+            let table = Table::open(&name, &entry);
+            let table = table.map_err(|error| ApiError::from(error).prefixed(&format!("table {name}: ")))?;
+            tables.extend((!table.definition.deleting).then(|| PortableTable::of(&table)));
+            after = name;
+        }
+        has_more = !end;
+    }
+    Ok(tables)
+}
+
+/// Creates a table unless it exists, and says whether it is new. An existing table keeps its indexes and settings.
+/// Fails with `ResourceInUseException` if that table has other keys.
+pub async fn create(api: &Api, backend: &dyn Backend, name: &str, definition: &str) -> Result<(PortableTable, bool)> {
+    check_name(name, "tableName")?;
+    let definition = template::read(definition)?;
+    let wanted = ItemFormat::new(&definition)?;
+    let (table, created) = find_or_create(backend, &api.catalog, name, definition).await?;
+    let found = ItemFormat::new(&table.definition)?;
+    if !found.is_compatible(&wanted) {
+        let (found, wanted) = (found.show_schema(), wanted.show_schema());
+        let message = format!(
+            "the table {name} exists with the key {found}, not {wanted}: nothing was changed; use another name, or \
+             delete the table first"
+        );
+        return Err(ApiError::new(ErrorKind::InUse, message));
+    }
+    Ok((PortableTable::of(&table), created))
+}
+
+/// The format of a table's items. Fails with `ResourceNotFoundException` unless the table exists with this id.
+pub async fn open(api: &Api, backend: &dyn Backend, name: &str, id: u64) -> Result<ItemFormat> {
+    check_name(name, "tableName")?;
+    let table = match api.catalog.cached(name, backend.now_ms()).filter(|table| table.id.0 == id) {
+        None => api.catalog.read(backend, name).await?,
+        cached => cached,
+    };
+    match table.filter(|table| table.id.0 == id && !table.definition.deleting) {
+        Some(table) => ItemFormat::new(&table.definition),
+        None => Err(ApiError::new(ErrorKind::NotFound, format!("the table {name} was deleted"))),
+    }
+}
+
+/// The same definition with expiry switched off.
+pub fn without_ttl(definition: &str) -> Result<String> {
+    Ok(template::write(&Definition { ttl_attribute: None, ..template::read(definition)? }))
+}
+
+/// The definition of a table that has only keys: the name and type of the partition key, then those of the sort key.
+pub fn with_keys(keys: &[(String, String)]) -> Result<String> {
+    let attributes = keys.iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind }));
+    let roles = keys.iter().zip(["HASH", "RANGE"]);
+    let schema = roles.map(|((name, _), role)| json!({ "AttributeName": name, "KeyType": role }));
+    let definition = json!({
+        "AttributeDefinitions": Vec::from_iter(attributes),
+        "KeySchema": Vec::from_iter(schema),
+        "BillingMode": "PAY_PER_REQUEST",
+    });
+    Ok(template::write(&template::read(&definition.to_string())?))
+}

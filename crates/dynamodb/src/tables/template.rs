@@ -1,0 +1,99 @@
+//! A table's definition as backups and exports hold it: the parameters of `CreateTable` without the name, and the
+//! `TimeToLiveSpecification` of `UpdateTimeToLive`. Reading it applies all checks of these operations.
+
+use serde_json::{Map, Value as Json, json};
+
+use super::{define, describe, input::Input};
+use crate::{
+    definition::{Billing, Definition, IndexDefinition},
+    error::{Result, refuse},
+    parameters::parse,
+};
+
+/// Any other setting is refused, so that an earlier release does not create half of a later one's table.
+const SETTINGS: [&str; 11] = [
+    "AttributeDefinitions",
+    "KeySchema",
+    "LocalSecondaryIndexes",
+    "TimeToLiveSpecification",
+    "DeletionProtectionEnabled",
+    "Tags",
+    "BillingMode",
+    "ProvisionedThroughput",
+    "OnDemandThroughput",
+    "WarmThroughput",
+    "TableClass",
+];
+
+pub(crate) fn read(template: &str) -> Result<Definition> {
+    let input: Input = parse(template.as_bytes())?;
+    let mut definition = define(&input)?;
+    let settings: Map<String, Json> = parse(template.as_bytes())?;
+    if let Some(name) = settings.keys().find(|name| !SETTINGS.contains(&name.as_str())) {
+        refuse!("this release does not know the table setting {name}: use the release that wrote it");
+    }
+    if input.time_to_live_specification.is_some() {
+        let (enabled, attribute) = input.time_to_live()?;
+        definition.ttl_attribute = enabled.then(|| attribute.to_owned());
+    }
+    Ok(definition)
+}
+
+pub(crate) fn write(definition: &Definition) -> String {
+    // Without `..`, so that the compiler asks for each new setting.
+    let Definition {
+        id: _,
+        created_ms: _,
+        deleting: _,
+        attributes: _,
+        partition_key: _,
+        sort_key,
+        indexes,
+        ttl_attribute,
+        deletion_protection,
+        tags,
+        billing,
+    } = definition;
+    let mut template = json!({
+        "AttributeDefinitions": describe::attributes(definition),
+        "KeySchema": describe::key_schema(definition, sort_key.as_deref()),
+    });
+    if !indexes.is_empty() {
+        template["LocalSecondaryIndexes"] = indexes.iter().map(|its| index(definition, its)).collect();
+    }
+    if let Some(name) = ttl_attribute {
+        template["TimeToLiveSpecification"] = json!({ "Enabled": true, "AttributeName": name });
+    }
+    if *deletion_protection {
+        template["DeletionProtectionEnabled"] = true.into();
+    }
+    if !tags.is_empty() {
+        template["Tags"] = tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect();
+    }
+    add_billing(billing, &mut template);
+    // Equal definitions have equal texts, whichever features of serde_json a program is built with.
+    template.sort_all_objects();
+    template.to_string()
+}
+
+fn index(table: &Definition, index: &IndexDefinition) -> Json {
+    let keys = describe::key_schema(table, Some(&index.sort_key));
+    json!({ "IndexName": index.name, "KeySchema": keys, "Projection": describe::projection(index) })
+}
+
+fn add_billing(Billing { provisioned, on_demand, warm, class }: &Billing, template: &mut Json) {
+    template["BillingMode"] = if provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" }.into();
+    let provisioned = provisioned.map_or([None; 2], |units| units.map(Some));
+    for (setting, names, units) in [
+        ("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"], provisioned),
+        ("OnDemandThroughput", ["MaxReadRequestUnits", "MaxWriteRequestUnits"], *on_demand),
+        ("WarmThroughput", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"], *warm),
+    ] {
+        for (name, units) in names.into_iter().zip(units).filter(|(_, units)| units.is_some()) {
+            template[setting][name] = units.into();
+        }
+    }
+    if let Some(class) = class {
+        template["TableClass"] = class.as_str().into();
+    }
+}

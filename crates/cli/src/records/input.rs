@@ -109,12 +109,26 @@ impl Input {
     ///
     /// # Errors
     /// The input can't be read to its end, or is no text.
-    pub fn read(self, key_field: &str, each: impl FnMut(Item) -> ControlFlow<()>) -> io::Result<()> {
-        let mut text = BufReader::with_capacity(READ_BYTES, dynamo_text::text(self.from));
-        match Shape::of(text.fill_buf()?) {
-            Shape::Lines => read_lines(text, key_field, each),
-            shape => read_values(text, shape == Shape::Array, key_field, each),
-        }
+    pub fn read(self, key_field: &str, mut each: impl FnMut(Item) -> ControlFlow<()>) -> io::Result<()> {
+        split(self.from, VALUE_BYTES_MAX, |line, text| match text {
+            Ok(value) => each(item(line, value, key_field)),
+            Err(problem) => each(Item::Bad(line, Problem::Other(problem))),
+        })
+    }
+}
+
+/// The text of one record, or the reason why there is none.
+pub type Text = Result<Bytes, String>;
+
+/// Passes the text of each record to `each`, with the line where it begins, until that returns `Break`.
+///
+/// # Errors
+/// The input can't be read to its end, or is no text.
+pub fn split(from: impl Read, bytes_max: usize, each: impl FnMut(u64, Text) -> ControlFlow<()>) -> io::Result<()> {
+    let mut text = BufReader::with_capacity(READ_BYTES, dynamo_text::text(from));
+    match Shape::of(text.fill_buf()?) {
+        Shape::Lines => read_lines(text, bytes_max, each),
+        shape => read_values(text, shape == Shape::Array, bytes_max, each),
     }
 }
 
@@ -143,16 +157,16 @@ impl Shape {
     }
 }
 
-fn read_lines(text: impl Read, key_field: &str, mut each: impl FnMut(Item) -> ControlFlow<()>) -> io::Result<()> {
-    for (number, line) in (1..).zip(dynamo_text::lines(text)) {
-        let item = match line {
+fn read_lines(text: impl Read, bytes_max: usize, mut each: impl FnMut(u64, Text) -> ControlFlow<()>) -> io::Result<()> {
+    for (number, line) in (1..).zip(dynamo_text::lines(text).longest(bytes_max)) {
+        let next = match line {
             Ok(line) if line.trim_ascii().is_empty() => continue,
-            Ok(line) => item(number, line.into(), key_field),
-            Err(error @ LineError::TooLong(_)) => Item::Bad(number, Problem::Other(error.to_string())),
+            Ok(line) => Ok(line.into()),
+            Err(error @ LineError::TooLong(_)) => Err(error.to_string()),
             Err(LineError::NotText(error)) => return Err(io::Error::other(error)),
             Err(LineError::Io(error)) => return Err(error),
         };
-        if each(item).is_break() {
+        if each(number, next).is_break() {
             break;
         }
     }
@@ -170,8 +184,8 @@ fn item(line: u64, value: Bytes, key_field: &str) -> Item {
 fn read_values(
     mut text: impl BufRead,
     is_array: bool,
-    key_field: &str,
-    mut each: impl FnMut(Item) -> ControlFlow<()>,
+    bytes_max: usize,
+    mut each: impl FnMut(u64, Text) -> ControlFlow<()>,
 ) -> io::Result<()> {
     let mut values = Values { outside: usize::from(is_array), ..Values::default() };
     let (mut line, mut begins) = (1, 1);
@@ -187,29 +201,29 @@ fn read_values(
             }
             line += u64::from(byte == b'\n');
             let next = match values.add(byte) {
-                None if values.value.len() > VALUE_BYTES_MAX => {
-                    let problem = format!("longer than {VALUE_BYTES_MAX} bytes. Nothing was read from here on");
-                    let _ = each(Item::Bad(begins, Problem::Other(problem)));
+                None if values.value.len() > bytes_max => {
+                    let problem = format!("longer than {bytes_max} bytes. Nothing was read from here on");
+                    let _ = each(begins, Err(problem));
                     return Ok(());
                 }
                 None => continue,
-                Some(value) => item(begins, value.into(), key_field),
+                Some(value) => Ok(value.into()),
             };
-            if each(next).is_break() {
+            if each(begins, next).is_break() {
                 return Ok(());
             }
         }
         text.consume(count);
     }
     let rest = values.value.trim_ascii_end();
-    let bad = |line, problem: &str| Item::Bad(line, Problem::Other(problem.to_owned()));
-    let last = match (rest.is_empty(), values.ended) {
-        (false, false) => item(begins, Bytes::copy_from_slice(rest), key_field),
+    let bad = |line, problem: &str| (line, Err(problem.to_owned()));
+    let (line, last) = match (rest.is_empty(), values.ended) {
+        (false, false) => (begins, Ok(Bytes::copy_from_slice(rest))),
         (false, true) => bad(begins, "something follows the array, and was not read"),
         (true, false) if is_array => bad(line, "half-written JSON: the array does not end"),
         _ => return Ok(()),
     };
-    let _ = each(last);
+    let _ = each(line, last);
     Ok(())
 }
 

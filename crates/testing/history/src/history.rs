@@ -50,6 +50,12 @@ pub struct WriteRecord {
     pub refused: Option<String>,
 }
 
+impl WriteRecord {
+    pub(crate) fn is_acknowledged_before(&self, at_us: u64) -> bool {
+        self.outcome == WriteOutcome::Acknowledged && self.ended_us.is_some_and(|ended_us| ended_us < at_us)
+    }
+}
+
 /// The version that a write became.
 #[derive(Debug, Clone, Copy)]
 pub struct Minted {
@@ -100,6 +106,32 @@ pub struct ReadRecord {
     pub strange: Vec<Bytes>,
 }
 
+/// What a backup has of a key.
+#[derive(Debug, Clone)]
+pub struct BackedUp {
+    /// The key.
+    pub key: u16,
+    /// When the backup began.
+    pub began_us: u64,
+    /// When it had read the key.
+    pub ended_us: u64,
+    /// The writes whose values it has.
+    pub found: Vec<WriteId>,
+    /// The writes for which it promises nothing, because too many of their copies may have been out of reach. Sorted.
+    pub excused: Vec<WriteId>,
+}
+
+/// A key whose state a restore has replaced.
+#[derive(Debug, Clone, Copy)]
+pub struct Restored {
+    /// The key.
+    pub key: u16,
+    /// When the restore of the key began.
+    pub began_us: u64,
+    /// When it succeeded.
+    pub ended_us: u64,
+}
+
 /// The history of a run.
 #[derive(Debug, Default)]
 pub struct History {
@@ -107,6 +139,10 @@ pub struct History {
     pub writes: Vec<WriteRecord>,
     /// All answered reads.
     pub reads: Vec<ReadRecord>,
+    /// All keys of all backups.
+    pub backed_up: Vec<BackedUp>,
+    /// All keys that were restored.
+    pub restored: Vec<Restored>,
     dots: BTreeMap<(u16, Dot), WriteId>,
     /// Dots that were minted twice: the key, the dot, and the two writes.
     pub minted_twice: Vec<(u16, Dot, WriteId, WriteId)>,

@@ -17,6 +17,7 @@ mod terms;
 
 pub use check::{Ending, Evidence, Violation, check, lost, violations, void_promises};
 pub use history::{
-    Collected, History, Minted, Promise, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of,
+    BackedUp, Collected, History, Minted, Promise, ReadRecord, Restored, Seen, WriteId, WriteOutcome, WriteRecord,
+    value_of,
 };
 pub use terms::{Bucket, Terms};

@@ -2,10 +2,12 @@
 
 mod acknowledged;
 mod availability;
+mod backup;
 mod dots;
 mod growth;
 mod latest;
 mod phantom;
+mod restore;
 mod siblings;
 mod strict;
 
@@ -110,11 +112,13 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
 
 /// The first violation of each checker, with the most telling checkers first.
 pub fn violations<'a>(evidence: &'a Evidence<'_>) -> impl Iterator<Item = Violation> + 'a {
-    let checkers: [fn(&Evidence<'_>) -> Option<Violation>; 8] = [
+    let checkers: [fn(&Evidence<'_>) -> Option<Violation>; 10] = [
         acknowledged::check,
         phantom::check,
         latest::check,
         strict::check,
+        backup::check,
+        restore::check,
         siblings::check,
         dots::check,
         availability::check,

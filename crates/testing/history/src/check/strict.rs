@@ -2,7 +2,6 @@
 //! acknowledged finds this write, or one that follows it.
 
 use super::{Evidence, Violation};
-use crate::history::WriteOutcome;
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     // A lost disk takes one of the W copies with it. That alone breaks no promise: the home answers no strict read
@@ -19,9 +18,7 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     history.reads.iter().filter(|read| promises(read.key)).find_map(|read| {
         let before = |write: &&u32| {
             let write = history.write(**write);
-            !write.delete
-                && write.outcome == WriteOutcome::Acknowledged
-                && write.ended_us.is_some_and(|ended| ended < read.began_us)
+            !write.delete && write.is_acknowledged_before(read.began_us)
         };
         let mut expected = evidence.writes(read.key).iter().filter(before).peekable();
         expected.peek()?;

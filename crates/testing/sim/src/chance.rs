@@ -25,6 +25,7 @@ pub enum For {
     Node,
     Gossip,
     Tables,
+    Backups,
 }
 
 impl Chance {

@@ -39,6 +39,29 @@ pub enum KnownBad {
     RestartsWithoutQuorum,
     /// A rule of tables is missing.
     Table(BadTable),
+    /// A rule of backups or restores is missing.
+    Backup(BadBackup),
+}
+
+/// A missing rule of backups or restores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BadBackup {
+    /// A scan reads one home only.
+    OneHome,
+    /// A scan reads no holders.
+    HintsIgnored,
+    /// A scan reads the homes before the holders.
+    HomesFirst,
+    /// A home that is being filled counts as one that has answered.
+    IncompleteCounted,
+    /// Nodes leave deleted keys out of their answers.
+    TombstonesIgnored,
+    /// A scan of a table is eventually consistent.
+    EventualTable,
+    /// A restore puts its values without a context.
+    RestoreWithoutContext,
+    /// A restore puts each sibling with the context of the put before it.
+    RestoreChainsContexts,
 }
 
 /// A missing rule of tables.
@@ -85,7 +108,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 32] = [
+    pub const ALL: [(Self, &'static str); 40] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -118,6 +141,14 @@ impl KnownBad {
         (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
         (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
         (Self::Table(BadTable::NotSynced), "table-not-synced"),
+        (Self::Backup(BadBackup::OneHome), "backup-one-home"),
+        (Self::Backup(BadBackup::HintsIgnored), "backup-hints-ignored"),
+        (Self::Backup(BadBackup::HomesFirst), "backup-homes-first"),
+        (Self::Backup(BadBackup::IncompleteCounted), "backup-incomplete-counted"),
+        (Self::Backup(BadBackup::TombstonesIgnored), "backup-tombstones-ignored"),
+        (Self::Backup(BadBackup::EventualTable), "backup-eventual-table"),
+        (Self::Backup(BadBackup::RestoreWithoutContext), "restore-without-context"),
+        (Self::Backup(BadBackup::RestoreChainsContexts), "restore-chains-contexts"),
     ];
 
     /// The part of the variant that concerns operators, if there is one.

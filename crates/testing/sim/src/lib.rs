@@ -12,6 +12,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+pub mod backup_plan;
 mod campaign;
 mod chance;
 mod check;

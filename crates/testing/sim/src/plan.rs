@@ -6,6 +6,7 @@ use dynamo_history::Terms;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    backup_plan::PlannedBackup,
     edit::TimedEdit,
     fault::{Fault, TimedFault},
     kubernetes::KubernetesPlan,
@@ -47,6 +48,9 @@ pub struct Plan {
     /// The requests to a table. None: tables stay switched off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<TablePlan>,
+    /// The backups and their restores.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<PlannedBackup>,
 }
 
 /// The nodes of a run.
@@ -216,6 +220,13 @@ impl Plan {
             && (items % 2 == 1 || requests.iter().any(|request| request.item >= *items || !known(request.via)))
         {
             return Err("a table needs an even number of items, and requests to items and nodes that exist".into());
+        }
+        let exists = |backup: &PlannedBackup| match backup.buckets.iter().max() {
+            Some(last) => usize::from(*last) < self.buckets.len(),
+            None => self.table.is_some(),
+        };
+        if !self.backups.iter().all(exists) {
+            return Err("a backup names a bucket or a table that does not exist".into());
         }
         let endpoints = nodes + self.clients.len() as u8;
         if self.edits.iter().any(|edit| edit.via >= nodes || !edit.edit.fits(nodes)) {

@@ -27,6 +27,7 @@ pub fn shrink(plan: &Plan, violation: &Violation, variant: Option<Variant>, runs
         shrinker.faults();
         shrinker.edits();
         shrinker.deeds();
+        shrinker.backups();
         shrinker.operations();
         shrinker.table_requests();
         shrinker.end_sooner();
@@ -47,7 +48,7 @@ impl Shrinker {
     fn size(&self) -> (usize, usize, u32) {
         let plan = &self.best.plan;
         let deeds = plan.kubernetes.as_ref().map_or(0, |kubernetes| kubernetes.deeds.len());
-        (plan.faults.len() + plan.edits.len() + deeds, plan.operations(), plan.run_ms)
+        (plan.faults.len() + plan.edits.len() + plan.backups.len() + deeds, plan.operations(), plan.run_ms)
     }
 
     fn spent(&self) -> bool {
@@ -77,6 +78,10 @@ impl Shrinker {
 
     fn edits(&mut self) {
         self.chunks(|plan| plan.edits.len(), |plan, from, to| drop(plan.edits.drain(from..to)));
+    }
+
+    fn backups(&mut self) {
+        self.chunks(|plan| plan.backups.len(), |plan, from, to| drop(plan.backups.drain(from..to)));
     }
 
     fn deeds(&mut self) {
@@ -134,6 +139,7 @@ impl Shrinker {
         let last = plan.clients.iter().flatten().map(|op| op.at_ms).chain(plan.faults.iter().map(|fault| fault.at_ms));
         let deeds = plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.deeds).map(|deed| deed.at_ms);
         let requests = plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms);
+        let last = last.chain(plan.backups.iter().map(|backup| backup.at_ms));
         let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(deeds).chain(requests).max();
         plan.run_ms = plan.run_ms.min(last.unwrap_or(0) + 2_000);
         if plan.run_ms < self.best.plan.run_ms {

@@ -15,6 +15,8 @@ use crate::{
     world::{Kernel, Shape, say},
 };
 
+/// The name of the table.
+pub const TABLE: &str = "table";
 /// The time for a whole request, as in a real node.
 pub const DEADLINE_US: u64 = 5_000_000;
 /// Few partitions have items, so that requests meet.
@@ -102,7 +104,7 @@ impl TableClients {
     }
 }
 
-fn key_of(item: u16) -> Key {
+pub fn key_of(item: u16) -> Key {
     Key { partition_key: format!("pair-{}", item / 2).into(), sort_key: format!("item-{item}").into() }
 }
 
@@ -111,12 +113,12 @@ fn query(Key { partition_key, .. }: Key) -> Action {
     Action::Query(Query { partition_key, index: None, from: Bytes::new(), until: None, backward: false, size })
 }
 
-fn number_in(value: &[u8]) -> i64 {
+pub fn number_in(value: &[u8]) -> i64 {
     String::from_utf8_lossy(value).parse().expect("clients write only numbers")
 }
 
 /// Behind the plan's items comes one for each partition, which the end of the run writes.
-fn partition_of(item: u16, shape: &Shape) -> u16 {
+pub fn partition_of(item: u16, shape: &Shape) -> u16 {
     let (items, partitions) = (shape.plan.table.as_ref().map_or(0, |table| table.items), shape.plan.cluster.partitions);
     item.checked_sub(items).unwrap_or(item / 2 % PARTITIONS_USED * (partitions as u16 / PARTITIONS_USED))
 }
@@ -134,7 +136,7 @@ impl Kernel {
         clients.history.push(Operation { item, command, outcome, began_us: now, ended_us });
         clients.open.insert(caller, planned);
         say!(self, "node-{} begins request {caller} to item-{item} in p{partition}: {command:?}", planned.via);
-        let (table, consistent) = (TableId::of_bucket("table"), command != Command::EventualGet);
+        let (table, consistent) = (TableId::of_bucket(TABLE), command != Command::EventualGet);
         Some((caller as u64, Request { partition, table, consistent, action }))
     }
 

@@ -23,8 +23,8 @@ const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
     ("restarts-without-quorum", "operator-rollout", 8, &["disruption"]),
 ];
 
-/// A variant of tables, the scenario, a seed that shows it, and the checker that notices it.
-const CAUGHT_IN_TABLES: &[(&str, &str, u64, &str)] = &[
+/// A variant of tables or backups, the scenario, a seed that shows it, and the checker that notices it.
+const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-promise-broken", "table-network", 7, "linearizable"),
     ("table-any-home-leads", "table-crashes", 5, "linearizable"),
     ("table-higher-stamp-wins", "table-takeovers", 13, "late-write"),
@@ -43,6 +43,14 @@ const CAUGHT_IN_TABLES: &[(&str, &str, u64, &str)] = &[
     ("table-unknown-called-refused", "table-crashes", 1, "refused"),
     ("table-unknown-retried", "table-crashes", 4, "linearizable"),
     ("table-candidates-duel", "table-failover", 73, "availability"),
+    ("backup-one-home", "backup-faults", 30, "backup"),
+    ("backup-hints-ignored", "backup-hints", 1, "backup"),
+    ("backup-homes-first", "backup-hints", 25, "backup"),
+    ("backup-incomplete-counted", "backup-lost-disks", 2, "backup"),
+    ("backup-tombstones-ignored", "backup-hints", 0, "backup"),
+    ("backup-eventual-table", "backup-table", 10, "linearizable"),
+    ("restore-without-context", "backup-faults", 0, "restore"),
+    ("restore-chains-contexts", "backup-faults", 0, "acknowledged"),
 ];
 
 /// A change of the protocol changes all runs. So this many seeds are tried, from the named one on.
@@ -77,8 +85,8 @@ fn every_variant_is_caught_within_its_seeds() {
 }
 
 #[test]
-fn every_variant_of_tables_is_caught_by_its_checker() {
-    for &(name, scenario, seed, checker) in CAUGHT_IN_TABLES {
+fn every_variant_of_tables_and_backups_is_caught_by_its_checker() {
+    for &(name, scenario, seed, checker) in CAUGHT_FROM_SEED {
         let scenario = Scenario::named(scenario).expect("there is such a scenario");
         let (_, variant) = Variant::all().find(|(known, _)| *known == name).expect("there is such a variant");
         let mut plans = (seed..seed + SEEDS_MAX).map(|seed| scenario.plan(seed));
@@ -91,7 +99,7 @@ fn every_variant_of_tables_is_caught_by_its_checker() {
 
 #[test]
 fn no_variant_is_forgotten() {
-    let tested: Vec<&str> = CAUGHT.iter().map(|its| its.0).chain(CAUGHT_IN_TABLES.iter().map(|its| its.0)).collect();
+    let tested: Vec<&str> = CAUGHT.iter().map(|its| its.0).chain(CAUGHT_FROM_SEED.iter().map(|its| its.0)).collect();
     let missing: Vec<_> = Variant::all().filter(|(name, _)| !tested.contains(name)).collect();
     assert!(missing.is_empty(), "{:?} have no test", missing.iter().map(|(name, _)| name).collect::<Vec<_>>());
 }

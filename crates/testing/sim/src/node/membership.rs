@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use dynamo_gossip::{
-    Bucket as GossipBucket, BucketMode, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
-    Settings, Target,
+    Bucket as GossipBucket, BucketMode, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState,
+    Phase, Settings, Target,
 };
 use dynamo_request::{Class, Lost, Standing, buckets::BucketTable, hinted_handoff};
 use dynamo_storage::{
@@ -50,7 +50,16 @@ fn as_gossip(at: usize, shape: &Shape) -> GossipBucket {
     let (bucket, settings) = (&shape.buckets[at], shape.plan.buckets[at]);
     let mode = if bucket.mode == Mode::LastWriteWins { BucketMode::LastWriteWins } else { BucketMode::Siblings };
     let created = (EPOCH_MS, id_of(0));
-    GossipBucket { name: bucket.name.clone(), mode, r: settings.r, w: settings.w, strict: settings.strict, created }
+    GossipBucket {
+        name: bucket.name.clone(),
+        mode,
+        r: settings.r,
+        w: settings.w,
+        strict: settings.strict,
+        created,
+        generation: 0,
+        state: BucketState::Live,
+    }
 }
 
 /// The buckets that a node's disk has before its first start, as if they had been created long ago.

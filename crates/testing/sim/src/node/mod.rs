@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `requests` | the request path and hinted handoff |
 //! | `tables` | the replication of tables |
+//! | `scans` | the scans of backups |
 //! | `membership` | gossip |
 //! | `maintenance`, `maintenance_store` | ring changes, repair and the collection of tombstones |
 //! | `edits`, `administered` | the calls of administrators and of operators |
@@ -17,6 +18,7 @@ mod maintenance;
 mod maintenance_store;
 mod membership;
 mod requests;
+mod scans;
 mod store;
 mod tables;
 
@@ -28,24 +30,25 @@ use dynamo_maintenance::{
     driver::{Departure, Start},
 };
 use dynamo_request::{Class, PeerStatus, Standing, Waiter, buckets::BucketTable};
+use dynamo_scan::Surveys;
 use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
-pub use self::membership::stored_table;
 use self::{
     link::Link,
     maintenance::MaintenanceTask,
-    requests::{Requests, SimHost},
+    requests::Requests,
     store::{Store, StoreNews},
     tables::TableTask,
 };
+pub use self::{membership::stored_table, requests::SimHost};
 use crate::{
     chance::{Chance, For},
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
     message::Place,
-    world::{Event, Kernel, NodeEvent, Shape, View, id_of, say},
+    world::{BackupEvent, Event, Kernel, NodeEvent, RESTORE_CLIENT, Shape, View, id_of, say},
 };
 
 /// How often links and disk are checked, microseconds.
@@ -126,6 +129,7 @@ pub struct Node {
     buckets: BucketTable,
     maintenance: MaintenanceTask,
     tables: TableTask,
+    surveys: Surveys,
     /// The ring configuration that requests use.
     view: Rc<View>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
@@ -188,6 +192,7 @@ impl Node {
             maintenance,
             view,
             emptied: opened.new && kernel.now > 0,
+            surveys: Surveys::default(),
             looks: 0,
             stopping: false,
             slow_disk: 1,
@@ -267,11 +272,11 @@ impl Node {
         kernel.node_after(after, self.me, self.life, NodeEvent::Read { done, result });
     }
 
-    fn read_now(&self, read: &Read) -> Result<Outcome, StoreError> {
+    pub fn read_now(&self, read: &Read) -> Result<Outcome, StoreError> {
         self.store.read(read)
     }
 
-    fn read_time(&mut self) -> u64 {
+    pub fn read_time(&mut self) -> u64 {
         self.disk_chance.between(READ_US.0, READ_US.1) * self.slow_disk
     }
 
@@ -347,6 +352,9 @@ impl Node {
 
     /// Sends an answer to a client.
     fn answer_client(&self, client: u8, attempt: u32, answer: crate::message::Answer, kernel: &mut Kernel) {
+        if client == RESTORE_CLIENT {
+            return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(answer));
+        }
         let endpoint = self.shape.nodes() + client;
         if let crate::network::Fate::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
             kernel.after(after_us, Event::Answer { client, attempt, answer: Box::new(answer) });

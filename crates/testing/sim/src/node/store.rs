@@ -327,6 +327,10 @@ impl Store {
         self.core.read(read)
     }
 
+    pub fn core(&self) -> &Core {
+        &self.core
+    }
+
     pub fn table_states(&self) -> Vec<(u16, ReplicaState)> {
         self.core.table_states()
     }

@@ -1,5 +1,6 @@
 //! The list of scenarios, and their parts.
 
+mod backups;
 mod disks;
 mod network;
 mod nodes;
@@ -247,5 +248,30 @@ pub const ALL: &[Scenario] = &[
         name: "table-operator",
         about: "a table: an operator restarts pods, scales the cluster and replaces disks",
         plan: tables::in_kubernetes,
+    },
+    Scenario {
+        name: "backup-faults",
+        about: "backups and restores among crashes, pauses, cuts, wrong clocks and deletes",
+        plan: backups::among_faults,
+    },
+    Scenario {
+        name: "backup-hints",
+        about: "backups while acknowledged writes exist only as hints",
+        plan: backups::hints,
+    },
+    Scenario {
+        name: "backup-lost-disks",
+        about: "backups and restores while a disk is emptied or loses data",
+        plan: backups::lost_disks,
+    },
+    Scenario {
+        name: "backup-ring",
+        about: "backups and restores while nodes join, leave and are removed",
+        plan: backups::ring_changes,
+    },
+    Scenario {
+        name: "backup-table",
+        about: "backups of a table among faults, lost disks and ring changes",
+        plan: backups::of_table,
     },
 ];

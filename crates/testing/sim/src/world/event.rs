@@ -5,6 +5,7 @@ use dynamo_request::Lost;
 use dynamo_storage::{Outcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
+use super::backups::{BackupEvent, Process};
 use crate::{
     message::{Answer, ClientRequest, PeerRequest},
     node::Done,
@@ -21,6 +22,10 @@ pub enum Event {
     SwitchTablesOn,
     /// A client of the table begins a request.
     TableRequest(TableRequest),
+    /// A backup of the plan begins.
+    BackupBegins { number: u16 },
+    /// Something happens in a call of a backup or a restore.
+    Backup { call: u32, at: Option<Process>, what: Box<BackupEvent> },
     /// A client begins its next operation.
     ClientBegins { client: u8 },
     /// An answer reaches a client.

@@ -1,6 +1,7 @@
 //! One run: nodes, clients, network and faults under virtual time. The plan determines everything.
 
 mod admin;
+mod backups;
 mod event;
 mod faults;
 mod hosts;
@@ -17,12 +18,13 @@ use std::rc::Rc;
 use dynamo_request::Lost;
 
 pub(crate) use self::kernel::say;
+use self::{backups::Backups, hosts::Host, kubernetes::Kubernetes};
 pub use self::{
+    backups::{BACKUP_CALLER, BackupEvent, RESTORE_CLIENT},
     event::{Event, NodeEvent},
     kernel::{EPOCH_MS, Kernel, Power, Shape, id_of, index_of},
     view::View,
 };
-use self::{hosts::Host, kubernetes::Kubernetes};
 use crate::{
     chance::{Chance, For},
     client::Client,
@@ -36,6 +38,7 @@ pub struct World {
     pub kernel: Kernel,
     hosts: Vec<Host>,
     clients: Vec<Client>,
+    backups: Backups,
     chance: Chance,
     /// The numbers of the faults under way.
     active: Vec<u16>,
@@ -57,8 +60,8 @@ impl World {
         let chance = Chance::new(plan.seed, For::Node, u64::from(u32::MAX));
         let kubernetes = Kubernetes::new(&shape, known_bad);
         let kernel = Kernel::new(shape, trace, known_bad);
-        let (active, flapping_open, moved) = Default::default();
-        Self { kernel, hosts, clients, chance, active, flapping_open, moved, kubernetes }
+        let (backups, active, flapping_open, moved) = Default::default();
+        Self { kernel, hosts, clients, backups, chance, active, flapping_open, moved, kubernetes }
     }
 
     /// Runs until all faults are over and clients have stopped.
@@ -87,6 +90,7 @@ impl World {
         }
         self.kernel.look_later(0);
         self.plan_table();
+        self.plan_backups();
         for client in &self.clients {
             client.plan_next(&mut self.kernel);
         }
@@ -113,6 +117,8 @@ impl World {
             | Event::Answer { .. }
             | Event::NobodyThere { .. }
             | Event::ClientTimeout { .. } => self.client_event(event),
+            Event::BackupBegins { number } => self.backup_begins(number),
+            Event::Backup { call, at, what } => self.backup_event(call, at, what),
             Event::SwitchTablesOn => self.switch_tables_on(),
             Event::TableRequest(request) => self.table_request(request),
             Event::FaultBegins { fault } => self.fault_begins(fault),

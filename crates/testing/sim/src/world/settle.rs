@@ -104,6 +104,9 @@ impl World {
         if !digests.all(|digest| Some(digest) == first) {
             return Some("the tables of buckets differ".into());
         }
+        if self.backups.under_way() > 0 {
+            return Some("a backup or a restore is under way".into());
+        }
         let busy = self.clients.iter().filter(|client| client.is_busy()).count();
         (busy > 0).then(|| format!("{busy} clients wait for answers"))
     }

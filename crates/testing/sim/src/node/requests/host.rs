@@ -8,7 +8,7 @@ use dynamo_request::{
     RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
 };
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
-use dynamo_storage::{Op, Outcome, Read, StoreError};
+use dynamo_storage::{Core, Op, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, TableMessage, replica_request};
 
@@ -42,6 +42,10 @@ pub struct SimHost<'a> {
 impl<'a> SimHost<'a> {
     pub fn new(node: &'a mut Node, kernel: &'a mut Kernel) -> Self {
         Self { view: node.view.clone(), node, kernel, notes: Notes::default() }
+    }
+
+    pub fn core(&self) -> &Core {
+        self.node.store.core()
     }
 
     /// Runs a step of a request that is not in the table, and puts it there unless it has ended.

@@ -24,7 +24,7 @@ use crate::{
     coverage::cover,
     message::{About, PeerRequest, Place},
     table_client::DEADLINE_US,
-    world::{Kernel, NodeEvent, id_of, index_of, say},
+    world::{BACKUP_CALLER, BackupEvent, Kernel, NodeEvent, id_of, index_of, say},
 };
 
 /// Maintenance reports the result of switching tables on under this number.
@@ -173,6 +173,9 @@ impl Node {
                     return self.tables.machine.on_stored(ticket, result, kernel.clock_us());
                 }
                 kernel.node_after(self.read_time(), self.me, self.life, NodeEvent::TableRead { ticket, read });
+            }
+            Effect::Reply { caller, result } if caller & BACKUP_CALLER != 0 => {
+                kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));
             }
             Effect::Reply { caller, result } => kernel.table_reply(caller, result),
             Effect::Observe(partition, event) => {

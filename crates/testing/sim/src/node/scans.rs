@@ -1,0 +1,40 @@
+//! Lends a node's ring, store and surveys to the machines of [`dynamo_scan`]. `world/backups` carries their messages.
+
+use dynamo_request::Notice;
+use dynamo_ring::NodeId;
+use dynamo_scan::{Answer, BucketScan, Question, Reading, Served, Step};
+use dynamo_storage::{Outcome, StoreError};
+
+use super::{Node, SimHost};
+use crate::world::Kernel;
+
+impl Node {
+    pub fn step_scan(
+        &mut self,
+        scan: &mut BucketScan,
+        answers: Vec<(NodeId, Option<Answer>)>,
+        kernel: &mut Kernel,
+    ) -> Step {
+        let mut surveys = std::mem::take(&mut self.surveys);
+        let step = scan.step(answers, &mut surveys, &SimHost::new(self, kernel));
+        self.surveys = surveys;
+        step
+    }
+
+    pub fn serve_scan(&mut self, question: Question, kernel: &mut Kernel) -> Served {
+        let host = SimHost::new(self, kernel);
+        dynamo_scan::serve(question, &host, host.core())
+    }
+
+    pub fn finish_scan(
+        &mut self,
+        reading: Reading,
+        result: Result<Outcome, StoreError>,
+        kernel: &mut Kernel,
+    ) -> Answer {
+        let host = SimHost::new(self, kernel);
+        let (answer, damaged) = reading.finish(result, &host, host.core());
+        damaged.into_iter().for_each(|record| self.on_notice(Notice::Damaged(record), kernel));
+        answer
+    }
+}

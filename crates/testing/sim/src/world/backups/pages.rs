@@ -1,0 +1,156 @@
+//! Drives the scan of one page at its coordinator, and carries its questions and answers. Each can be lost.
+
+use bytes::Bytes;
+use dynamo_item::{Error, Response, TableId, codec::Codec};
+use dynamo_request::Refused;
+use dynamo_ring::NodeId;
+use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, TableScan, Wanted};
+use dynamo_wire::v1::ScanResponse;
+
+use super::{BACKUP_CALLER, BackupEvent, Job, PATIENCE_US, Work, tamper::Tamper};
+use crate::{
+    coverage::cover,
+    known_bad::{BadBackup, KnownBad},
+    network::Fate,
+    node::SimHost,
+    table_client::TABLE,
+    world::{Power, World, id_of, index_of, say},
+};
+
+/// How long a coordinator waits for its peers.
+const ASK_US: u64 = 1_000_000;
+/// The longest time between a backup and its restore.
+const RESTORE_AFTER_US: u64 = 3_000_000;
+
+/// A scan of buckets that waits for answers.
+pub(super) struct Asking {
+    scan: BucketScan,
+    asked: usize,
+    answers: Vec<(NodeId, Option<Answer>)>,
+    tamper: Tamper,
+}
+
+impl World {
+    pub(super) fn begin_page(&mut self, job: &mut Job) -> Result<(), Refused> {
+        let request = job.backup.request(&job.plan, &self.kernel.shape);
+        let limits = Limits { page_bytes: job.plan.page_bytes, reads: 2 };
+        let (node, kernel) = self.running(job.coordinator.0);
+        let tamper = Tamper::new(kernel.known_bad);
+        if job.plan.buckets.is_empty() {
+            let scan = TableScan::new(request, TableId::of_bucket(TABLE), limits, &SimHost::new(node, kernel))?;
+            self.ask_table(job, Box::new(scan));
+        } else {
+            let scan = BucketScan::new(request, limits, &SimHost::new(node, kernel))?;
+            self.step_buckets(job, Box::new(Asking { scan, asked: 0, answers: Vec::new(), tamper }));
+        }
+        Ok(())
+    }
+
+    pub(super) fn step_buckets(&mut self, job: &mut Job, mut asking: Box<Asking>) {
+        let (node, kernel) = self.running(job.coordinator.0);
+        let questions = match node.step_scan(&mut asking.scan, std::mem::take(&mut asking.answers), kernel) {
+            Step::Ask(questions) => questions,
+            Step::Done(result) => return self.page_ended(job, result.map_err(|refused| refused.message)),
+        };
+        self.next_call(job, ASK_US, BackupEvent::Timeout);
+        asking.asked = questions.len();
+        let delay_us = asking.tamper.before(&questions[0].1, self);
+        for (to, question) in questions {
+            let (from, to) = (job.coordinator.0, index_of(to));
+            match question.wanted {
+                Wanted::Held(_) => cover!("backup.holder_read"),
+                Wanted::Fetch(_) => cover!("backup.fetched"),
+                _ => {}
+            }
+            say!(self.kernel, "backup {}: node-{from} asks node-{to}: {question:?}", job.backup.id);
+            match self.kernel.powers[usize::from(to)] {
+                Power::On => self.carry(job, (from, to), delay_us, BackupEvent::Asked(question.encode())),
+                Power::Down => self.carry(job, (to, from), 0, BackupEvent::Answered(to, None)),
+                Power::Off => {}
+            }
+        }
+        job.work = Some(Work::Buckets(asking));
+    }
+
+    fn carry(&mut self, job: &Job, (from, to): (u8, u8), delay_us: u64, what: BackupEvent) {
+        if from == to {
+            self.kernel.backup_after(delay_us, job.call, Some(to), what);
+        } else if let Fate::Arrives { after_us, .. } = self.kernel.network.datagram(from, to) {
+            self.kernel.backup_after(delay_us + after_us, job.call, Some(to), what);
+        }
+    }
+
+    /// Time passes before and after the read, so the node's records and ring can change in between.
+    pub(super) fn answer_question(&mut self, job: &Job, at: u8, what: BackupEvent) {
+        let (node, kernel) = self.running(at);
+        let answered = |answer: Answer| BackupEvent::Answered(at, Some(answer.encode()));
+        let next = match what {
+            BackupEvent::Asked(bytes) => {
+                match node.serve_scan(Question::decode(bytes).expect("a node has encoded it"), kernel) {
+                    Served::Answer(answer) => answered(answer),
+                    Served::Read(read, reading) => BackupEvent::Reads(Box::new(read), reading),
+                }
+            }
+            BackupEvent::Reads(read, reading) => BackupEvent::HasRead(node.read_now(&read), reading),
+            BackupEvent::HasRead(result, reading) => answered(node.finish_scan(reading, result, kernel)),
+            _ => unreachable!("the coordinator takes all other events"),
+        };
+        match next {
+            BackupEvent::Answered(..) => self.carry(job, (at, job.coordinator.0), 0, next),
+            _ => kernel.backup_after(node.read_time(), job.call, Some(at), next),
+        }
+    }
+
+    pub(super) fn answered(&mut self, job: &mut Job, mut asking: Box<Asking>, from: u8, answer: Option<Bytes>) {
+        let answer = answer.map(|bytes| Answer::decode(bytes).expect("a node has encoded it"));
+        match &answer {
+            Some(Answer::Same) => cover!("backup.same_root"),
+            Some(Answer::OtherEpoch(_)) => cover!("backup.other_epoch"),
+            Some(Answer::Found(found)) if !found.complete => cover!("backup.incomplete"),
+            _ => {}
+        }
+        say!(self.kernel, "backup {}: node-{from} answers {answer:?}", job.backup.id);
+        asking.answers.push((id_of(from), asking.tamper.answer(from, answer)));
+        if asking.answers.len() == asking.asked {
+            return self.step_buckets(job, asking);
+        }
+        job.work = Some(Work::Buckets(asking));
+    }
+
+    fn ask_table(&mut self, job: &mut Job, scan: Box<TableScan>) {
+        self.next_call(job, PATIENCE_US, BackupEvent::Timeout);
+        let (node, kernel) = self.running(job.coordinator.0);
+        if !node.serves_tables() {
+            return self.try_again(job);
+        }
+        let mut request = scan.request();
+        request.consistent &= kernel.known_bad != Some(KnownBad::Backup(BadBackup::EventualTable));
+        node.drive_tables(kernel, |tables, now| tables.begin(BACKUP_CALLER | u64::from(job.call), request, now));
+        job.work = Some(Work::Table(scan));
+    }
+
+    pub(super) fn table_answered(&mut self, job: &mut Job, mut scan: Box<TableScan>, result: Result<Response, Error>) {
+        match scan.on_result(result) {
+            Some(result) => self.page_ended(job, result.map_err(|error| error.to_string())),
+            None => self.ask_table(job, scan),
+        }
+    }
+
+    fn page_ended(&mut self, job: &mut Job, result: Result<ScanResponse, String>) {
+        say!(self.kernel, "backup {} gets from node-{}: {result:?}", job.backup.id, job.coordinator.0);
+        let Ok(page) = result else {
+            cover!("backup.page_refused");
+            return self.try_again(job);
+        };
+        job.backup.add(page, &job.plan, &mut self.kernel);
+        let mut pause_us = 0;
+        if job.backup.is_complete() {
+            cover!("backup.finished");
+            self.backups.finished.insert(job.plan.buckets.clone(), job.backup.parts.clone());
+            job.unrestored =
+                super::parts::keys(&job.plan, &self.kernel.shape).filter(|_| job.plan.restore.is_some()).collect();
+            pause_us = job.chance.below(RESTORE_AFTER_US);
+        }
+        self.next_call(job, pause_us, BackupEvent::Next);
+    }
+}

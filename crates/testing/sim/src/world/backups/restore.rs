@@ -1,0 +1,136 @@
+//! Drives the restore of one key, and records its writes for the checkers.
+//!
+//! The checkers know a write by its value. So each put gets a new value on its way to the node, and each value that is
+//! read is turned back into the one in the backup.
+
+use bytes::Bytes;
+use dynamo_request::{ClientRequest, ClientResponse, Refused};
+use dynamo_scan::{Restore, RestoreStep, Stored};
+use dynamo_wire::v1::{ErrorCode, Record};
+
+use super::{BackupEvent, Job, PATIENCE_US, RESTORE_CLIENT, Work};
+use crate::{
+    backup_plan::Winner,
+    coverage::cover,
+    history::{Promise, Restored, WriteId, WriteOutcome, WriteRecord, value_of},
+    known_bad::{BadBackup, KnownBad},
+    message::{self, About},
+    node::SimHost,
+    world::{World, say},
+};
+
+/// A key that is being restored.
+pub(super) struct Storing {
+    restore: Restore,
+    about: About,
+    began_us: u64,
+    /// The writes that its read has found.
+    seen: Vec<WriteId>,
+    /// The context that its last write has returned.
+    written: Option<Bytes>,
+}
+
+impl World {
+    pub(super) fn begin_record(&mut self, job: &mut Job, key: u16) -> Result<(), Refused> {
+        let shape = self.kernel.shape.clone();
+        let name = Bytes::from(shape.key(key).name.clone());
+        let values = job.backup.values(&name, &[]).iter().map(|value| self.original(value)).collect();
+        let record = Record { key: name, values, ..Record::default() };
+        let keep_existing = job.plan.restore == Some(Winner::Cluster);
+        let (node, kernel) = self.running(job.coordinator.0);
+        let restore = Restore::new(&shape.bucket_of(key).name, record, keep_existing, &SimHost::new(node, kernel))?;
+        let (about, began_us) = (About { key, write: None }, kernel.now);
+        self.step_restore(job, Box::new(Storing { restore, about, began_us, seen: Vec::new(), written: None }), None);
+        Ok(())
+    }
+
+    fn original(&self, value: &Bytes) -> Bytes {
+        self.backups.originals.get(value).unwrap_or(value).clone()
+    }
+
+    pub(super) fn restore_answered(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: message::Answer) {
+        let (message::Answer { mut answer, deletes }, About { key, write }) = (answer, storing.about);
+        match (&mut answer, write) {
+            (Ok(ClientResponse::Get(found)), _) => {
+                let writes = found.values.iter().filter_map(|value| self.kernel.history.write_in(key, value));
+                storing.seen = writes.chain(deletes).collect();
+                found.values.iter_mut().for_each(|value| *value = self.original(value));
+            }
+            (Ok(ClientResponse::Written { context, .. }), Some(write)) => {
+                let record = &mut self.kernel.history.writes[write as usize];
+                (record.outcome, record.ended_us) = (WriteOutcome::Acknowledged, Some(self.kernel.now));
+                if storing.written.replace(context.clone()).is_some() {
+                    cover!("restore.siblings");
+                }
+            }
+            _ => {}
+        }
+        self.step_restore(job, storing, Some(answer));
+    }
+
+    fn step_restore(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: Option<dynamo_request::Answer>) {
+        let mut request = match storing.restore.step(answer) {
+            RestoreStep::Request(request) => request,
+            RestoreStep::Done(result) => return self.record_ended(job, &storing, result),
+        };
+        match &mut request {
+            ClientRequest::Put(put) => {
+                match (self.kernel.known_bad, &storing.written) {
+                    (Some(KnownBad::Backup(BadBackup::RestoreWithoutContext)), _) => put.context.clear(),
+                    (Some(KnownBad::Backup(BadBackup::RestoreChainsContexts)), Some(last)) => {
+                        put.context = last.clone()
+                    }
+                    _ => {}
+                }
+                let write = self.begin_restoring_write(&mut storing, false, &put.context);
+                let value = value_of(write, self.kernel.shape.plan.value_bytes);
+                self.backups.originals.insert(value.clone(), std::mem::replace(&mut put.value, value));
+            }
+            ClientRequest::Delete(delete) => {
+                cover!("restore.deleted");
+                self.begin_restoring_write(&mut storing, true, &delete.context);
+            }
+            ClientRequest::Get(get) if get.r == 0 => cover!("restore.read_fewer"),
+            _ => {}
+        }
+        self.next_call(job, PATIENCE_US, BackupEvent::Timeout);
+        let (about, (node, kernel)) = (storing.about, self.running(job.coordinator.0));
+        say!(kernel, "restore {} begins {about} at node-{}, having seen {:?}", job.backup.id, node.me, storing.seen);
+        node.on_client(message::ClientRequest { client: RESTORE_CLIENT, attempt: job.call, about, request }, kernel);
+        job.work = Some(Work::Record(storing));
+    }
+
+    fn begin_restoring_write(&mut self, storing: &mut Storing, delete: bool, context: &Bytes) -> WriteId {
+        let write = self.kernel.history.begin_write(WriteRecord {
+            client: RESTORE_CLIENT,
+            key: storing.about.key,
+            delete,
+            seen: if context.is_empty() { [].into() } else { storing.seen[..].into() },
+            began_us: self.kernel.now,
+            ended_us: None,
+            outcome: WriteOutcome::Unknown,
+            minted: None,
+            promise: Promise::None,
+            refused: None,
+        });
+        *storing.about.write.insert(write)
+    }
+
+    fn record_ended(&mut self, job: &mut Job, storing: &Storing, result: Result<Stored, Refused>) {
+        let (key, began_us, ended_us) = (storing.about.key, storing.began_us, self.kernel.now);
+        say!(self.kernel, "restore {} of key-{key}: {result:?}", job.backup.id);
+        match result {
+            Ok(Stored::Written) if job.plan.restore == Some(Winner::Backup) => {
+                self.kernel.history.restored.push(Restored { key, began_us, ended_us });
+            }
+            Ok(Stored::Kept) => cover!("restore.kept"),
+            Err(refused) if refused.code != ErrorCode::TooManySiblings => {
+                job.unrestored.rotate_right(1);
+                return self.try_again(job);
+            }
+            _ => {}
+        }
+        job.unrestored.pop();
+        self.next_call(job, 0, BackupEvent::Next);
+    }
+}

@@ -11,6 +11,7 @@
 //! - Format 3 also says that the change accepts a loss. A node that reads only up to format 2 must not drive such a
 //!   change, nor mistake it for another one.
 //! - Format 4 says that the cluster uses tables. A byte behind the change says whether that accepts a loss.
+//! - Format 5 says that the cluster deletes buckets. It adds a byte behind the leavers: whether it uses tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,9 @@ use crate::{
 };
 
 /// The newest format that is written and read.
-pub const RING_CONFIG_FORMAT: u8 = 4;
+pub const RING_CONFIG_FORMAT: u8 = 5;
+/// This format has no deletion of buckets.
+const FORMAT_4: u8 = 4;
 /// This format has no tables.
 const FORMAT_3: u8 = 3;
 /// This format has no change that accepts a loss.
@@ -38,7 +41,8 @@ impl RingConfig {
     pub fn encode(&self) -> Vec<u8> {
         let plain = self.barrier == Barrier::default() && self.leavers.is_empty();
         let format = match &self.change {
-            _ if self.tables => RING_CONFIG_FORMAT,
+            _ if self.deletes_buckets => RING_CONFIG_FORMAT,
+            _ if self.tables => FORMAT_4,
             Some(change) if change.accept_loss => FORMAT_3,
             _ if plain => FORMAT_1,
             _ => FORMAT_2,
@@ -56,7 +60,7 @@ impl RingConfig {
         out.push(self.change.is_some().into());
         if let Some(change) = &self.change {
             put_change(&mut out, change);
-            out.extend(self.tables.then_some(u8::from(change.accept_loss)));
+            out.extend((format > FORMAT_3).then_some(u8::from(change.accept_loss)));
         }
         if format > FORMAT_1 {
             out.extend_from_slice(&self.barrier.epoch.to_be_bytes());
@@ -64,6 +68,7 @@ impl RingConfig {
             out.extend_from_slice(&(self.leavers.len() as u16).to_be_bytes());
             self.leavers.iter().for_each(|id| out.extend_from_slice(&id.0.to_be_bytes()));
         }
+        out.extend(self.deletes_buckets.then_some(u8::from(self.tables)));
         let check = check(&out);
         out.extend_from_slice(&check);
         out
@@ -100,8 +105,7 @@ impl RingConfig {
             [1] => Some(change(&mut input)?),
             _ => return Err(RingConfigError::Malformed("neither a change nor none")),
         };
-        let tables = format > FORMAT_3;
-        if format == FORMAT_3 || (tables && change.is_some() && take(&mut input)? == [1]) {
+        if format == FORMAT_3 || (format > FORMAT_3 && change.is_some() && take(&mut input)? == [1]) {
             change.as_mut().ok_or(RingConfigError::Malformed("a loss is accepted, and nothing changes"))?.accept_loss =
                 true;
         }
@@ -113,10 +117,12 @@ impl RingConfig {
                 leavers.insert(id(&mut input)?);
             }
         }
+        let deletes_buckets = format > FORMAT_4;
+        let tables = format == FORMAT_4 || (deletes_buckets && take(&mut input)? == [1]);
         if !input.0.is_empty() {
             return Err(RingConfigError::Malformed("bytes after its end"));
         }
-        let ring_config = RingConfig { ring, incarnations, gone, change, barrier, leavers, tables };
+        let ring_config = RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, deletes_buckets };
         // Later code relies on every step making a ring, so all steps are checked here.
         let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {

@@ -109,13 +109,14 @@ pub struct RingConfig {
     barrier: Barrier,
     leavers: BTreeSet<NodeId>,
     tables: bool,
+    deletes_buckets: bool,
 }
 
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
         let (incarnations, gone, barrier, leavers) = Default::default();
-        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables: false }
+        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables: false, deletes_buckets: false }
     }
 
     /// The settled ring.
@@ -132,6 +133,17 @@ impl RingConfig {
     /// than [`TABLE_PARTITIONS_MAX`] partitions.
     pub fn with_tables(&self) -> Option<RingConfig> {
         (self.ring.partitions().get() <= TABLE_PARTITIONS_MAX).then(|| RingConfig { tables: true, ..self.clone() })
+    }
+
+    /// Whether the cluster may have deleted a bucket. Once this is true, it stays so.
+    pub fn deletes_buckets(&self) -> bool {
+        self.deletes_buckets
+    }
+
+    /// Switches the deletion of buckets on. Every node must know it: an older one can't read the result.
+    #[must_use]
+    pub fn with_bucket_deletion(&self) -> RingConfig {
+        RingConfig { deletes_buckets: true, ..self.clone() }
     }
 
     /// The change that is under way.

@@ -277,8 +277,8 @@ fn accept_loss_is_part_of_the_change_and_of_its_format() {
     assert!(switched.change().unwrap().accept_loss, "for its other steps too");
     assert_eq!(switched.switch_epoch().unwrap().encode()[1], 1, "it ends with the change");
     let mut bytes = plain.encode();
-    bytes[1] = 5;
-    assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 5 }));
+    bytes[1] = 6;
+    assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 6 }));
 }
 
 #[test]
@@ -298,6 +298,19 @@ fn damaged_bytes_are_refused_and_never_a_panic() {
         let _ = RingConfig::decode(&[&[b'C', 1][..], bytes].concat());
         let _ = RingConfig::decode(&[&[b'C', 2][..], bytes].concat());
     });
+}
+
+#[test]
+fn the_deletion_of_buckets_stays_on_with_or_without_tables_in_a_format_that_older_nodes_refuse() {
+    for before in [first(5), first(5).with_tables().unwrap()] {
+        assert!(!kept(&before).deletes_buckets());
+        let ring_config = kept(&before.with_bucket_deletion());
+        for accept_loss in [false, true] {
+            let proposed = Proposed { lost: vec![NodeId(2)], accept_loss, ..join(&ring_config, &[3, 9], 1) };
+            let next = kept(&ring_config.begin(2, proposed).unwrap().switch_epoch().unwrap());
+            assert_eq!((next.deletes_buckets(), next.has_tables(), next.encode()[1]), (true, before.has_tables(), 5));
+        }
+    }
 }
 
 #[test]

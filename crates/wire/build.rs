@@ -4,7 +4,7 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 7] = [
+const FILES: [&str; 9] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
     "dynamo/v1/tables.proto",
@@ -12,6 +12,8 @@ const FILES: [&str; 7] = [
     "dynamo/v1/ring.proto",
     "dynamo/v1/replica.proto",
     "dynamo/v1/gossip.proto",
+    "dynamo/v1/scan_peer.proto",
+    "dynamo/v1/buckets.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -3,9 +3,11 @@
 //! This crate decides nothing. The crates that use the messages (`node`, `client`) convert them to the types of the
 //! protocol crates. Byte fields are [`bytes::Bytes`], so that a value is not copied between socket and engine.
 
+mod buckets;
 mod records;
 mod tables;
 
+pub use buckets::generation_name;
 pub use records::{KNOWN_MAX, fingerprint};
 pub use tables::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, is_table_context};
 

@@ -21,7 +21,7 @@ mod message;
 mod nodes;
 mod probes;
 
-pub use buckets::{BUCKETS_MAX, Bucket, BucketMode, BucketTable, Creation};
+pub use buckets::{BUCKETS_MAX, Bucket, BucketMode, BucketState, BucketTable, Creation, DELETIONS_MAX};
 pub use detector::{Detector, Failure, PeerState};
 pub use machine::{Effect, Effects, Gossip, Settings, Target};
 pub use member::{Disk, Load, NodeInfo, Phase, Version};

@@ -317,6 +317,13 @@ impl Gossip {
         creation
     }
 
+    /// Changes the table at this node. `change` returns whether it has changed anything.
+    pub fn change_buckets(&mut self, change: impl FnOnce(&mut BucketTable) -> bool, effects: &mut Effects) {
+        if change(&mut self.buckets) {
+            effects.push(Effect::BucketsChanged);
+        }
+    }
+
     /// Adds buckets that were read from this node's own disk.
     pub fn restore_buckets(&mut self, buckets: Vec<Bucket>) {
         self.buckets.merge(buckets);
@@ -360,7 +367,7 @@ impl Gossip {
     }
 
     fn send_buckets(&self, to: NodeId, effects: &mut Effects) {
-        self.send(to, Message::Buckets(self.buckets.iter().cloned().collect()), effects);
+        self.send(to, Message::Buckets(self.buckets.entries().cloned().collect()), effects);
     }
 
     fn digest(&self, asked: &[NodeId]) -> Digest {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_version::Mode;
 use dynamo_wire::{
-    DEFAULT_BUCKET,
+    DEFAULT_BUCKET, generation_name,
     v1::{self, BucketMode, ErrorCode},
 };
 
@@ -27,12 +27,40 @@ pub struct BucketSettings {
     pub strict: bool,
     /// Whether it is a table. This crate then refuses its requests, and `mode` has no meaning.
     pub table: bool,
+    /// Tells it from deleted buckets of the same name.
+    pub generation: u64,
+    /// Whether it is being deleted. It then takes deletes, but no values.
+    pub deleting: bool,
+    /// [`BucketSettings::stored_name`], if that is not `name`.
+    pub stored_as: Option<Arc<str>>,
 }
 
 impl BucketSettings {
     /// The bucket that every cluster has. It keeps siblings, uses majorities, and is sloppy.
     pub fn default_bucket() -> Self {
-        Self { name: DEFAULT_BUCKET.into(), mode: Mode::Siblings, r: None, w: None, strict: false, table: false }
+        Self {
+            name: DEFAULT_BUCKET.into(),
+            mode: Mode::Siblings,
+            r: None,
+            w: None,
+            strict: false,
+            table: false,
+            generation: 0,
+            deleting: false,
+            stored_as: None,
+        }
+    }
+
+    /// The name in its records, its contexts and its table id. No two generations of a bucket have the same one.
+    #[inline]
+    pub fn stored_name(&self) -> &str {
+        self.stored_as.as_ref().unwrap_or(&self.name)
+    }
+
+    /// Refuses to store a value while the bucket is being deleted.
+    #[inline]
+    pub fn check_takes_values(&self) -> Result<(), Refused> {
+        if self.deleting { Err(being_deleted(&self.name)) } else { Ok(()) }
     }
 
     /// The settings of a table, if the name is valid.
@@ -68,7 +96,7 @@ impl BucketSettings {
             r: quorum('R', bucket.r)?,
             w: quorum('W', bucket.w)?,
             strict: bucket.strict,
-            table: false,
+            ..Self::default_bucket()
         })
     }
 
@@ -106,46 +134,60 @@ pub fn check_name(name: &str) -> Result<(), Refused> {
     ))
 }
 
+#[cold]
+fn being_deleted(name: &str) -> Refused {
+    let name = name.split_once('#').map_or(name, |(name, _)| name);
+    let message = format!(
+        "bucket {name:?} is being deleted: nothing was read or written; if its deletion was interrupted, finish it \
+         (dynamo bucket delete {name})"
+    );
+    Refused::new(ErrorCode::UnknownBucket, message)
+}
+
 /// The buckets that a node knows.
 ///
 /// A node that has just started may not have heard of every bucket yet, and with an empty disk it knows none. So the
 /// methods ask whether the table is `complete`, which [`dynamo_gossip::Gossip::knows_buckets`] says.
 #[derive(Debug)]
-pub struct BucketTable(BTreeMap<Arc<str>, Arc<BucketSettings>>);
+pub struct BucketTable {
+    by_name: BTreeMap<Arc<str>, Arc<BucketSettings>>,
+    /// The buckets that are being deleted or were created again, under their [`generation_name`].
+    by_generation: BTreeMap<Arc<str>, Arc<BucketSettings>>,
+}
 
 impl BucketTable {
     /// A table of these buckets and the default bucket.
     pub fn new(buckets: impl IntoIterator<Item = BucketSettings>) -> Self {
-        let mut table = BTreeMap::new();
+        let (mut by_name, mut by_generation) = (BTreeMap::new(), BTreeMap::new());
         for bucket in [BucketSettings::default_bucket()].into_iter().chain(buckets) {
-            table.insert(bucket.name.clone(), Arc::new(bucket));
-        }
-        Self(table)
-    }
-
-    /// Looks up a bucket. The empty name means the default bucket.
-    pub fn get(&self, name: &str, complete: bool) -> Result<Arc<BucketSettings>, Refused> {
-        self.0.get(if name.is_empty() { DEFAULT_BUCKET } else { name }).cloned().ok_or_else(|| {
-            if !complete {
-                let message = format!(
-                    "this node has just started and not heard yet whether there is a bucket {name:?}: nothing was read \
-                     or written; ask another node, or this one in a moment"
-                );
-                return Refused::new(ErrorCode::NotReady, message);
+            if bucket.deleting || bucket.generation > 0 {
+                let name: Arc<str> = generation_name(&bucket.name, bucket.generation).into();
+                let stored_as = Some(bucket.stored_name().into());
+                by_generation.insert(name.clone(), Arc::new(BucketSettings { name, stored_as, ..bucket }));
             }
-            Refused::new(
-                ErrorCode::UnknownBucket,
-                format!(
-                    "there is no bucket {name:?}: nothing was read or written; create it first (dynamo bucket create \
-                     {name})"
-                ),
-            )
-        })
+            by_name.insert(bucket.name.clone(), Arc::new(bucket));
+        }
+        Self { by_name, by_generation }
     }
 
-    /// All buckets, sorted by name.
+    /// Looks up a bucket. The empty name means the default bucket. A bucket that is being deleted answers only to its
+    /// [`generation_name`].
+    pub fn get(&self, name: &str, complete: bool) -> Result<Arc<BucketSettings>, Refused> {
+        match self.by_name.get(if name.is_empty() { DEFAULT_BUCKET } else { name }) {
+            Some(bucket) if bucket.deleting => Err(being_deleted(name)),
+            Some(bucket) => Ok(bucket.clone()),
+            None => self.by_generation.get(name).cloned().ok_or_else(|| unknown(name, complete)),
+        }
+    }
+
+    /// The buckets that clients can use, sorted by name.
     pub fn list(&self) -> Vec<Arc<BucketSettings>> {
-        self.0.values().cloned().collect()
+        self.all().filter(|bucket| !bucket.deleting).cloned().collect()
+    }
+
+    /// The same with those that are being deleted.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<BucketSettings>> {
+        self.by_name.values()
     }
 
     /// How many old homes of a partition have to give all their data before a ring change goes on: max(R, N - R + 1),
@@ -157,7 +199,7 @@ impl BucketTable {
             // An unknown bucket may have R = 1 or R = N.
             return usize::from(n);
         }
-        let largest = self.0.values().map(|bucket| of_bucket(bucket.r.unwrap_or(majority).min(n))).max();
+        let largest = self.all().map(|bucket| of_bucket(bucket.r.unwrap_or(majority).min(n))).max();
         largest.unwrap_or(0).max(of_bucket(majority))
     }
 
@@ -169,8 +211,25 @@ impl BucketTable {
         }
         let of_bucket =
             |bucket: &Arc<BucketSettings>| bucket.r.unwrap_or(majority).max(bucket.w.unwrap_or(majority)).min(n);
-        self.0.values().map(of_bucket).fold(majority, u8::max).into()
+        self.all().map(of_bucket).fold(majority, u8::max).into()
     }
+}
+
+#[cold]
+fn unknown(name: &str, complete: bool) -> Refused {
+    if !complete {
+        let message = format!(
+            "this node has just started and not heard yet whether there is a bucket {name:?}: nothing was read or \
+             written; ask another node, or this one in a moment"
+        );
+        return Refused::new(ErrorCode::NotReady, message);
+    }
+    Refused::new(
+        ErrorCode::UnknownBucket,
+        format!(
+            "there is no bucket {name:?}: nothing was read or written; create it first (dynamo bucket create {name})"
+        ),
+    )
 }
 
 impl From<&dynamo_gossip::Bucket> for BucketSettings {
@@ -180,6 +239,16 @@ impl From<&dynamo_gossip::Bucket> for BucketSettings {
             dynamo_gossip::BucketMode::LastWriteWins => Mode::LastWriteWins,
         };
         let table = bucket.mode == dynamo_gossip::BucketMode::Table;
-        Self { name: bucket.name.as_str().into(), mode, r: bucket.r, w: bucket.w, strict: bucket.strict, table }
+        Self {
+            name: bucket.name.as_str().into(),
+            mode,
+            r: bucket.r,
+            w: bucket.w,
+            strict: bucket.strict,
+            table,
+            generation: bucket.generation,
+            deleting: bucket.state != dynamo_gossip::BucketState::Live,
+            stored_as: (bucket.generation > 0).then(|| generation_name(&bucket.name, bucket.generation).into()),
+        }
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::world::{self, SETTINGS, id, info};
 use dynamo_gossip::{
-    BUCKETS_MAX, Bucket, BucketMode, Digest, Effect, Effects, Failure, Gossip, Message, NodeInfo, PeerState, Version,
+    BUCKETS_MAX, Bucket, BucketMode, BucketState, Digest, Effect, Effects, Failure, Gossip, Message, NodeInfo,
+    PeerState, Version,
 };
 use dynamo_ring::NodeId;
 use proptest::prelude::*;
@@ -207,9 +208,17 @@ fn any_digest() -> impl Strategy<Value = Digest> {
 fn any_message() -> impl Strategy<Value = Message> {
     let said = (any_id(), "[a-c]?", any_version());
     let said = said.prop_map(|(id, peer_addr, version)| (NodeInfo { id, peer_addr, ..info(0) }, version));
-    let bucket = ("[a-c]", any_number(), any_id(), prop::option::of(any::<u8>())).prop_map(|(name, ms, node, r)| {
-        Bucket { name, mode: BucketMode::Siblings, r, w: None, strict: false, created: (ms, node) }
-    });
+    let bucket =
+        ("[a-c]", any_number(), any_id(), prop::option::of(any::<u8>())).prop_map(|(name, ms, node, r)| Bucket {
+            name,
+            mode: BucketMode::Siblings,
+            r,
+            w: None,
+            strict: false,
+            created: (ms, node),
+            generation: 0,
+            state: BucketState::Live,
+        });
     let nodes = prop::collection::vec(said, 0..6);
     prop_oneof![
         any_digest().prop_map(Message::Digest),

@@ -3,18 +3,29 @@
 use std::collections::BTreeSet;
 
 use crate::world::{SETTINGS, World, id, info};
-use dynamo_gossip::{BUCKETS_MAX, Bucket, BucketMode, BucketTable, Creation, Digest, Effect, Effects, Gossip, Message};
+use dynamo_gossip::{
+    BUCKETS_MAX, Bucket, BucketMode, BucketState, BucketTable, Creation, Digest, Effect, Effects, Gossip, Message,
+};
 use dynamo_ring::NodeId;
 use proptest::prelude::*;
 
-fn bucket(name: &str, created_ms: u64, node: usize) -> Bucket {
+pub fn bucket(name: &str, created_ms: u64, node: usize) -> Bucket {
     let (name, created) = (name.to_owned(), (created_ms, id(node)));
-    Bucket { name, mode: BucketMode::Siblings, r: None, w: None, strict: false, created }
+    Bucket {
+        name,
+        mode: BucketMode::Siblings,
+        r: None,
+        w: None,
+        strict: false,
+        created,
+        generation: 0,
+        state: BucketState::Live,
+    }
 }
 
 /// Few names, times and creators, so that many buckets clash. Even two buckets with the same creation may differ in
 /// their settings.
-fn any_bucket() -> impl Strategy<Value = Bucket> {
+pub fn any_bucket() -> impl Strategy<Value = Bucket> {
     let quorum = || prop::option::of(0..3u8);
     let mode = prop::sample::select(vec![BucketMode::Siblings, BucketMode::LastWriteWins]);
     let parts = ("[a-d]", mode, quorum(), quorum(), any::<bool>(), 0..3u64, 0..3u128);
@@ -25,10 +36,12 @@ fn any_bucket() -> impl Strategy<Value = Bucket> {
         w,
         strict,
         created: (ms, NodeId(node)),
+        generation: 0,
+        state: BucketState::Live,
     })
 }
 
-fn table(buckets: &[Bucket]) -> BucketTable {
+pub fn table(buckets: &[Bucket]) -> BucketTable {
     let mut table = BucketTable::default();
     table.merge(buckets.to_vec());
     table
@@ -84,7 +97,7 @@ proptest! {
     }
 }
 
-fn part(world: &mut World) {
+pub fn part(world: &mut World) {
     for left in 0..3 {
         for right in 3..6 {
             world.cut_both_ways(left, right);
@@ -92,7 +105,7 @@ fn part(world: &mut World) {
     }
 }
 
-fn create(world: &mut World, node: usize, bucket: &Bucket) {
+pub fn create(world: &mut World, node: usize, bucket: &Bucket) {
     let creation = world.at(node, |gossip, _, effects| {
         let creation = gossip.create_bucket(bucket.clone(), effects);
         gossip.spread_now(effects);

@@ -3,6 +3,7 @@
 mod bounds;
 mod buckets;
 mod convergence;
+mod deletion;
 mod detection;
 mod versions;
 mod world;

@@ -149,8 +149,12 @@ impl Asking {
     ) -> Option<Result<ReplicaState, Refusal>> {
         let Target { bucket, key, record } = &self.target;
         if to != host.me() {
-            let read =
-                ReplicaRead { bucket: String::from(&*bucket.name), key: key.clone(), digest, strict: bucket.strict };
+            let read = ReplicaRead {
+                bucket: bucket.stored_name().to_owned(),
+                key: key.clone(),
+                digest,
+                strict: bucket.strict,
+            };
             return call.send(to, self.epoch, Request::Read(read), host).err().map(Err);
         }
         let read =
@@ -189,7 +193,7 @@ impl Asking {
             Refused::new(ErrorCode::Internal, message)
         })?;
         let Target { bucket, key, .. } = &self.target;
-        let context = host.contexts().seal(&bucket.name, key, set.causality(), set.max_timestamp());
+        let context = host.contexts().seal(bucket.stored_name(), key, set.causality(), set.max_timestamp());
         let values: Vec<Bytes> = set.values().into_iter().cloned().collect();
         host.observe(Observation::Found { set: &set, values: values.len(), context_bytes: context.len() });
         Ok(ClientResponse::Get(GetResponse { values, context: context.into() }))

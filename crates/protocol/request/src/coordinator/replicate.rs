@@ -136,7 +136,8 @@ impl Replication {
         }
         // A write with this context needs a later timestamp than this one.
         let latest = applied.timestamp.max(*latest);
-        let context: Bytes = host.contexts().seal(&self.target.bucket.name, &self.target.key, seen, latest).into();
+        let context: Bytes =
+            host.contexts().seal(self.target.bucket.stored_name(), &self.target.key, seen, latest).into();
         host.observe(Observation::Minted { siblings: applied.siblings, context_bytes: context.len() });
         let (set, siblings) = (applied.set.clone(), applied.values as u32);
         self.version = Version { set, digest: applied.digest, dot: applied.dot, siblings, context };

@@ -27,7 +27,7 @@ impl Target {
         }
         node.settings().check_key(key)?;
         let partition = node.ring().partitions().partition_of(Position::of(key));
-        let record = RecordKey::new(partition, bucket.name.as_bytes(), key, None)
+        let record = RecordKey::new(partition, bucket.stored_name().as_bytes(), key, None)
             .map_err(|error| invalid(format!("{error}: nothing was read or written")))?;
         Ok(Self { bucket, key: key.clone(), record })
     }
@@ -41,7 +41,7 @@ impl Target {
     /// The message that makes a peer do the same.
     pub fn merge_there(&self, state: Found, hint_for: Option<NodeId>, sync: bool) -> Request {
         Request::Write(ReplicaWrite {
-            bucket: String::from(&*self.bucket.name),
+            bucket: self.bucket.stored_name().to_owned(),
             key: self.key.clone(),
             set: state.encoded,
             digest: state.digest,

@@ -156,7 +156,10 @@ fn no_member(host: &mut impl Host) -> Refused {
 impl WriteRequest {
     /// Checks value and context. Returns the causal history that the writer has seen, and its latest timestamp.
     fn check(&self, target: &Target, node: &impl Surroundings) -> Result<(Causality, Timestamp), Refused> {
-        node.settings().check_value(self.value.as_ref().map_or(0, Bytes::len))?;
+        if let Some(value) = &self.value {
+            node.settings().check_value(value.len())?;
+            target.bucket.check_takes_values()?;
+        }
         match &self.value {
             None if self.context.is_empty() && target.bucket.mode == Mode::Siblings => Err(Refused::new(
                 ErrorCode::BadContext,
@@ -164,9 +167,10 @@ impl WriteRequest {
                  nobody read: nothing was deleted; get the key first",
             )),
             _ if self.context.is_empty() => Ok((Causality::default(), Timestamp(0))),
-            _ => {
-                node.contexts().open(&target.bucket.name, &self.key, &self.context).map_err(|error| bad_context(&error))
-            }
+            _ => node
+                .contexts()
+                .open(target.bucket.stored_name(), &self.key, &self.context)
+                .map_err(|error| bad_context(&error)),
         }
     }
 }

@@ -7,6 +7,7 @@ use dynamo_wire::v1::{
 };
 use tonic::Response;
 
+use super::if_known;
 use crate::{
     channel::NodeChannel,
     client::Client,
@@ -42,13 +43,10 @@ impl Client {
     /// A bucket of another mode has the name. For the first table also: a node is down, or has to be upgraded.
     pub async fn create_table(&self, name: &str) -> Result<(v1::Bucket, bool), Error> {
         let request = CreateTableRequest { name: name.to_owned() };
-        let create = async move |mut tables: TablesClient<NodeChannel>| match tables.create(request.clone()).await {
-            Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
-            answer => answer.map(|answer| Some(answer.into_inner())),
-        };
+        let create = async move |mut tables: TablesClient<NodeChannel>| if_known(tables.create(request.clone()).await);
         match self.call_any(TablesClient::new, create).await? {
             Some(response) => Ok((response.bucket.unwrap_or_default(), response.created)),
-            None => Err(without_tables(&self.status().await.unwrap_or_default().nodes)),
+            None => Err(self.too_old(dynamo_wire::PEER_PROTOCOL_TABLES, "without tables: nothing was created").await),
         }
     }
 
@@ -74,13 +72,4 @@ impl Client {
         };
         Ok(self.admin(describe).await?.bucket.unwrap_or_default())
     }
-}
-
-/// The error if the node that was asked does not know tables.
-fn without_tables(nodes: &[v1::NodeStatus]) -> Error {
-    let old = nodes.iter().filter(|node| node.peer_protocol < dynamo_wire::PEER_PROTOCOL_TABLES);
-    let old = old.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
-    let old = if old.is_empty() { "them" } else { &old };
-    let why = format!("some nodes run a release without tables: nothing was created; upgrade {old} first");
-    Error::new(Code::InvalidArgument, why)
 }

@@ -1,6 +1,7 @@
 //! Reads the cluster's status and its ring. Any node can answer these calls, and they can be repeated. Buckets are in
 //! [`buckets`]. Ring changes are in [`ring`]: those can't simply be repeated.
 
+mod bucket_deletion;
 mod buckets;
 pub(crate) mod ring;
 
@@ -45,6 +46,15 @@ impl Client {
             }
         }
         Err(last)
+    }
+
+    /// The error if the node that was asked does not know a call. `lack` says what its release lacks.
+    async fn too_old(&self, protocol: u32, lack: &str) -> Error {
+        let nodes = self.status().await.unwrap_or_default().nodes;
+        let old: Vec<_> =
+            nodes.into_iter().filter(|node| node.peer_protocol < protocol).map(|node| node.name).collect();
+        let old = if old.is_empty() { "them" } else { &old.join(", ") };
+        Error::new(Code::InvalidArgument, format!("some nodes run a release {lack}; upgrade {old} first"))
     }
 
     /// Asks one node after the other. Only for calls that can be repeated.
@@ -93,6 +103,14 @@ impl Client {
     ) -> Result<T, Error> {
         let client = service(self.shared.nodes.channel(address).await?);
         call(client).await.map_err(|status| Error::from_status(&status, address))
+    }
+}
+
+/// A node's answer. `None` if its release does not know the call.
+fn if_known<T>(answer: Result<Response<T>, Status>) -> Result<Option<T>, Status> {
+    match answer {
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+        answer => answer.map(|answer| Some(answer.into_inner())),
     }
 }
 

@@ -55,6 +55,11 @@ impl Buckets {
         self.table.load().list()
     }
 
+    /// See [`BucketTable::all`].
+    pub fn all(&self) -> Vec<Arc<BucketSettings>> {
+        self.table.load().all().cloned().collect()
+    }
+
     /// See [`BucketTable::homes_needed`].
     pub fn homes_needed(&self, n: u8) -> usize {
         self.with(|table, complete| table.homes_needed(n, complete))

@@ -1,7 +1,7 @@
 //! Converts gossip's messages to and from protocol buffers. Invalid parts of received messages are dropped.
 
 use bytes::Bytes;
-use dynamo_gossip::{Bucket, BucketMode, Digest, Disk, Load, Message, NodeInfo, Phase, Version};
+use dynamo_gossip::{Bucket, BucketMode, BucketState, Digest, Disk, Load, Message, NodeInfo, Phase, Version};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{
     GossipAck, GossipBucket, GossipBuckets, GossipDelta, GossipDigest, GossipMessage, GossipNode, GossipPing,
@@ -173,6 +173,9 @@ pub fn bucket_to_wire(bucket: &Bucket) -> GossipBucket {
         strict: bucket.strict,
         created_ms: bucket.created.0,
         created_by: id_to_wire(bucket.created.1),
+        generation: bucket.generation,
+        deleting: bucket.state == BucketState::Deleting,
+        deletion: bucket.deletion(),
     }
 }
 
@@ -191,6 +194,12 @@ pub fn bucket_from_wire(bucket: GossipBucket) -> Option<Bucket> {
         w: quorum(bucket.w)?,
         strict: bucket.strict,
         created: (bucket.created_ms, id_from_wire(&bucket.created_by)?),
+        generation: bucket.generation,
+        state: match bucket.deletion {
+            Some(number) => BucketState::Deleted(number),
+            None if bucket.deleting => BucketState::Deleting,
+            None => BucketState::Live,
+        },
         name: bucket.name,
     })
 }
@@ -233,8 +242,16 @@ mod tests {
         let version = Version { boot: 8, number: 9 };
         let entries = vec![(NodeId(7), version), (NodeId(u128::MAX), Version::default())];
         let digest = Digest { entries, others: Some(0), buckets: 11 };
-        let bucket =
-            |mode, r| Bucket { name: "carts".into(), mode, r, w: None, strict: true, created: (12, NodeId(7)) };
+        let bucket = |mode, r| Bucket {
+            name: "carts".into(),
+            mode,
+            r,
+            w: None,
+            strict: true,
+            created: (12, NodeId(7)),
+            generation: 0,
+            state: BucketState::Live,
+        };
         vec![
             Message::Digest(digest.clone()),
             Message::Delta { nodes: vec![(info, version)], digest: Some(digest) },
@@ -245,6 +262,11 @@ mod tests {
             Message::PingReply { target: NodeId(7), seq: 3 },
             Message::Buckets(vec![bucket(BucketMode::Siblings, None), bucket(BucketMode::LastWriteWins, Some(2))]),
             Message::Buckets(vec![bucket(BucketMode::Table, None)]),
+            Message::Buckets(
+                [BucketState::Deleting, BucketState::Deleted(3)]
+                    .map(|state| Bucket { generation: 2, state, ..bucket(BucketMode::Table, None) })
+                    .into(),
+            ),
         ]
     }
 

@@ -4,10 +4,12 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dynamo_gossip::{Bucket, BucketMode, Creation, Disk, Effect, Effects, Gossip, Load, Message, Phase, Target};
+use dynamo_gossip::{
+    Bucket, BucketMode, BucketState, BucketTable, Creation, Disk, Effect, Effects, Gossip, Load, Message, Phase, Target,
+};
 use dynamo_request::{Lost, Standing, buckets::BucketSettings, hinted_handoff};
 use dynamo_ring::NodeId;
-use dynamo_storage::{Counters, DiskState, Op};
+use dynamo_storage::{Counters, DiskState, Op, StoreError};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{GossipBuckets, GossipEnvelope, GossipReceipt, gossip_client::GossipClient, gossip_message};
 use parking_lot::Mutex;
@@ -37,7 +39,7 @@ const BUCKETS_KEY: &[u8] = b"buckets";
 /// Drives the gossip state machine.
 pub struct Membership {
     machine: Mutex<Gossip>,
-    node: Arc<LocalNode>,
+    pub(super) node: Arc<LocalNode>,
     my_address: String,
     connect_timeout: Duration,
     tls: Option<Arc<NodeTls>>,
@@ -127,6 +129,8 @@ impl Membership {
             w: settings.w,
             strict: settings.strict,
             created: (created_ms, self.node.cluster.me),
+            generation: 0,
+            state: BucketState::Live,
         };
         let mut effects = Effects::new();
         let creation = self.machine.lock().create_bucket(bucket, &mut effects);
@@ -136,6 +140,11 @@ impl Membership {
             self.spread().await;
         }
         creation
+    }
+
+    /// Changes the table of buckets on this node. `change` returns whether it has changed anything.
+    pub(super) fn change_buckets(self: &Arc<Self>, change: impl FnOnce(&mut BucketTable) -> bool) {
+        self.step(|machine, _, effects| machine.change_buckets(change, effects));
     }
 
     /// The ring has changed.
@@ -281,21 +290,32 @@ impl Membership {
         }
     }
 
-    fn publish_buckets(&self) {
+    pub(super) fn publish_buckets(&self) {
         let machine = self.machine.lock();
         self.node.buckets.replace(machine.buckets().iter().map(BucketSettings::from));
     }
 
-    async fn persist_buckets(&self) {
-        let table = GossipBuckets {
-            buckets: self.with(|machine| machine.buckets().iter().map(gossip_wire::bucket_to_wire).collect()),
-        };
+    /// Returns the table of buckets once it is on the disk.
+    pub(super) async fn store_buckets(&self) -> Result<GossipBuckets, StoreError> {
         let (done, stored) = oneshot::channel();
-        let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(table.encode_to_vec().into()) };
-        if let Err((done, busy)) = self.node.store.submit(op, Done::Task(done)) {
-            done.not_taken(busy);
-        }
-        if let Ok(Err(error)) = stored.await {
+        let table = {
+            // The lock keeps an older table from being stored after a newer one.
+            let machine = self.machine.lock();
+            let table =
+                GossipBuckets { buckets: machine.buckets().entries().map(gossip_wire::bucket_to_wire).collect() };
+            let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(table.encode_to_vec().into()) };
+            if let Err((done, busy)) = self.node.store.submit(op, Done::Task(done)) {
+                done.not_taken(busy);
+            }
+            table
+        };
+        stored.await.unwrap_or(Err(StoreError::Closed)).map(|_| table)
+    }
+
+    async fn persist_buckets(&self) {
+        if let Err(error) = self.store_buckets().await
+            && !matches!(error, StoreError::Closed)
+        {
             tracing::warn!(
                 target: "dynamo_node::membership",
                 %error,
@@ -304,7 +324,7 @@ impl Membership {
         }
     }
 
-    async fn spread(self: &Arc<Self>) {
+    pub(super) async fn spread(self: &Arc<Self>) {
         let mut effects = Effects::new();
         self.machine.lock().spread_now(&mut effects);
         let tells: Vec<_> = effects
@@ -354,14 +374,7 @@ impl Membership {
         from: &str,
         message: Message,
     ) -> Result<GossipReceipt, Status> {
-        let envelope = GossipEnvelope {
-            cluster: self.node.cluster.name.clone(),
-            from: gossip_wire::id_to_wire(self.me()),
-            from_address: from.to_owned(),
-            message: Some(gossip_wire::to_wire(message)),
-            protocol_lowest: Versions::HERE.lowest,
-            protocol: Versions::HERE.highest,
-        };
+        let envelope = self.envelope(from, message);
         let mut client = GossipClient::new(self.channel(to)?);
         let receipt = tokio::time::timeout(self.connect_timeout, client.tell(envelope))
             .await
@@ -369,7 +382,18 @@ impl Membership {
         Ok(receipt.into_inner())
     }
 
-    fn channel(&self, (address, whom): (&str, Option<NodeId>)) -> Result<Channel, Status> {
+    pub(super) fn envelope(&self, from: &str, message: Message) -> GossipEnvelope {
+        GossipEnvelope {
+            cluster: self.node.cluster.name.clone(),
+            from: gossip_wire::id_to_wire(self.me()),
+            from_address: from.to_owned(),
+            message: Some(gossip_wire::to_wire(message)),
+            protocol_lowest: Versions::HERE.lowest,
+            protocol: Versions::HERE.highest,
+        }
+    }
+
+    pub(super) fn channel(&self, (address, whom): (&str, Option<NodeId>)) -> Result<Channel, Status> {
         let mut channels = self.channels.lock();
         let to = (address.to_owned(), whom);
         if let Some(channel) = channels.get(&to) {

@@ -1,7 +1,9 @@
 //! What this node knows about its cluster: the ring, the members and the buckets. [`membership`] drives gossip.
 
+pub mod bucket_deletion;
 pub mod buckets;
 pub mod duplicate_name;
+pub mod features;
 pub mod gossip_wire;
 pub mod membership;
 pub mod protocol_version;

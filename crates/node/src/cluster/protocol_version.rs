@@ -7,7 +7,9 @@
 use std::fmt;
 
 use dynamo_gossip::NodeInfo;
-use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_UNSAID};
+use dynamo_wire::{
+    PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_UNSAID,
+};
 
 /// The protocol versions that a node knows, from the oldest to the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +100,18 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     Some(format!(
         "{} speaks {theirs} of the language between nodes, and {} speaks {ours}: nothing was changed; {what}",
         newcomer.name, member.name
+    ))
+}
+
+/// As [`mismatch`], for a cluster that has deleted a bucket. An older node would bring it back.
+pub fn mismatch_with_deletions(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
+    if newcomer.protocol == 0 || newcomer.protocol >= PEER_PROTOCOL_SCANS {
+        return mismatch(newcomer, member);
+    }
+    let name = &newcomer.name;
+    Some(format!(
+        "{name} runs a release that can't delete buckets, and this cluster has deleted one: nothing was changed; \
+         upgrade it"
     ))
 }
 

@@ -22,7 +22,10 @@ use dynamo_request::{ClientRequest, Host as _, Lost, News, Progress, Refused, Re
 use dynamo_ring::NodeId;
 use tokio::sync::{Notify, watch};
 
-pub use self::{host::NodeHost, items::begin_write};
+pub use self::{
+    host::NodeHost,
+    items::{begin_write, refusal as table_refusal},
+};
 use self::{reply::ReplyTo, table::Table};
 use crate::local_node::LocalNode;
 
@@ -77,7 +80,7 @@ impl Requests {
 /// Begins a client's request. The answer goes to `reply`, at once or later.
 pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
     match node.buckets.get(request.bucket()) {
-        Ok(bucket) if bucket.table => items::begin_plain(node, request, reply),
+        Ok(bucket) if bucket.table => items::begin_plain(node, &bucket, request, reply),
         Ok(bucket) => coordinator::begin(request, reply, &mut NodeHost::with_bucket(node, Some(bucket))),
         Err(unknown) => refuse(node, coordinator::admit(&NodeHost::new(node)).err().unwrap_or(unknown), reply),
     }

@@ -129,7 +129,12 @@ pub async fn create_bucket(
 ) -> Result<CreateBucketResponse, Refused> {
     let done = |created| Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created });
     if let Ok(existing) = node.buckets.get(&settings.name) {
-        return if *existing == settings { done(false) } else { Err(conflict(&existing)) };
+        return if existing.to_wire() == settings.to_wire() { done(false) } else { Err(conflict(&existing)) };
+    }
+    // The new bucket's generation follows from the deletions so far.
+    if node.cluster.view().config.deletes_buckets() && !node.buckets.are_complete() {
+        let why = "this node has not heard yet which buckets were deleted: nothing was created; ask another node";
+        return Err(Refused::new(ErrorCode::NotReady, why));
     }
     if settings.table {
         tables::activate(node, membership).await?;
@@ -138,14 +143,25 @@ pub async fn create_bucket(
         Creation::Created => done(true),
         Creation::Same => done(false),
         Creation::Conflict(existing) => Err(conflict(&BucketSettings::from(&existing))),
+        Creation::Deleting => Err(still_deleting(&settings.name)),
         Creation::Full => Err(Refused::new(
             ErrorCode::Overloaded,
-            format!("the cluster has {} buckets, its limit: nothing was created", dynamo_gossip::BUCKETS_MAX),
+            format!(
+                "the cluster has {} buckets, its limit: nothing was created; delete one first",
+                dynamo_gossip::BUCKETS_MAX
+            ),
         )),
     }
 }
 
-fn conflict(BucketSettings { name, mode, r, w, strict, table }: &BucketSettings) -> Refused {
+fn still_deleting(name: &str) -> Refused {
+    let message = format!(
+        "bucket {name:?} is being deleted: nothing was created; finish that first (dynamo bucket delete {name})"
+    );
+    Refused::new(ErrorCode::BucketConflict, message)
+}
+
+fn conflict(BucketSettings { name, mode, r, w, strict, table, .. }: &BucketSettings) -> Refused {
     let mode = match mode {
         _ if *table => "table",
         Mode::Siblings => "siblings",

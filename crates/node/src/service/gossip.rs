@@ -3,7 +3,12 @@
 
 use std::sync::Arc;
 
-use dynamo_wire::v1::{GossipEnvelope, GossipReceipt, gossip_server::Gossip};
+use dynamo_gossip::{Bucket, Message};
+use dynamo_ring::NodeId;
+use dynamo_wire::{
+    PEER_PROTOCOL_SCANS,
+    v1::{GossipEnvelope, GossipReceipt, SyncBucketsResponse, bucket_sync_server::BucketSync, gossip_server::Gossip},
+};
 use tonic::{Request, Response, Status};
 
 use crate::{
@@ -15,7 +20,7 @@ use crate::{
     tls::Speaker,
 };
 
-/// Serves `dynamo.v1.Gossip`.
+/// Serves `dynamo.v1.Gossip` and `dynamo.v1.BucketSync`.
 pub struct GossipService {
     cluster: String,
     membership: Arc<Membership>,
@@ -26,11 +31,9 @@ impl GossipService {
     pub fn new(cluster: String, membership: Arc<Membership>) -> Self {
         Self { cluster, membership }
     }
-}
 
-#[tonic::async_trait]
-impl Gossip for GossipService {
-    async fn tell(&self, request: Request<GossipEnvelope>) -> Result<Response<GossipReceipt>, Status> {
+    /// Checks the sender, and returns its id and its message.
+    async fn open(&self, request: Request<GossipEnvelope>) -> Result<(NodeId, Option<Message>), Status> {
         let (_, extensions, envelope) = request.into_parts();
         if envelope.cluster != self.cluster {
             return Err(Status::failed_precondition(format!(
@@ -43,9 +46,35 @@ impl Gossip for GossipService {
         extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(&self.cluster, from))?;
         Versions::said(envelope.protocol_lowest, envelope.protocol).common().map_err(Status::failed_precondition)?;
         self.membership.check_namesake(from, &envelope.from_address).await?;
-        if let Some(message) = membership::message_of(envelope.message) {
+        let message = membership::message_of(envelope.message);
+        // An older node can't reach a table with deletions. The two would send each other their tables without end.
+        let is_outdated = envelope.protocol < PEER_PROTOCOL_SCANS
+            && matches!(message, Some(Message::Buckets(_)))
+            && !self.membership.with(|gossip| gossip.buckets().entries().all(Bucket::is_plain));
+        Ok((from, message.filter(|_| !is_outdated)))
+    }
+}
+
+#[tonic::async_trait]
+impl Gossip for GossipService {
+    async fn tell(&self, request: Request<GossipEnvelope>) -> Result<Response<GossipReceipt>, Status> {
+        if let (from, Some(message)) = self.open(request).await? {
             self.membership.on_message(from, message);
         }
         Ok(Response::new(self.membership.receipt()))
+    }
+}
+
+#[tonic::async_trait]
+impl BucketSync for GossipService {
+    async fn sync_buckets(&self, request: Request<GossipEnvelope>) -> Result<Response<SyncBucketsResponse>, Status> {
+        let (_, Some(Message::Buckets(entries))) = self.open(request).await? else {
+            return Err(Status::invalid_argument("the envelope has no table of buckets"));
+        };
+        let table = self.membership.confirm_buckets(entries).await.map_err(Status::unavailable)?;
+        Ok(Response::new(SyncBucketsResponse {
+            from: gossip_wire::id_to_wire(self.membership.me()),
+            table: Some(table),
+        }))
     }
 }

@@ -1,6 +1,7 @@
 //! The node's services, over gRPC and over frames. They translate messages and decide nothing.
 
 pub mod admin;
+pub mod buckets;
 pub mod cluster_check;
 pub mod gossip;
 pub mod http;

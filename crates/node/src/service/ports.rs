@@ -4,11 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
-    admin_server::AdminServer, gossip_server::GossipServer, kv_server::KvServer, ring_admin_server::RingAdminServer,
-    tables_server::TablesServer,
+    admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
+    gossip_server::GossipServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server::TablesServer,
 };
 use tokio::net::TcpListener;
-use tonic::{service::Routes, transport::Server};
+use tonic::transport::Server;
 use tonic_health::pb::health_server::{Health, HealthServer};
 
 use crate::{
@@ -16,16 +16,19 @@ use crate::{
     config::LimitsConfig,
     local_node::LocalNode,
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
+    records::{self, NodeRecords},
     service::{
-        admin::AdminService, cluster_check, gossip::GossipService, kv::KvService, replica::ReplicaService,
-        ring::RingService, session::SessionService, tables::TablesService,
+        admin::AdminService, buckets::BucketsService, cluster_check, gossip::GossipService, kv::KvService,
+        replica::ReplicaService, ring::RingService, session::SessionService, tables::TablesService,
     },
     system::files_open::FilesOpen,
     tls::{Acceptor, NodeTls, gated},
 };
 
-const STREAM_WINDOW: u32 = 8 << 20;
-const CONNECTION_WINDOW: u32 = 16 << 20;
+/// The bytes that a gRPC call may send before they are read.
+pub const STREAM_WINDOW: u32 = 8 << 20;
+/// The same for all calls of a connection.
+pub const CONNECTION_WINDOW: u32 = 16 << 20;
 
 /// The parts of the node that serve clients.
 pub struct Clients {
@@ -39,6 +42,8 @@ pub struct Clients {
     pub membership: Arc<Membership>,
     /// Serves ring changes.
     pub ring: RingService,
+    /// Scans and stores.
+    pub records: Arc<NodeRecords>,
     /// Their open sessions.
     pub sessions: GracefulClose,
     /// With TLS: what checks callers, and the metrics, which are then served on this port.
@@ -51,7 +56,7 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, files, node, membership, ring, sessions, tls } = clients;
+    let Clients { limits, files, node, membership, ring, records, sessions, tls } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -62,10 +67,12 @@ pub async fn serve_clients(
         .max_encoding_message_size(PEER_MESSAGE_BYTES);
     let tables = TablesServer::new(TablesService::new(node.clone(), membership.clone()))
         .max_decoding_message_size(limits.message_bytes);
-    let routes = Routes::new(health)
+    let routes = records::routes(records)
+        .add_service(health)
         .add_service(reflection)
         .add_service(kv)
         .add_service(tables)
+        .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
         .add_service(RingAdminServer::new(ring));
     let cluster = node.cluster.name.clone();
@@ -85,12 +92,15 @@ pub async fn serve_peers(
     listener: TcpListener,
     node: Arc<LocalNode>,
     membership: Arc<Membership>,
+    records: Arc<NodeRecords>,
     links: GracefulClose,
     tls: Option<Acceptor>,
 ) -> Result<(), tonic::transport::Error> {
     let frames = ReplicaService::new(node.clone(), links);
     server()
+        .add_service(BucketSyncServer::new(GossipService::new(node.cluster.name.clone(), membership.clone())))
         .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
+        .add_service(records::peer_service(records))
         .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames))
         .await
 }

@@ -90,8 +90,13 @@ impl RingService {
         let (allow_fewer, accept_loss) = meant;
         let needed = self.node.buckets.homes_needed(ring_config.ring().n());
         let tokens_at_once = edits::tokens_at_once(ring_config.ring());
-        let mismatch =
-            if ring_config.has_tables() { protocol_version::mismatch_with_tables } else { protocol_version::mismatch };
+        let mismatch = if ring_config.deletes_buckets() {
+            protocol_version::mismatch_with_deletions
+        } else if ring_config.has_tables() {
+            protocol_version::mismatch_with_tables
+        } else {
+            protocol_version::mismatch
+        };
         Edits { ring_config, known, allow_fewer, accept_loss, needed, tokens_at_once, mismatch }
     }
 

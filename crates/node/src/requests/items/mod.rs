@@ -11,6 +11,7 @@ use bytes::Bytes;
 use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
 use dynamo_request::{
     Answer, ClientRequest, ClientResponse, Refused, Surroundings,
+    buckets::BucketSettings,
     coordinator::{admit, quorum},
 };
 use dynamo_wire::v1::{
@@ -26,8 +27,8 @@ use crate::{local_node::LocalNode, tables};
 type Checked = Result<(Request, Contexts), Refused>;
 
 /// Begins a plain get, put or delete of a table.
-pub(super) fn begin_plain(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
-    let checked = check_plain(request, &NodeHost::new(node));
+pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, request: ClientRequest, reply: ReplyTo) {
+    let checked = check_plain(bucket, request, &NodeHost::new(node));
     run(node, checked, plain_answer, |answer| reply.give(answer));
 }
 
@@ -71,9 +72,10 @@ struct Target {
 }
 
 impl Target {
-    fn new(bucket: &str, key: Bytes, host: &NodeHost<'_>) -> Result<Self, Refused> {
+    fn new(bucket: &BucketSettings, key: Bytes, host: &NodeHost<'_>) -> Result<Self, Refused> {
         host.settings().check_key(&key)?;
-        let (table, partition) = (TableId::of_bucket(bucket), partition_of(host.ring().partitions(), &key));
+        let (table, partition) =
+            (TableId::of_bucket(bucket.stored_name()), partition_of(host.ring().partitions(), &key));
         let contexts = Contexts::of(table, &key);
         Ok(Self { table, partition, key: Key { partition_key: key, sort_key: Bytes::new() }, contexts })
     }
@@ -90,15 +92,18 @@ impl Target {
     }
 }
 
-fn check_plain(request: ClientRequest, host: &NodeHost<'_>) -> Checked {
+fn check_plain(bucket: &BucketSettings, request: ClientRequest, host: &NodeHost<'_>) -> Checked {
     admit(host)?;
-    let (bucket, key, value, context, w) = match request {
+    let (key, value, context, w) = match request {
         ClientRequest::Get(get) => {
             quorum('R', get.r, None, host.ring().n())?;
-            return Ok(Target::new(&get.bucket, get.key, host)?.read(get.r != 1));
+            return Ok(Target::new(bucket, get.key, host)?.read(get.r != 1));
         }
-        ClientRequest::Put(put) => (put.bucket, put.key, Some(put.value), put.context, put.w),
-        ClientRequest::Delete(delete) => (delete.bucket, delete.key, None, delete.context, delete.w),
+        ClientRequest::Put(put) => {
+            bucket.check_takes_values()?;
+            (put.key, Some(put.value), put.context, put.w)
+        }
+        ClientRequest::Delete(delete) => (delete.key, None, delete.context, delete.w),
         ClientRequest::Forwarded(_) => unreachable!("a peer's write goes straight to the coordinator"),
     };
     let majority = host.ring().homes() / 2 + 1;
@@ -107,7 +112,7 @@ fn check_plain(request: ClientRequest, host: &NodeHost<'_>) -> Checked {
             "W = {w} is more than the majority of {majority} for which a table waits: nothing was written; leave W out"
         )));
     }
-    let target = Target::new(&bucket, key, host)?;
+    let target = Target::new(bucket, key, host)?;
     let condition = if context.is_empty() { Condition::Always } else { target.contexts.condition(&context)? };
     target.write(value.map_or(Mutation::Delete(condition), |value| Mutation::Put { condition, value }), host)
 }
@@ -122,7 +127,8 @@ fn check_write(WriteRequest { bucket, key, change, condition }: WriteRequest, ho
             bucket.name
         )));
     }
-    let target = Target::new(&bucket.name, key, host)?;
+    bucket.check_takes_values()?;
+    let target = Target::new(&bucket, key, host)?;
     let condition = match condition {
         None => Condition::Always,
         Some(write_request::Condition::IfVersion(version)) => target.contexts.condition(&version)?,
@@ -171,7 +177,8 @@ fn add_answer(response: Response, contexts: Contexts) -> Result<WriteResponse, R
     Some(write_answer(response, contexts)?).filter(|written| written.applied).ok_or_else(|| invalid(why))
 }
 
-fn refusal(error: Error) -> Refused {
+/// The error of a table, as a client of a bucket gets it.
+pub fn refusal(error: Error) -> Refused {
     let code = match error {
         Error::NoMajority => ErrorCode::NotEnoughReplicas,
         Error::MayBeWritten => ErrorCode::MayBeWritten,

@@ -1,0 +1,127 @@
+//! Switches on a feature that earlier releases do not know, for the whole cluster and for ever.
+//!
+//! The switch is a part of the ring configuration, in a format that such a release refuses. So it needs all members up
+//! and upgraded (docs/using/COMPATIBILITY.md).
+
+use std::sync::Arc;
+
+use dynamo_gossip::{Gossip, PeerState};
+use dynamo_maintenance::ChangeError;
+use dynamo_request::Refused;
+use dynamo_ring::{
+    Member, NodeId,
+    ring_config::{RingConfig, TABLE_PARTITIONS_MAX},
+};
+use dynamo_wire::{PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, v1::ErrorCode};
+use tokio::sync::oneshot;
+
+use super::{membership::Membership, protocol_version::known_by_all};
+use crate::{
+    local_node::LocalNode,
+    maintenance::{Asked, MaintenanceEvent, MaintenanceStatus},
+};
+
+/// A feature that the ring configuration notes.
+#[derive(Debug, Clone, Copy)]
+pub enum Feature {
+    /// Tables of both kinds.
+    Tables,
+    /// Deleting buckets.
+    BucketDeletion,
+}
+
+impl Feature {
+    /// Makes one attempt to switch the feature on. The error is `InvalidArgument` if another will not help.
+    pub async fn switch_on(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
+        let check = |config: &RingConfig| membership.with(|gossip| self.check_members(config, gossip, node.cluster.me));
+        // The names of the nodes that are down or old say more than a failed vote.
+        let status =
+            newest(node).await.map_err(|refused| check(&node.cluster.view().config).err().unwrap_or(refused))?;
+        let ring_config = Box::new(self.added_to(&status.ring_config)?);
+        if *ring_config == *status.ring_config {
+            return Ok(());
+        }
+        check(&status.ring_config)?;
+        let (reply, made) = oneshot::channel();
+        node.maintenance.send(MaintenanceEvent::Asked(Asked::Change { expected: status.version, ring_config, reply }));
+        match made.await.map_err(|_| not_now("the node is stopping"))? {
+            Ok(_) => Ok(()),
+            Err(ChangeError::Outdated { .. }) => Err(not_now("the ring has just changed")),
+            Err(_) => Err(not_now(&format!("too few members have voted for {}", self.occasion()))),
+        }
+    }
+
+    /// Refuses while a member is down, or does not know the feature.
+    pub fn check_members(self, config: &RingConfig, gossip: &Gossip, me: NodeId) -> Result<(), Refused> {
+        let (protocol, lack) = match self {
+            Self::Tables => (PEER_PROTOCOL_TABLES, "without tables: nothing was created"),
+            Self::BucketDeletion => (PEER_PROTOCOL_SCANS, "that can't delete buckets: nothing was deleted"),
+        };
+        let others = |which: &dyn Fn(&Member) -> bool| names(members(config).filter(|its| its.id != me && which(its)));
+        let heard = |member: &Member| gossip.info(member.id).filter(|info| info.incarnation != 0);
+        if let Some(old) = others(&|its| heard(its).is_some_and(|info| known_by_all([info]) < protocol)) {
+            let why = format!("some nodes run a release {lack}; upgrade {old} first");
+            return Err(Refused::new(ErrorCode::InvalidArgument, why));
+        }
+        match others(&|its| heard(its).is_none() || gossip.state(its.id) != PeerState::Up) {
+            Some(down) => Err(self.lacks_nodes(&down)),
+            None => Ok(()),
+        }
+    }
+
+    fn lacks_nodes(self, down: &str) -> Refused {
+        let why = format!("{} needs all nodes, and there is no answer from {down}", self.occasion());
+        match self {
+            Self::Tables => not_now(&why),
+            Self::BucketDeletion => Refused::new(
+                ErrorCode::NotEnoughReplicas,
+                format!("{why}: nothing was changed; try again when all are up, or remove a lost node from the ring"),
+            ),
+        }
+    }
+
+    fn occasion(self) -> &'static str {
+        match self {
+            Self::Tables => "a cluster's first table",
+            Self::BucketDeletion => "deleting a bucket",
+        }
+    }
+
+    fn added_to(self, config: &RingConfig) -> Result<RingConfig, Refused> {
+        match self {
+            Self::BucketDeletion => Ok(config.with_bucket_deletion()),
+            Self::Tables => config.with_tables().ok_or_else(|| {
+                let why = format!(
+                    "tables need a cluster with at most {TABLE_PARTITIONS_MAX} partitions: nothing was created; use a \
+                     bucket, or another cluster"
+                );
+                Refused::new(ErrorCode::InvalidArgument, why)
+            }),
+        }
+    }
+}
+
+/// The members of the ring, and the nodes that are joining it.
+pub(super) fn members(config: &RingConfig) -> impl Iterator<Item = &Member> {
+    let planned = config.change().into_iter().flat_map(|change| &change.members);
+    config.ring().members().iter().chain(planned.filter(|member| config.ring().member(member.id).is_none()))
+}
+
+/// Their names for a message, if there are any.
+pub(super) fn names<'a>(members: impl Iterator<Item = &'a Member>) -> Option<String> {
+    let mut names: Vec<&str> = members.map(|member| member.name.as_str()).collect();
+    names.sort_unstable();
+    Some(names.join(", ")).filter(|names| !names.is_empty())
+}
+
+/// The ring configuration, as a majority of the members confirms it.
+pub async fn newest(node: &LocalNode) -> Result<Arc<MaintenanceStatus>, Refused> {
+    let (reply, read) = oneshot::channel();
+    node.maintenance.send(MaintenanceEvent::Asked(Asked::QuorumRead { reply }));
+    let (result, status) = read.await.map_err(|_| not_now("the node is stopping"))?;
+    result.map(|_| status).map_err(|_| not_now("this node reaches no majority of the members"))
+}
+
+fn not_now(why: &str) -> Refused {
+    Refused::new(ErrorCode::NotReady, format!("{why}: nothing was read or written; try again, or ask another node"))
+}

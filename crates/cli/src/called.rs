@@ -33,7 +33,7 @@ pub fn word(argument: impl AsRef<OsStr>) -> String {
 }
 
 /// Quotes bytes that are not printable, for bash, zsh and ksh.
-fn escaped(bytes: &[u8]) -> String {
+pub fn escaped(bytes: &[u8]) -> String {
     let mut word = "$'".to_owned();
     for byte in bytes {
         match byte {

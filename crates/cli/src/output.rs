@@ -1,6 +1,7 @@
 //! Prints results: tables and sentences for users, JSON documents for programs.
 
 use std::{
+    borrow::Cow,
     env,
     io::{self, Write},
 };
@@ -11,7 +12,7 @@ use comfy_table::{Attribute, Cell, CellAlignment, ContentArrangement, Table, pre
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
+use crate::{called, failure::Failure};
 
 /// For whom the output is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Default)]
@@ -84,6 +85,14 @@ pub fn bytes_to_json(bytes: &[u8]) -> Value {
     match std::str::from_utf8(bytes) {
         Ok(text) => Value::from(text),
         Err(_) => json!({ "base64": STANDARD.encode(bytes) }),
+    }
+}
+
+/// A key as one line. It is quoted for a shell if it is not printable text, or if it could be taken for a quoted key.
+pub fn key_line(key: &[u8]) -> Cow<'_, str> {
+    match std::str::from_utf8(key) {
+        Ok(text) if !text.contains(char::is_control) && !text.starts_with("$'") => text.into(),
+        _ => called::escaped(key).into(),
     }
 }
 

@@ -1,8 +1,6 @@
-//! Asks for confirmation before a change. It asks only on a terminal. Scripts use `--yes`.
+//! The questions before a ring change.
 
-use std::io::{self, BufRead, IsTerminal, Write};
-
-use crate::failure::{Exit, Failure};
+use crate::{confirm, failure::Failure};
 
 /// The question for the user.
 #[derive(Debug, Clone)]
@@ -21,11 +19,6 @@ pub fn ask(question: &Question, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    if !io::stdin().is_terminal() {
-        return Err(Failure::usage(
-            "nothing was changed: there is no terminal to ask on. Look at the plan, and confirm with --yes",
-        ));
-    }
     let prompt = match question {
         Question::Apply => "Apply this? [y/N] ".to_owned(),
         Question::Names(names) => {
@@ -33,26 +26,13 @@ pub fn ask(question: &Question, yes: bool) -> Result<(), Failure> {
             format!("This can't be taken back once it is done. Type {what} to go on ({}): ", names.join(" "))
         }
     };
-    let mut answer = String::new();
-    let asked = || -> io::Result<()> {
-        let mut out = io::stderr().lock();
-        out.write_all(prompt.as_bytes())?;
-        out.flush()?;
-        io::stdin().lock().read_line(&mut answer)?;
-        Ok(())
-    };
-    let mut asked = asked;
-    asked().map_err(|error| Failure::file("nothing was changed: the answer can't be read", &error))?;
-    if agrees(question, &answer) {
-        return Ok(());
-    }
-    dynamo_output::errln!("Nothing was changed.");
-    Err(Failure::Silent(Exit::Usage))
+    let answer = confirm::answer(&prompt, "Look at the plan, and confirm with --yes")?;
+    if agrees(question, &answer) { Ok(()) } else { Err(confirm::declined()) }
 }
 
 fn agrees(question: &Question, answer: &str) -> bool {
     match question {
-        Question::Apply => ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()),
+        Question::Apply => confirm::is_yes(answer),
         Question::Names(names) => answer.split_whitespace().eq(names.iter().map(String::as_str)),
     }
 }

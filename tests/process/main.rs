@@ -6,14 +6,17 @@
 
 mod alerts;
 mod alone;
+mod backups;
 mod bad_input;
 mod cluster;
 mod commands;
 mod disks_first_start;
+mod export;
 mod full_disk;
 mod handing_over;
 mod http;
 mod limits;
+mod listing;
 mod no_home_left;
 mod nodes;
 mod old_disks;
@@ -25,6 +28,7 @@ mod released;
 mod retired;
 mod ring_changes;
 mod rubbish;
+mod scans;
 mod sets;
 mod strangers;
 mod tables;

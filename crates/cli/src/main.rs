@@ -3,12 +3,17 @@
 
 mod args;
 mod bench;
+mod bulk;
 mod called;
 mod change;
 mod commands;
+mod confirm;
+mod exchange;
 mod failure;
 mod local;
 mod output;
+mod patience;
+mod progress;
 mod records;
 
 use std::process::ExitCode;

@@ -21,7 +21,7 @@ fn create(nodes: &Nodes) {
 }
 
 /// Waits until each partition has a leader, and each running home has all its items.
-fn until_caught_up(nodes: &Nodes) {
+pub fn until_caught_up(nodes: &Nodes) {
     nodes.until("all homes have caught up", || {
         nodes.running().iter().all(|name| {
             let gauge = |which| http::gauge(&nodes.http_address(name), &format!("dynamo_table_partitions_{which}"));

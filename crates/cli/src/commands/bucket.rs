@@ -1,9 +1,10 @@
-//! `dynamo bucket`: creates and shows buckets.
+//! `dynamo bucket`: creates, shows and deletes buckets.
 
 use clap::{Args, Subcommand, ValueEnum};
 use dynamo_wire::v1;
 use serde_json::{Value, json};
 
+use super::bucket_delete;
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -12,11 +13,12 @@ Examples:
   dynamo bucket create ledger -r 2 -w 2 --strict
   dynamo bucket create accounts --mode table
   dynamo bucket list
+  dynamo bucket delete sessions
 
 A bucket's settings are fixed when it is created. Creating it again with the same ones succeeds; with others it is \
 refused. The bucket `default` keeps siblings, and R and W are a majority of N.";
 
-/// Creates and shows buckets
+/// Creates, shows and deletes buckets
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -65,6 +67,7 @@ enum Action {
         #[command(flatten)]
         output: args::Output,
     },
+    Delete(bucket_delete::Command),
 }
 
 /// What becomes of concurrent writes.
@@ -99,17 +102,22 @@ impl Command {
                 output::line(format!("{} {what}", bucket.name))
             }
             Action::List { endpoint, output } => {
-                let buckets = endpoint.connect().await?.list_buckets().await?;
+                let buckets = endpoint.connect().await?.bucket_states().await?;
                 if output.json() {
-                    let buckets: Vec<Value> = buckets.iter().map(document).collect();
+                    let buckets: Vec<Value> = buckets.iter().map(document_with_state).collect();
                     return output::document(&json!({ "buckets": buckets }));
                 }
                 print(&buckets)
             }
             Action::Describe { name, endpoint, output } => {
                 let bucket = endpoint.connect().await?.describe_bucket(&name).await?;
-                if output.json() { output::document(&document(&bucket)) } else { print(&[bucket]) }
+                if output.json() {
+                    output::document(&document(&bucket))
+                } else {
+                    print(&[v1::BucketState { bucket: Some(bucket), ..Default::default() }])
+                }
             }
+            Action::Delete(command) => command.run().await,
         }
     }
 }
@@ -130,16 +138,28 @@ fn document(bucket: &v1::Bucket) -> Value {
     })
 }
 
-fn print(buckets: &[v1::Bucket]) -> Result<(), Failure> {
+fn document_with_state(state: &v1::BucketState) -> Value {
+    let mut document = document(&state.bucket.clone().unwrap_or_default());
+    if state.deleting {
+        document["deleting"] = true.into();
+    }
+    document
+}
+
+/// The column STATE appears only while a bucket is being deleted.
+fn print(buckets: &[v1::BucketState]) -> Result<(), Failure> {
     let chosen = |replicas: u32| if replicas == 0 { "majority".to_owned() } else { replicas.to_string() };
     let quorum = |strict: bool| if strict { "strict" } else { "sloppy" }.to_owned();
-    let rows = buckets
-        .iter()
-        .map(|bucket| {
-            vec![bucket.name.clone(), mode(bucket).into(), chosen(bucket.r), chosen(bucket.w), quorum(bucket.strict)]
-        })
-        .collect();
-    output::print_table(&output::table(&["NAME", "MODE", "R", "W", "QUORUM"], &[], rows))
+    let mut header = vec!["NAME", "MODE", "R", "W", "QUORUM"];
+    header.extend(buckets.iter().any(|state| state.deleting).then_some("STATE"));
+    let row = |state: &v1::BucketState| {
+        let bucket = state.bucket.as_ref()?;
+        let state = if state.deleting { "deleting" } else { "live" };
+        let (r, w) = (chosen(bucket.r), chosen(bucket.w));
+        let cells = [bucket.name.clone(), mode(bucket).into(), r, w, quorum(bucket.strict), state.into()];
+        Some(cells[..header.len()].to_vec())
+    };
+    output::print_table(&output::table(&header, &[], buckets.iter().filter_map(row).collect()))
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
 //! `dynamo delete`: writes a tombstone that replaces what its context covers.
 
+use std::ffi::OsString;
+
 use bytes::Bytes;
 use clap::Args;
 use dynamo_client::{Delete, Version};
 use dynamo_version::text;
 use serde_json::json;
 
-use super::conditional;
+use super::{conditional, delete_prefix};
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -14,15 +16,25 @@ Examples:
   dynamo delete greeting                       # reads it first and deletes all that it has read
   dynamo delete greeting --context CONTEXT     # deletes what that get saw, and nothing newer
   dynamo delete lock --bucket jobs --if-version VERSION
+  dynamo delete --prefix session: --bucket web # counts the keys, shows some, and asks
 
-Exit code 1 when there is nothing to delete, and 4 when the condition does not hold.";
+Exit code 1 when the key is not there, and 4 when the condition does not hold.";
 
-/// Deletes a key
+/// Deletes a key, or all keys with a prefix
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
+    /// The key; one that begins with a hyphen comes after --
+    #[arg(required_unless_present = "prefix", conflicts_with_all = ["prefix", "yes", "dry_run", "patience"])]
+    key: Option<OsString>,
+    /// The key or prefix is given in base64, for keys that are not text
+    #[arg(long)]
+    key_base64: bool,
+    /// Delete all keys that begin with this
+    #[arg(long, conflicts_with_all = ["context", "if_version", "r", "w"])]
+    prefix: Option<OsString>,
     #[command(flatten)]
-    key: args::Key,
+    many: delete_prefix::Flags,
     #[command(flatten)]
     bucket: args::Bucket,
     /// Context of the get that this supersedes; without it, the key is read first
@@ -50,8 +62,12 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        if let Some(prefix) = &self.prefix {
+            let prefix = args::key_bytes(prefix, self.key_base64)?;
+            return self.many.run(&self.bucket.bucket, prefix, &self.endpoint, self.output).await;
+        }
         let given = args::context(self.context.as_deref())?;
-        let key = self.key.bytes()?;
+        let key = args::key_bytes(&self.key.unwrap_or_default(), self.key_base64)?;
         let client = self.endpoint.connect().await?;
         let bucket = self.bucket.bucket;
         if let Some(version) = self.if_version {

@@ -1,12 +1,18 @@
 //! The command line. Each command has a file of its own.
 
+mod backup;
 mod bench;
 mod bucket;
+mod bucket_delete;
 mod cart;
 mod completion;
 mod conditional;
 mod delete;
+mod delete_prefix;
+mod export;
 mod get;
+mod import;
+mod list;
 mod load;
 mod local;
 mod node;
@@ -51,12 +57,16 @@ enum Command {
     Put(put::Command),
     Get(get::Command),
     Delete(delete::Command),
+    List(list::Command),
     Bucket(bucket::Command),
     Ring(ring::Command),
     Node(node::Command),
     Status(status::Command),
     Load(load::Command),
     Verify(verify::Command),
+    Export(export::Command),
+    Import(import::Command),
+    Backup(backup::Command),
     Cart(cart::Command),
     Bench(bench::Command),
     Completion(completion::Command),
@@ -103,12 +113,16 @@ impl Cli {
             Command::Put(command) => command.run().await,
             Command::Get(command) => command.run().await,
             Command::Delete(command) => command.run().await,
+            Command::List(command) => command.run().await,
             Command::Bucket(command) => command.run().await,
             Command::Ring(command) => command.run().await,
             Command::Node(command) => command.run().await,
             Command::Status(command) => command.run().await,
             Command::Load(command) => command.run().await,
             Command::Verify(command) => command.run().await,
+            Command::Export(command) => command.run().await,
+            Command::Import(command) => command.run().await,
+            Command::Backup(command) => command.run().await,
             Command::Cart(command) => command.run().await,
             Command::Bench(command) => command.run().await,
             Command::Completion(command) => command.run(),

@@ -1,0 +1,141 @@
+//! Counts and deletes all keys of a bucket that have a prefix, in bounded memory.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+};
+
+use bytes::Bytes;
+use dynamo_client::{Client, Error, Records};
+use dynamo_wire::v1::{Bucket, Coverage, Dataset, Record, ScanRequest};
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::{output, patience::Patience, progress::Progress};
+
+const PARTITIONS_AT_ONCE: usize = 8;
+const EXAMPLES: usize = 5;
+
+/// The keys of a bucket that have a prefix.
+pub struct Keys {
+    records: Records,
+    progress: Progress,
+    partitions: u32,
+    dataset: Dataset,
+    /// Empty: all keys.
+    pub prefix: Bytes,
+    /// Which nodes have to answer.
+    pub coverage: Coverage,
+    deleted: Cell<u64>,
+}
+
+/// The result of counting.
+#[derive(Default)]
+pub struct Count {
+    /// The number of keys.
+    pub keys: u64,
+    /// The first few in byte order.
+    pub examples: BTreeSet<Bytes>,
+}
+
+impl Keys {
+    /// All keys of the bucket.
+    pub async fn of(bucket: Bucket, client: &Client, patience: Patience, progress: &Progress) -> Result<Self, Error> {
+        Ok(Self {
+            records: patience.records(client, progress),
+            progress: progress.clone(),
+            partitions: patience.repeat(progress, || client.describe_ring()).await?.partitions,
+            dataset: bucket.into(),
+            prefix: Bytes::new(),
+            coverage: Coverage::Unspecified,
+            deleted: Cell::new(0),
+        })
+    }
+
+    /// Counts the keys.
+    pub async fn count(&self) -> Result<Count, Error> {
+        let count = RefCell::new(Count::default());
+        let add = async |page: Vec<Record>| {
+            page.iter().for_each(|record| count.borrow_mut().add(&record.key));
+            Ok(())
+        };
+        self.scan("counting", add).await?;
+        Ok(count.into_inner())
+    }
+
+    /// Deletes the versions that one scan finds. Returns whether it found any.
+    pub async fn delete(&self, stage: &str) -> Result<bool, Error> {
+        let before = self.deleted();
+        // The scan leaves out the values, and a record without values deletes what its context covers.
+        let delete = async |page| {
+            let results = self.records.store(&self.dataset, page, false).await?;
+            self.deleted.set(self.deleted() + results.iter().flatten().count() as u64);
+            results.into_iter().try_for_each(|result| result.map(drop))
+        };
+        self.scan(stage, delete).await?;
+        Ok(self.deleted() > before)
+    }
+
+    /// The number of keys whose deletion was acknowledged so far.
+    pub fn deleted(&self) -> u64 {
+        self.deleted.get()
+    }
+
+    async fn scan(&self, stage: &str, take: impl AsyncFn(Vec<Record>) -> Result<(), Error>) -> Result<(), Error> {
+        self.progress.stage(stage);
+        let scan = rand::random::<u64>().max(1);
+        let partitions = stream::iter(0..self.partitions).map(|partition| self.scan_partition(scan, partition, &take));
+        let ended = partitions.buffer_unordered(PARTITIONS_AT_ONCE).try_fold(1, async |done, ()| {
+            self.progress.position(done, self.partitions.into());
+            Ok(done + 1)
+        });
+        let ended = ended.await;
+        self.progress.finish();
+        ended.map(drop)
+    }
+
+    async fn scan_partition(
+        &self,
+        scan: u64,
+        partition: u32,
+        take: &impl AsyncFn(Vec<Record>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut request = ScanRequest {
+            scan,
+            partition,
+            datasets: vec![self.dataset.clone()],
+            prefix: self.prefix.clone(),
+            without_values: true,
+            coverage: self.coverage.into(),
+            ..ScanRequest::default()
+        };
+        loop {
+            let page = self.records.scan(request.clone()).await?;
+            let keys = page.records.len() as u64;
+            take(page.records).await?;
+            self.progress.add(keys, 0);
+            if page.next.is_empty() {
+                return Ok(());
+            }
+            request.after = page.next;
+        }
+    }
+}
+
+impl Count {
+    fn add(&mut self, key: &Bytes) {
+        self.keys += 1;
+        self.examples.insert(key.clone());
+        if self.examples.len() > EXAMPLES {
+            self.examples.pop_last();
+        }
+    }
+
+    /// Prints a heading and the examples to standard error.
+    pub fn show(&self, heading: &str) {
+        dynamo_output::errln!("{heading}{}", if self.keys == 0 { "." } else { ":" });
+        self.examples.iter().for_each(|key| dynamo_output::errln!("  {}", output::key_line(key)));
+        if self.keys > EXAMPLES as u64 {
+            dynamo_output::errln!("  ...");
+        }
+    }
+}

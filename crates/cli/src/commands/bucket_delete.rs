@@ -1,0 +1,127 @@
+//! `dynamo bucket delete`: closes a bucket to its clients, deletes its keys, and frees its name.
+
+use clap::Args;
+use dynamo_client::{Client, Code, Error};
+use dynamo_wire::{
+    generation_name,
+    v1::{Bucket, BucketState, Coverage},
+};
+use serde_json::json;
+
+use crate::{
+    args,
+    bulk::Keys,
+    confirm,
+    failure::{Failure, exit_of},
+    output,
+    patience::Patience,
+    progress::{Progress, counted},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo bucket delete sessions          # counts its keys, and asks
+  dynamo bucket delete sessions --yes
+
+All nodes have to be up. The bucket refuses its clients as soon as you confirm. If the command is interrupted, run it \
+again. After a cluster's first deletion its nodes can't go back to release 0.1.0.";
+
+/// Deletes a bucket with all its keys
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// Its name
+    name: String,
+    /// Do not ask
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    patience: Patience,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let (client, progress) = (self.endpoint.connect().await?, Progress::default());
+        let state = self.patience.repeat(&progress, || client.plan_bucket_deletion(&self.name)).await?;
+        let deletion = Deletion { name: &self.name, state, client, patience: self.patience, progress };
+        deletion.confirm(self.yes).await?;
+        let deleted = deletion.run().await.map_err(|error| {
+            let again = self.endpoint.command(&format!("bucket delete {}", self.name));
+            let message =
+                format!("{error}. The bucket may be partly deleted, and refuse its clients. Run `{again}` again");
+            Failure::Told(exit_of(&error.code), message)
+        })?;
+        if self.output.json() {
+            return output::document(&json!({ "bucket": self.name, "deleted": deleted }));
+        }
+        output::line(format!("deleted bucket {} with {}", self.name, counted(deleted, "key")))
+    }
+}
+
+/// The deletion of one generation. However long it takes, it can't reach a later bucket of the same name.
+struct Deletion<'a> {
+    name: &'a str,
+    state: BucketState,
+    client: Client,
+    patience: Patience,
+    progress: Progress,
+}
+
+impl Deletion<'_> {
+    async fn confirm(&self, yes: bool) -> Result<(), Failure> {
+        let name = self.name;
+        let count = self.keys(self.state.deleting).await?.count().await?;
+        let keys = counted(count.keys, "key");
+        if self.state.deleting {
+            count.show(&format!("Bucket {name} is being deleted, and has {keys} left"));
+            return confirm::ask("Finish the deletion?", yes);
+        }
+        count.show(&format!("Bucket {name} has {keys}"));
+        if yes {
+            return Ok(());
+        }
+        let prompt = format!("This can't be undone. Type the bucket's name to delete it ({name}): ");
+        if confirm::answer(&prompt, "Confirm with --yes")? == name { Ok(()) } else { Err(confirm::declined()) }
+    }
+
+    /// Returns the number of keys that it has deleted.
+    async fn run(&self) -> Result<u64, Error> {
+        let Self { name, state, client, patience, progress } = self;
+        patience.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
+        let keys = self.keys(true).await?;
+        let mut stage = "deleting";
+        loop {
+            match keys.delete(stage).await {
+                Ok(true) => stage = "checking that no key is left",
+                Ok(false) => break,
+                Err(error) if error.code == Code::UnknownBucket && self.is_finished().await? => break,
+                Err(error) => return Err(error),
+            }
+        }
+        patience.repeat(progress, || client.finish_bucket_deletion(name, state.generation)).await?;
+        Ok(keys.deleted())
+    }
+
+    /// Whether another command has finished this deletion.
+    async fn is_finished(&self) -> Result<bool, Error> {
+        let Self { name, state, client, patience, progress } = self;
+        // Repeating the first step gives all members the same table.
+        patience.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
+        let is_ours = |other: &BucketState| {
+            other.generation == state.generation && other.bucket.as_ref().is_some_and(|bucket| bucket.name == *name)
+        };
+        Ok(!client.bucket_states().await?.iter().any(is_ours))
+    }
+
+    async fn keys(&self, deleting: bool) -> Result<Keys, Error> {
+        let name = if deleting { generation_name(self.name, self.state.generation) } else { self.name.to_owned() };
+        let bucket = Bucket { name, ..self.state.bucket.clone().unwrap_or_default() };
+        let mut keys = Keys::of(bucket, &self.client, self.patience, &self.progress).await?;
+        keys.coverage = Coverage::AllNodes;
+        Ok(keys)
+    }
+}

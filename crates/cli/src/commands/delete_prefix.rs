@@ -1,0 +1,82 @@
+//! `dynamo delete --prefix`: counts the keys that have a prefix, asks, and deletes them.
+
+use bytes::Bytes;
+use clap::Args;
+use serde_json::json;
+
+use crate::{
+    args,
+    bulk::Keys,
+    confirm,
+    failure::{Failure, exit_of},
+    output,
+    patience::Patience,
+    progress::{Progress, counted},
+};
+
+#[derive(Debug, Args)]
+pub struct Flags {
+    /// With --prefix: do not ask
+    #[arg(short, long)]
+    yes: bool,
+    /// With --prefix: only count the keys and show some
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    patience: Patience,
+}
+
+impl Flags {
+    pub async fn run(
+        self,
+        bucket: &str,
+        prefix: Bytes,
+        endpoint: &args::Endpoint,
+        format: args::Output,
+    ) -> Result<(), Failure> {
+        refuse_empty(bucket, &prefix, endpoint)?;
+        let (client, progress) = (endpoint.connect().await?, Progress::default());
+        let settings = self.patience.repeat(&progress, || client.describe_bucket(bucket)).await?;
+        let mut keys = Keys::of(settings, &client, self.patience, &progress).await?;
+        keys.prefix = prefix.clone();
+
+        let count = keys.count().await?;
+        let found = counted(count.keys, "key");
+        count.show(&format!("Bucket {bucket} has {found} with the prefix \"{}\"", output::key_line(&prefix)));
+        if count.keys > 0 && !self.dry_run {
+            confirm::ask(&format!("Delete {found}? This can't be undone."), self.yes)?;
+            keys.delete("deleting").await.map_err(|error| {
+                let rest = match keys.deleted() {
+                    0 if !error.is_transient() => String::new(),
+                    deleted => format!(". Deleted so far: at least {deleted}. Run the command again for the rest"),
+                };
+                Failure::Told(exit_of(&error.code), format!("{error}{rest}"))
+            })?;
+        }
+        if format.json() {
+            let (prefix, deleted) = (output::bytes_to_json(&prefix), keys.deleted());
+            return output::document(
+                &json!({ "bucket": bucket, "prefix": prefix, "found": count.keys, "deleted": deleted }),
+            );
+        }
+        output::line(match self.dry_run {
+            true => format!("would delete {found}"),
+            false => format!("deleted {}", counted(keys.deleted(), "key")),
+        })
+    }
+}
+
+/// An empty argument is most likely a shell variable that is not set. An empty bucket would mean the default one.
+fn refuse_empty(bucket: &str, prefix: &[u8], endpoint: &args::Endpoint) -> Result<(), Failure> {
+    if prefix.is_empty() {
+        return Err(Failure::usage(format!(
+            "the prefix is empty, and would match every key: nothing was deleted. Is a shell variable not set? To \
+             delete a whole bucket, use `{}`",
+            endpoint.command("bucket delete NAME")
+        )));
+    }
+    if bucket.is_empty() {
+        return Err(Failure::usage("the bucket's name is empty: nothing was deleted. Is a shell variable not set?"));
+    }
+    Ok(())
+}

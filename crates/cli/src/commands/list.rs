@@ -1,0 +1,121 @@
+//! `dynamo list`: prints the keys of a bucket as they arrive.
+
+use std::{ffi::OsString, io};
+
+use clap::Args;
+use dynamo_client::Listing;
+use serde_json::json;
+
+use crate::{
+    args,
+    failure::{Failure, exit_of},
+    output,
+    patience::Patience,
+    progress::{Progress, counted},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo list
+  dynamo list --bucket carts --prefix cart: | sort
+  dynamo list --count
+  dynamo list --null | xargs -0 -n1 dynamo get --
+
+Each key that exists from the start of the listing to its end appears once. The keys are not sorted. A key that is not \
+printable text is quoted as for a shell: $'a\\x0ab'.";
+
+/// Lists the keys of a bucket
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The bucket
+    #[arg(long, default_value = dynamo_wire::DEFAULT_BUCKET, value_name = "NAME")]
+    bucket: String,
+    /// Only keys that begin with this. The nodes still read all keys
+    #[arg(long)]
+    prefix: Option<OsString>,
+    /// The prefix is given in base64, for keys that are not text
+    #[arg(long, requires = "prefix")]
+    key_base64: bool,
+    /// Print only the number of keys
+    #[arg(long)]
+    count: bool,
+    /// End each key with a zero byte, and quote none
+    #[arg(long, conflicts_with_all = ["count", "output"])]
+    null: bool,
+    #[command(flatten)]
+    patience: Patience,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let prefix = args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?;
+        let (client, progress) = (self.endpoint.connect().await?, Progress::default());
+        if self.count || is_redirected_to_file() {
+            progress.stage("listing");
+        }
+        let listing = self.patience.records(&client, &progress).list_keys(&self.bucket, prefix);
+        let count = self.print_keys(listing, &progress).await;
+        progress.finish();
+        match (count?, self.output.json()) {
+            (count, true) if self.count => output::document(&json!({ "bucket": self.bucket, "count": count })),
+            (count, false) if self.count => output::line(count.to_string()),
+            (0, true) => output::document(&json!({ "bucket": self.bucket, "keys": [], "count": 0 })),
+            (count, true) => output::line(format!("\n],\"count\":{count}}}")),
+            (_, false) => Ok(()),
+        }
+    }
+
+    /// Returns the number of keys.
+    async fn print_keys(&self, mut listing: Listing, progress: &Progress) -> Result<u64, Failure> {
+        let mut count = 0;
+        while let Some(page) = listing.next().await.map_err(|error| incomplete(error, count))? {
+            if !self.count {
+                let mut text = Vec::new();
+                (count..).zip(&page.keys).try_for_each(|(index, key)| self.write_key(index, key, &mut text))?;
+                output::raw(&text)?;
+            }
+            count += page.keys.len() as u64;
+            progress.add(page.keys.len() as u64, 0);
+            progress.position(page.partitions_done.into(), page.partitions.into());
+        }
+        Ok(count)
+    }
+
+    fn write_key(&self, index: u64, key: &[u8], text: &mut Vec<u8>) -> Result<(), Failure> {
+        if self.output.json() {
+            // The document is closed only after the last key, so an incomplete listing is no valid JSON.
+            let before = if index == 0 { &format!("{{\"bucket\":{},\"keys\":[", json!(self.bucket)) } else { "," };
+            text.extend(format!("{before}\n{}", output::bytes_to_json(key)).bytes());
+        } else if !self.null {
+            text.extend(output::key_line(key).bytes().chain([b'\n']));
+        } else if key.contains(&0) {
+            return Err(Failure::usage(format!(
+                "the key {} has a zero byte, so --null would print it as two: the listing is incomplete. Use -o json",
+                output::key_line(key)
+            )));
+        } else {
+            text.extend(key.iter().chain(&[0]));
+        }
+        Ok(())
+    }
+}
+
+/// Otherwise the keys may reach the terminal, also through a pipe, and would tear a progress bar.
+pub(super) fn is_redirected_to_file() -> bool {
+    rustix::fs::fstat(io::stdout()).is_ok_and(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
+}
+
+fn incomplete(error: dynamo_client::Error, count: u64) -> Failure {
+    match count {
+        0 => error.into(),
+        _ => Failure::Told(
+            exit_of(&error.code),
+            format!("the listing ends early, after {}: {error}", counted(count, "key")),
+        ),
+    }
+}

@@ -15,7 +15,7 @@
 use crate::controller::{Controller, Watch, Work};
 
 /// The number of classes.
-pub const CLASSES: usize = 5;
+pub const CLASSES: usize = 6;
 
 /// The kinds of background work that move bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -30,11 +30,14 @@ pub enum Class {
     Scrub,
     /// Deletion of surrendered partitions. No node waits for this, and it would hold up work for which others may wait.
     Forget,
+    /// Listings, exports and backups.
+    Scans,
 }
 
 impl Class {
     /// All of them, in the order of [`SliceSettings::weights`].
-    pub const ALL: [Class; CLASSES] = [Class::Hints, Class::Transfers, Class::AntiEntropy, Class::Scrub, Class::Forget];
+    pub const ALL: [Class; CLASSES] =
+        [Class::Hints, Class::Transfers, Class::AntiEntropy, Class::Scrub, Class::Forget, Class::Scans];
 }
 
 /// Settings for background work.

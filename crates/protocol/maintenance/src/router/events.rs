@@ -333,4 +333,9 @@ impl Maintenance {
     pub fn hints_moved(&mut self, bytes: u64, now: u64) -> u64 {
         self.slices.paced(Class::Hints, bytes, now)
     }
+
+    /// The same for the bytes that scans have read.
+    pub fn scans_moved(&mut self, bytes: u64, now: u64) -> u64 {
+        self.slices.paced(Class::Scans, bytes, now)
+    }
 }

@@ -14,8 +14,8 @@ const SETTINGS: SliceSettings = SliceSettings {
     increase_bytes_per_s: 50_000,
     decrease_to_percent: 50,
     busy_permille_max: 900,
-    burst_bytes: 20_025,
-    weights: [400, 200, 100, 100, 1],
+    burst_bytes: 20_050,
+    weights: [400, 200, 100, 100, 1, 1],
 };
 const PIECE: u64 = 5_000;
 
@@ -65,7 +65,7 @@ proptest! {
                 Op::Take(class, bytes) if slices.take(class, bytes, now) => {
                     taken += bytes;
                     ahead += i128::from(bytes) * 1_000_000;
-                    let most = i128::from(SETTINGS.burst_bytes + 5 * PIECE + 1) * 1_000_000;
+                    let most = i128::from(SETTINGS.burst_bytes + CLASSES as u64 * PIECE + 1) * 1_000_000;
                     prop_assert!(ahead - least <= most, "{} more than the rate allows", (ahead - least) / 1_000_000);
                 }
                 Op::Take(..) => {}
@@ -116,7 +116,7 @@ proptest! {
     /// Some classes ask all the time, and some only when they were told that they may.
     #[test]
     fn each_class_that_wants_something_gets_its_share_of_all_there_is(
-        weights in [1u32..9, 1u32..9, 1u32..9, 1u32..9, 1u32..9],
+        weights in [1u32..9, 1u32..9, 1u32..9, 1u32..9, 1u32..9, 1u32..9],
         wants in vec((any::<bool>(), any::<bool>()), CLASSES),
         p99 in option::of(Just(TARGET)),
     ) {
@@ -189,7 +189,7 @@ fn a_class_that_is_told_when_it_may_may_then() {
 /// Takes all reserves, one class after the other.
 fn drained(now: u64) -> Slices {
     let mut slices = Slices::new(SETTINGS, now);
-    for (class, reserve) in Class::ALL.into_iter().zip([10_000, 5_000, 2_500, 2_500, 25]) {
+    for (class, reserve) in Class::ALL.into_iter().zip([10_000, 5_000, 2_500, 2_500, 25, 25]) {
         assert!(slices.take(class, reserve, now) && !slices.take(class, 1, now));
         // The class asked and wants nothing any more. Giving something back ends its waiting.
         slices.give_back(class, 1);
@@ -286,7 +286,7 @@ fn the_state_says_who_has_what_part_of_the_rate() {
     slices.take(Class::Hints, 1, 0);
     slices.take(Class::Scrub, 1, 0);
     let parts = slices.state(10).classes.map(|class| (class.active, class.rate_bytes_per_s));
-    assert_eq!(parts, [(true, 800_000), (false, 0), (false, 0), (true, 200_000), (false, 0)]);
+    assert_eq!(parts, [(true, 800_000), (false, 0), (false, 0), (true, 200_000), (false, 0), (false, 0)]);
     let parts = slices.state(SETTINGS.window_us).classes.map(|class| class.active);
     assert_eq!(parts, [false; CLASSES], "who has not asked for a while wants nothing");
 }

@@ -15,8 +15,8 @@ const SETTINGS: SliceSettings = SliceSettings {
     increase_bytes_per_s: MIB,
     decrease_to_percent: 50,
     busy_permille_max: 1000,
-    burst_bytes: 2 * MIB,
-    weights: [4, 4, 2, 1, 1],
+    burst_bytes: 5 * MIB / 2,
+    weights: [4, 4, 2, 1, 1, 3],
 };
 
 /// A machine whose foreground has a percentile of `quiet_us`. The percentile doubles with each `bears` bytes per second

@@ -42,7 +42,7 @@ const SLICES: SliceSettings = SliceSettings {
     decrease_to_percent: 50,
     busy_permille_max: 900,
     burst_bytes: 1 << 20,
-    weights: [1; 5],
+    weights: [1; 6],
 };
 
 pub fn hash(key: &[u8]) -> u64 {

@@ -16,7 +16,7 @@ use dynamo_wire::v1::ErrorCode;
 use metrics::{counter, describe_counter};
 use tonic::{Code, Status, service::Routes};
 
-use super::{Grant, NodeTls, Right, Speaker};
+use super::{Grant, NodeTls, Right, Speaker, rights::Rights};
 use crate::requests::reply::named;
 
 const METRICS: &str = "/metrics";
@@ -29,11 +29,17 @@ pub fn gated(routes: Routes, tls: &Arc<NodeTls>, metrics: Metrics) -> Routes {
     router.layer(from_fn_with_state(tls.clone(), check)).into()
 }
 
-async fn check(State(tls): State<Arc<NodeTls>>, request: Request, next: Next) -> Response {
+async fn check(State(tls): State<Arc<NodeTls>>, mut request: Request, next: Next) -> Response {
     let (path, nobody) = (request.uri().path(), Speaker::default());
     let speaker = request.extensions().get::<Speaker>().unwrap_or(&nobody);
     match allowed(&tls, path, speaker, request.headers()) {
-        Ok(_) => next.run(request).await,
+        Ok(grant) => {
+            // A listing is a stream, which checks its credentials again for each page.
+            if grant.needed == Right::List {
+                request.extensions_mut().insert(grant);
+            }
+            next.run(request).await
+        }
         Err(why) if path == METRICS => {
             let status = match why.code() {
                 Code::PermissionDenied => StatusCode::FORBIDDEN,
@@ -55,14 +61,14 @@ pub fn allowed(tls: &Arc<NodeTls>, path: &str, speaker: &Speaker, headers: &Head
     let header = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes()));
     let token = header.map(Token::of);
     let number = tls.tokens_number();
-    let held = tls.right_of(&names, token.as_ref());
-    match held.filter(|held| *held >= needed) {
+    let held = tls.rights_of(&names, token.as_ref());
+    match held.filter(|held| held.have(needed)) {
         Some(held) => Ok(Grant { tls: tls.clone(), names, token, needed, held, number }),
         None => Err(refusal(held, needed, !names.is_empty() || token.is_some())),
     }
 }
 
-fn refusal(held: Option<Right>, needed: Right, shown: bool) -> Status {
+fn refusal(held: Option<Rights>, needed: Right, shown: bool) -> Status {
     counter!("dynamo_calls_not_allowed_total").increment(1);
     let (code, why) = match (held, shown) {
         (Some(_), _) => (Code::PermissionDenied, "your credentials are not enough for this"),
@@ -73,6 +79,9 @@ fn refusal(held: Option<Right>, needed: Right, shown: bool) -> Status {
         Right::Metrics => "a token for metrics",
         Right::Read => "a token that reads, or a certificate of a client",
         Right::Write => "a token or a certificate of a client",
+        Right::List => "a token of role `list`, or a token or a certificate of role `backup`, `restore` or `admin`",
+        Right::Backup => "a token or a certificate of role `backup`, `restore` or `admin`",
+        Right::Restore => "a token or a certificate of role `restore` or `admin`",
         Right::Admin => "a token or a certificate of an administrator",
     };
     let message = format!("{why}: nothing was read or written; give {what} of this cluster");

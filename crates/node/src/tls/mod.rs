@@ -296,5 +296,5 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
     Ok(Held { files, number: 0 })
 }
 
-const NO_RIGHT: &str = "its name says no right: call it metrics, read, client or admin, optionally followed by a dot \
-    and the tokens' owner";
+const NO_RIGHT: &str = "its name says no right: call it metrics, read, client, list, backup, restore or admin, \
+                        optionally followed by a dot and the tokens' owner";

@@ -7,8 +7,8 @@ use dynamo_tls::{Name, Role, Token};
 use super::NodeTls;
 use crate::config::ClientAuth;
 
-/// The rights of a caller. Each includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// What a call needs, and what a token or a certificate gives. A right [includes](Right::with_included) others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Right {
     /// Read the node's metrics.
     Metrics,
@@ -16,17 +16,53 @@ pub enum Right {
     Read,
     /// Write keys.
     Write,
-    /// Create buckets, and change the ring.
+    /// List the keys of buckets.
+    List,
+    /// Scan all buckets and DynamoDB tables.
+    Backup,
+    /// Create buckets and DynamoDB tables, and store records in them.
+    Restore,
+    /// Create and delete buckets, and change the ring.
     Admin,
 }
 
+/// The rights of a caller, from all its credentials together.
+#[derive(Clone, Copy)]
+pub(super) struct Rights(u8);
+
+impl Rights {
+    pub(super) fn have(self, right: Right) -> bool {
+        self.0 >> right as u8 & 1 == 1
+    }
+
+    fn and(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
 impl Right {
+    /// `Write` does not include `List`: an application may rely on keys that its users can't guess.
+    fn with_included(self) -> Rights {
+        let included: &[Self] = match self {
+            Self::Metrics => &[],
+            Self::Read => &[Self::Metrics],
+            Self::Write | Self::List => &[Self::Read],
+            Self::Backup => &[Self::List],
+            Self::Restore => &[Self::Backup, Self::Write],
+            Self::Admin => &[Self::Restore],
+        };
+        included.iter().map(|right| right.with_included()).fold(Rights(1 << self as u8), Rights::and)
+    }
+
     /// The right that a file's tokens give. It is the first part of the file's name: `RIGHT`, or `RIGHT.WHOSE`.
     pub(super) fn of_file(name: &str) -> Option<Self> {
         match name.split_once('.').map_or(name, |(right, _)| right) {
             "metrics" => Some(Self::Metrics),
             "read" => Some(Self::Read),
             "client" => Some(Self::Write),
+            "list" => Some(Self::List),
+            "backup" => Some(Self::Backup),
+            "restore" => Some(Self::Restore),
             "admin" => Some(Self::Admin),
             _ => None,
         }
@@ -44,13 +80,17 @@ impl Right {
             "/dynamo.v1.Kv/Put" | "/dynamo.v1.Kv/Delete" | "/dynamo.v1.Kv/BatchPut" | "/dynamo.v1.Tables/Write" => {
                 Self::Write
             }
-            "/dynamo.v1.Admin/Status" | "/dynamo.v1.Admin/ListBuckets" | "/dynamo.v1.Admin/DescribeBucket" => {
-                Self::Read
-            }
+            "/dynamo.v1.Admin/Status"
+            | "/dynamo.v1.Admin/ListBuckets"
+            | "/dynamo.v1.Admin/DescribeBucket"
+            | "/dynamo.v1.Buckets/ListStates" => Self::Read,
             "/dynamo.v1.RingAdmin/Plan"
             | "/dynamo.v1.RingAdmin/Progress"
             | "/dynamo.v1.RingAdmin/Receipt"
             | "/dynamo.v1.RingAdmin/View" => Self::Read,
+            "/dynamo.v1.Records/ListKeys" => Self::List,
+            "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" => Self::Backup,
+            "/dynamo.v1.Records/CreateDataset" | "/dynamo.v1.Records/Store" => Self::Restore,
             _ => {
                 let open = ["/grpc.health.v1.Health/", "/grpc.reflection."];
                 if open.iter().any(|prefix| path.starts_with(prefix)) { Self::Read } else { Self::Admin }
@@ -60,23 +100,21 @@ impl Right {
 }
 
 impl NodeTls {
-    /// The right of a caller with these credentials. `None` if they are unknown.
-    pub(super) fn right_of(&self, names: &[Name], token: Option<&Token>) -> Option<Right> {
+    /// The rights of a caller with these credentials. `None` if they are unknown.
+    pub(super) fn rights_of(&self, names: &[Name], token: Option<&Token>) -> Option<Rights> {
         let of_name = |name: &Name| match name.role {
             Role::Client => Right::Write,
+            Role::Backup => Right::Backup,
+            Role::Restore => Right::Restore,
             // A node could do all of this through its peers anyway.
             Role::Admin | Role::Node => Right::Admin,
         };
-        let by_name = names.iter().filter(|name| name.cluster == self.cluster).map(of_name).max();
-        let by_token = token.and_then(|token| self.right_of_token(token));
-        let by_default = (self.settings.client_auth == ClientAuth::None).then_some(Right::Write);
-        by_name.max(by_token).max(by_default)
-    }
-
-    fn right_of_token(&self, token: &Token) -> Option<Right> {
+        let by_name = names.iter().filter(|name| name.cluster == self.cluster).map(of_name);
         let held = self.tokens.load();
         // All files are searched, so that the time does not depend on the token.
-        held.files.iter().filter_map(|file| file.tokens.have(token).then_some(file.right)).max()
+        let files = held.files.iter().filter(|file| token.is_some_and(|token| file.tokens.have(token)));
+        let by_default = (self.settings.client_auth == ClientAuth::None).then_some(Right::Write);
+        by_name.chain(files.map(|file| file.right)).chain(by_default).map(Right::with_included).reduce(Rights::and)
     }
 
     /// A number that rises each time the tokens change.
@@ -92,7 +130,7 @@ pub struct Grant {
     pub(super) names: Arc<[Name]>,
     pub(super) token: Option<Token>,
     pub(super) needed: Right,
-    pub(super) held: Right,
+    pub(super) held: Rights,
     pub(super) number: u64,
 }
 
@@ -104,14 +142,14 @@ impl Grant {
             return true;
         }
         self.number = number;
-        let Some(held) = self.tls.right_of(&self.names, self.token.as_ref()) else { return false };
+        let Some(held) = self.tls.rights_of(&self.names, self.token.as_ref()) else { return false };
         self.held = held;
-        held >= self.needed
+        held.have(self.needed)
     }
 
     /// Whether they also allow writes.
     pub fn may_write(&self) -> bool {
-        self.held >= Right::Write
+        self.held.have(Right::Write)
     }
 }
 
@@ -169,6 +207,9 @@ mod tests {
         let changing = [
             "/dynamo.v1.Tables/Create",
             "/dynamo.v1.Admin/CreateBucket",
+            "/dynamo.v1.Buckets/PlanDeletion",
+            "/dynamo.v1.Buckets/BeginDeletion",
+            "/dynamo.v1.Buckets/FinishDeletion",
             "/dynamo.v1.RingAdmin/Apply",
             "/dynamo.v1.RingAdmin/Cancel",
         ];
@@ -177,10 +218,13 @@ mod tests {
         let is_served = |path: &&str| served.iter().any(|served| served == path);
         assert!(served.len() > 10 && changing.iter().chain(&writing).all(is_served));
         for path in &served {
-            let of_peers = path.starts_with("/dynamo.v1.Replica/") || path.starts_with("/dynamo.v1.Gossip/");
+            let of_peers = [".Gossip/", ".BucketSync/", ".ScanPeer/"].iter().any(|service| path.contains(service));
             let expected = match path.as_str() {
                 path if of_peers || changing.contains(&path) => Right::Admin,
                 path if writing.contains(&path) => Right::Write,
+                "/dynamo.v1.Records/ListKeys" => Right::List,
+                "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" => Right::Backup,
+                path if path.starts_with("/dynamo.v1.Records/") => Right::Restore,
                 _ => Right::Read,
             };
             assert_eq!(Right::needed(path), expected, "{path}");
@@ -199,6 +243,9 @@ mod tests {
             ("client", Some(Right::Write)),
             ("client.shop.eu", Some(Right::Write)),
             ("admin.operator", Some(Right::Admin)),
+            ("list", Some(Right::List)),
+            ("backup.nightly", Some(Right::Backup)),
+            ("restore", Some(Right::Restore)),
             ("administrators", None),
             ("Admin", None),
             ("admin-operator", None),

@@ -18,6 +18,10 @@ const SCHEME: &str = "dynamo:/";
 pub enum Role {
     /// Reads and writes.
     Client,
+    /// Lists and reads all keys, and writes none.
+    Backup,
+    /// Lists, reads and writes all keys, and creates the buckets and tables for them.
+    Restore,
     /// Changes the ring and creates buckets.
     Admin,
     /// Is one of the nodes.
@@ -25,11 +29,13 @@ pub enum Role {
 }
 
 impl Role {
-    const ALL: [Self; 3] = [Self::Client, Self::Admin, Self::Node];
+    const ALL: [Self; 5] = [Self::Client, Self::Backup, Self::Restore, Self::Admin, Self::Node];
 
     fn word(self) -> &'static str {
         match self {
             Self::Client => "client",
+            Self::Backup => "backup",
+            Self::Restore => "restore",
             Self::Admin => "admin",
             Self::Node => "node",
         }

@@ -7,6 +7,7 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, Guard};
+use dynamo_ring::Partition;
 use dynamo_wire::v1::{session_request::Request, session_response::Response};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -168,9 +169,26 @@ impl Shared {
         usable
     }
 
+    /// The same for a call about a partition, whose homes come first.
+    pub(crate) fn nodes_for(self: &Arc<Self>, partition: Option<Partition>) -> Vec<Arc<str>> {
+        let map = self.map();
+        if map.is_old() {
+            self.refresh_soon();
+        }
+        let is_routed = self.config.routing == Routing::Coordinator;
+        let Some(partition) = partition.filter(|partition| is_routed && map.ring.partitions().contains(*partition))
+        else {
+            return self.everyone();
+        };
+        let others = self.endpoints.iter().filter(|endpoint| map.addresses().all(|address| address != *endpoint));
+        let mut nodes: Vec<_> = map.walk_partition(partition).chain(others).cloned().collect();
+        nodes.sort_by_cached_key(|address| self.nodes.is_avoided(address));
+        nodes
+    }
+
     /// Reads the ring again in a task. Many requests may ask for this, but it happens once at a time, and not too
     /// often.
-    fn refresh_soon(self: &Arc<Self>) {
+    pub(crate) fn refresh_soon(self: &Arc<Self>) {
         {
             let mut refresh = self.refresh.lock();
             if refresh.running || Instant::now() < refresh.not_before {

@@ -3,6 +3,7 @@
 //!
 //! - [`Client`]: the requests
 //! - `tables`: conditional writes and counters
+//! - [`Records`]: lists, scans and stores many keys
 //! - `ask`: sends a request to one node after the other, until one answers
 //! - `attempt`: decides whether a request may go to another node
 //! - `admin`: buckets, status and ring changes
@@ -31,6 +32,7 @@ mod map;
 mod nodes;
 mod one_connection;
 mod pending;
+mod records;
 mod requests;
 mod session;
 mod tables;
@@ -41,5 +43,6 @@ pub use config::{Config, Routing};
 pub use dynamo_tls::CallerFiles;
 pub use dynamo_version::text as context_text;
 pub use error::{Code, Error};
+pub use records::{Listing, Records, Stored};
 pub use requests::{Delete, Found, Put, Written};
 pub use tables::{Added, Conditional, Version};

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dynamo_ring::{Position, Ring};
+use dynamo_ring::{Partition, Position, Ring};
 use dynamo_wire::v1::{DescribeRingRequest, DescribeRingResponse, kv_client::KvClient};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -80,7 +80,11 @@ impl Map {
 
     /// The known addresses of the nodes for a key: its homes in the order of preference, then the fallbacks.
     pub(crate) fn walk(&self, key: &[u8]) -> impl Iterator<Item = &Arc<str>> {
-        let partition = self.ring.partitions().partition_of(Position::of(key));
+        self.walk_partition(self.ring.partitions().partition_of(Position::of(key)))
+    }
+
+    /// The same for a partition of the ring.
+    pub(crate) fn walk_partition(&self, partition: Partition) -> impl Iterator<Item = &Arc<str>> {
         let walk = self.ring.walk_ids(partition).iter().map(|index| &self.addresses[usize::from(*index)]);
         walk.filter(|address| !address.is_empty())
     }

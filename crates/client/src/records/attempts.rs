@@ -1,0 +1,180 @@
+//! Repeats a call at one node after the other, until it succeeds, a failure is final, or the patience ends.
+
+use std::{sync::Arc, time::Duration};
+
+use dynamo_ring::Partition;
+use dynamo_wire::{
+    PEER_PROTOCOL_SCANS,
+    v1::{StatusRequest, admin_client::AdminClient, records_client::RecordsClient},
+};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Response, Status};
+
+use super::Records;
+use crate::{
+    ask::jittered,
+    channel::NodeChannel,
+    connect::unreachable,
+    error::{Code, Error},
+};
+
+/// The time limit of one answer. A busy node delays a page for much less. Pings find a lost node sooner.
+const ANSWER_TIME: Duration = Duration::from_secs(90);
+/// The largest page: one key with the most siblings that nodes can exchange, behind other records.
+const ANSWER_BYTES: usize = 320 << 20;
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A node that has failed is asked last for this long. Each attempt at a lost machine costs seconds.
+const AVOID: Duration = Duration::from_secs(30);
+/// Shorter waits are not reported.
+const NOTICEABLE: Duration = Duration::from_secs(1);
+/// A round ends after this many nodes have refused. The others would most likely say the same.
+const REFUSALS: usize = 3;
+
+/// The attempts of one call. They come in rounds with pauses between them, and a round asks no node twice.
+pub(super) struct Attempts {
+    records: Records,
+    partition: Option<Partition>,
+    /// The nodes that this round has not asked yet, the next one last.
+    left: Vec<Arc<str>>,
+    /// The node that was asked last.
+    address: Arc<str>,
+    /// What the nodes of this round have refused with. That says more than a node that can't be reached.
+    refusals: Vec<Error>,
+    failing_since: Option<Instant>,
+    pause: Duration,
+}
+
+impl Attempts {
+    /// With a partition, its homes are asked first.
+    pub(super) fn new(records: &Records, partition: Option<Partition>) -> Self {
+        Self {
+            records: records.clone(),
+            partition,
+            left: Vec::new(),
+            address: Arc::default(),
+            refusals: Vec::new(),
+            failing_since: None,
+            pause: PAUSE_MIN,
+        }
+    }
+
+    /// Sends the request until a node answers it.
+    pub(super) async fn call<R: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
+        &mut self,
+        request: &R,
+        send: impl Fn(RecordsClient<NodeChannel>, R) -> F,
+    ) -> Result<T, Error> {
+        loop {
+            if self.left.is_empty() {
+                self.begin_round();
+            }
+            self.address = self.left.pop().expect("a client has an endpoint");
+            let answer = match self.channel().await {
+                Ok(channel) => {
+                    let node = RecordsClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
+                    self.answer(send(node, request.clone())).await
+                }
+                Err(error) => Err(error),
+            };
+            match answer {
+                Ok(answer) => return Ok(answer.into_inner()),
+                Err(error) => self.failed(error).await?,
+            }
+        }
+    }
+
+    /// Waits for an answer of the node that was asked last.
+    pub(super) async fn answer<T>(&self, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Error> {
+        let address = &self.address;
+        let status = match timeout(ANSWER_TIME, answer).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(status)) => status,
+            Err(_) => return Err(Error::new(Code::Timeout, format!("{address} did not answer in time; try again"))),
+        };
+        Err(match status.code() {
+            tonic::Code::Unimplemented => self.outdated().await,
+            tonic::Code::OutOfRange => {
+                let why = status.message();
+                let message = format!("{address} refuses a request of this size ({why}): nothing was read or written");
+                Error::new(Code::InvalidArgument, message)
+            }
+            _ => Error::from_status(&status, address),
+        })
+    }
+
+    /// Renews the patience.
+    pub(super) fn progressed(&mut self) {
+        (self.failing_since, self.pause) = (None, PAUSE_MIN);
+        self.refusals.clear();
+    }
+
+    /// Notes a failure of the node that was asked last. Returns when the next attempt is due, or with the final error.
+    pub(super) async fn failed(&mut self, error: Error) -> Result<(), Error> {
+        match error.code {
+            // Addresses are reused, so a stranger at one of them says nothing about the others.
+            Code::Unreachable | Code::Timeout | Code::CoordinatorLost | Code::BadEndpoint | Code::Untrusted => {
+                self.avoid();
+            }
+            Code::NotReady => {
+                self.avoid();
+                self.refusals.push(error.clone());
+            }
+            _ if error.is_transient() => self.refusals.push(error.clone()),
+            _ => return Err(error),
+        }
+        self.records.client.shared.refresh_soon();
+        let failing = self.failing_since.get_or_insert_with(Instant::now).elapsed();
+        if !self.left.is_empty() && self.refusals.len() < REFUSALS {
+            return Ok(());
+        }
+        self.left.clear();
+        let error = self.refusals.drain(..).min_by_key(|refusal| refusal.code == Code::NotReady).unwrap_or(error);
+        if failing >= self.records.patience {
+            return Err(error);
+        }
+        if failing >= NOTICEABLE {
+            (self.records.on_wait)(&error);
+        }
+        sleep(jittered(self.pause).min(self.records.patience - failing)).await;
+        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        Ok(())
+    }
+
+    fn begin_round(&mut self) {
+        self.left = self.records.client.shared.nodes_for(self.partition);
+        let mut failures = self.records.failures.lock();
+        failures.retain(|_, failed| failed.elapsed() < AVOID);
+        self.left.sort_by_key(|address| failures.get(address).copied());
+        self.left.reverse();
+    }
+
+    /// Also drops the connection, because a node that starts again within its process serves only new ones.
+    fn avoid(&self) {
+        self.records.channels.lock().remove(&self.address);
+        self.records.failures.lock().insert(self.address.clone(), Instant::now());
+    }
+
+    async fn channel(&self) -> Result<NodeChannel, Error> {
+        let (nodes, address) = (&self.records.client.shared.nodes, &self.address);
+        let cell = self.records.channels.lock().entry(address.clone()).or_default().clone();
+        let open = || async {
+            let opened = timeout(nodes.connector.timeout, nodes.channel(address)).await;
+            let opened = opened.unwrap_or_else(|_| Err(unreachable(address, "not connected in time")));
+            opened.inspect_err(|_| drop(self.records.channels.lock().remove(address)))
+        };
+        cell.get_or_init(open).await.clone()
+    }
+
+    /// The error if the node does not know these calls.
+    async fn outdated(&self) -> Error {
+        let status = async { AdminClient::new(self.channel().await.ok()?).status(StatusRequest {}).await.ok() };
+        let status = timeout(self.records.client.shared.attempt(), status).await.ok().flatten();
+        let nodes = status.map(|status| status.into_inner().nodes).unwrap_or_default();
+        let old = nodes.iter().filter(|node| node.peer_protocol < PEER_PROTOCOL_SCANS);
+        let old = old.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+        let old = if old.is_empty() { &*self.address } else { old.as_str() };
+        let why = format!("some nodes run a release without scans: nothing was read or written; upgrade {old} first");
+        Error::new(Code::InvalidArgument, why)
+    }
+}

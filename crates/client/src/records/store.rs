@@ -1,0 +1,121 @@
+//! Stores records: sends them to their homes in batches, and repeats those that fail for a passing reason.
+
+use std::collections::BTreeMap;
+
+use dynamo_ring::{Partition, Position, Ring};
+use dynamo_wire::v1::{Dataset, Record, StoreRequest, store_response};
+use futures_util::future::try_join_all;
+
+use super::{Records, attempts::Attempts};
+use crate::error::{Code, Error};
+
+const BATCH_RECORDS: usize = 1000;
+/// A larger record is a batch of its own.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// What has happened to a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stored {
+    /// The key has the record's values.
+    Written,
+    /// The key has another value, and was left as it is.
+    Kept,
+}
+
+/// Records with the same first home.
+struct Batch {
+    /// The partition of the first record.
+    partition: Partition,
+    records: Vec<Record>,
+    /// The place of each record in the caller's list.
+    places: Vec<usize>,
+    bytes: usize,
+}
+
+/// Results with their places in the caller's list.
+type Results = Vec<(usize, Result<Stored, Error>)>;
+
+impl Records {
+    /// Writes records as new versions, in no particular order. Give each key at most once. A record without values
+    /// deletes its key. With `keep_existing`, a key stays as it is if it has a value that its record does not have.
+    ///
+    /// Each record has a result of its own, in the order of the records. An error there is final, for example that of
+    /// a value that is too large.
+    ///
+    /// # Errors
+    /// The dataset does not exist, or too few nodes take writes. Some records may be written. The call can be repeated.
+    pub async fn store(
+        &self,
+        dataset: &Dataset,
+        records: Vec<Record>,
+        keep_existing: bool,
+    ) -> Result<Vec<Result<Stored, Error>>, Error> {
+        let batches = split(&self.client.ring(), records).into_iter();
+        let stored = try_join_all(batches.map(|batch| self.store_batch(dataset, batch, keep_existing)));
+        let mut results: Results = stored.await?.into_iter().flatten().collect();
+        results.sort_unstable_by_key(|(place, _)| *place);
+        Ok(results.into_iter().map(|(_, result)| result).collect())
+    }
+
+    async fn store_batch(&self, dataset: &Dataset, batch: Batch, keep_existing: bool) -> Result<Results, Error> {
+        let _turn = self.batches.acquire().await;
+        let Batch { partition, records, mut places, bytes } = batch;
+        let mut request = StoreRequest { dataset: Some(dataset.clone()), records, keep_existing };
+        let (mut attempts, mut done) = (Attempts::new(self, Some(partition)), Results::new());
+        loop {
+            let answer = attempts.call(&request, |mut node, request| async move { node.store(request).await }).await;
+            let results = match answer {
+                Ok(answer) if answer.results.len() == places.len() => answer.results,
+                Ok(_) => return Err(Error::new(Code::Internal, "the node's answer does not fit the records")),
+                // The one record is larger than any message that the node reads.
+                Err(error) if bytes > BATCH_BYTES && error.code == Code::InvalidArgument => {
+                    return Ok(vec![(places[0], Err(error))]);
+                }
+                Err(error) => return Err(error),
+            };
+            let sent = std::mem::take(&mut places).into_iter().zip(std::mem::take(&mut request.records));
+            let mut passing = None;
+            for ((place, record), result) in sent.zip(results) {
+                match result_of(result) {
+                    Err(error) if error.is_transient() => {
+                        passing = Some(error);
+                        places.push(place);
+                        request.records.push(record);
+                    }
+                    result => {
+                        attempts.progressed();
+                        done.push((place, result));
+                    }
+                }
+            }
+            let Some(error) = passing else { return Ok(done) };
+            attempts.failed(error).await?;
+        }
+    }
+}
+
+fn split(ring: &Ring, records: Vec<Record>) -> Vec<Batch> {
+    let (mut full, mut open) = (Vec::new(), BTreeMap::new());
+    for (place, record) in records.into_iter().enumerate() {
+        let partition = ring.partitions().partition_of(Position::of(&record.key));
+        let empty = || Batch { partition, records: Vec::new(), places: Vec::new(), bytes: 0 };
+        let batch = open.entry(ring.walk_ids(partition)[0]).or_insert_with(empty);
+        let bytes = record.bytes() + record.context.len();
+        if batch.records.len() == BATCH_RECORDS || !batch.records.is_empty() && batch.bytes + bytes > BATCH_BYTES {
+            full.push(std::mem::replace(batch, empty()));
+        }
+        batch.bytes += bytes;
+        batch.places.push(place);
+        batch.records.push(record);
+    }
+    full.extend(open.into_values());
+    full
+}
+
+fn result_of(result: store_response::Result) -> Result<Stored, Error> {
+    match result.failure {
+        Some(failure) => Err(Error::from_code(failure.code, failure.message)),
+        None if result.kept => Ok(Stored::Kept),
+        None => Ok(Stored::Written),
+    }
+}

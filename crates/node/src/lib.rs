@@ -9,6 +9,7 @@
 //! | `dynamodb` | serves the DynamoDB API |
 //! | `requests`, `handoff` | drive the request path and hinted handoff |
 //! | `tables` | drives the replication of tables |
+//! | `records` | drives scans, and stores records: for listings, exports, backups and restores |
 //! | `cluster` | drives gossip, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
@@ -29,6 +30,7 @@ mod lifecycle;
 mod local_node;
 mod maintenance;
 mod net;
+mod records;
 mod requests;
 mod service;
 mod store;

@@ -9,6 +9,7 @@ use crate::{
     config::LimitsConfig,
     handoff::HandoffQueue,
     maintenance::MaintenanceQueue,
+    records::Throttle,
     requests::Requests,
     store::LocalStore,
     system::clock::Clock,
@@ -34,6 +35,8 @@ pub struct LocalNode {
     pub handoff: HandoffQueue,
     /// Sends events to maintenance.
     pub maintenance: MaintenanceQueue,
+    /// Makes scans yield to requests.
+    pub scans: Throttle,
     /// Limits for clients.
     pub limits: LimitsConfig,
     /// The node's clock.

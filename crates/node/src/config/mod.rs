@@ -258,7 +258,7 @@ pub struct HandoffConfig {
     pub window: usize,
 }
 
-/// Background work: partition transfers and anti-entropy.
+/// Background work: partition transfers, anti-entropy and scans.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "a section of keys")]
 pub struct BackgroundConfig {

@@ -30,6 +30,11 @@ impl NodeApi {
         Arc::new(Self { api: Api::default(), node, membership, metrics: ApiMetrics::new() })
     }
 
+    /// The API, for calls that don't come over HTTP.
+    pub fn api(&self) -> &Api {
+        &self.api
+    }
+
     pub(super) async fn call(&self, call: Call<'_>) -> Outcome {
         self.api.call(self, call).await
     }

@@ -41,6 +41,7 @@ use crate::{
         listen::listen,
         peers::Network,
     },
+    records::{NodeRecords, Throttle},
     requests::{self, Requests},
     service::{
         http::{self, Readiness},
@@ -203,6 +204,7 @@ impl Assembly {
             handoff: handoff_events,
             maintenance: maintenance_events.clone(),
             limits: config.limits.clone(),
+            scans: Throttle::new(&config.background),
             requests: Requests::new(request_settings(config)),
             tables: NodeTables::new(Tables::new(
                 table_settings(config, id, &start),
@@ -283,6 +285,7 @@ impl Assembly {
 
         let api = NodeApi::new(node.clone(), membership.clone());
         tasks.spawn(api.clone().run_janitor(end.clone()));
+        let records = NodeRecords::new(node.clone(), membership.clone(), api.clone(), network.identity(), config);
         let files = FilesOpen::here().without(listeners.dynamodb.as_ref().map_or(0, |port| port.connections));
         let dynamodb = listeners.dynamodb.map(|port| port.serve(config, api, tls.as_ref(), &mut tasks, end.clone()));
 
@@ -296,6 +299,7 @@ impl Assembly {
             node: node.clone(),
             membership: membership.clone(),
             ring: ring_admin,
+            records: records.clone(),
             sessions: sessions.clone(),
             tls: tls.clone().map(|tls| (tls, metrics.clone())),
         };
@@ -304,6 +308,7 @@ impl Assembly {
             listeners.peer,
             node.clone(),
             membership.clone(),
+            records,
             links.clone(),
             tls.as_ref().map(NodeTls::for_peers),
         ));

@@ -221,6 +221,7 @@ impl MaintenanceTask {
             maintenance.on_time(at, effects);
         });
         self.node.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
+        self.node.scans.update(self.node.metrics.requests(), |moved| self.maintenance.scans_moved(moved, now));
         if self.sampler.take(now) {
             match self.node.metrics.foreground(self.maintenance.foreground_watch(), now) {
                 Fared::NotKnown => {}

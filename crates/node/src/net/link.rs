@@ -350,7 +350,8 @@ pub struct StreamIdentity {
 }
 
 impl StreamIdentity {
-    fn call(&self, to: NodeId) -> Result<Call, Status> {
+    /// What opens a stream to this peer.
+    pub fn call(&self, to: NodeId) -> Result<Call, Status> {
         let said = [
             (CLUSTER_METADATA, self.cluster.clone()),
             (NODE_METADATA, self.node.to_string()),

@@ -50,6 +50,11 @@ impl Network {
         self.me
     }
 
+    /// What this node says about itself to its peers.
+    pub fn identity(&self) -> StreamIdentity {
+        self.stream.clone()
+    }
+
     /// Stops all links.
     pub fn stop(&self) {
         self.end.send_replace(true);

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::{
-    cluster::{protocol_version::Versions, ring_mark::RingMark},
+    cluster::{Cluster, protocol_version::Versions},
     local_node::LocalNode,
     net::{
         connections::{Connection, Framed},
@@ -39,9 +39,6 @@ const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, silence: Dura
 
 /// Serves the links of peers.
 pub struct ReplicaService {
-    cluster: String,
-    me: NodeId,
-    ring: Arc<RingMark>,
     node: Arc<LocalNode>,
     closing: GracefulClose,
 }
@@ -49,43 +46,42 @@ pub struct ReplicaService {
 impl ReplicaService {
     /// The service of a node of this cluster.
     pub fn new(node: Arc<LocalNode>, closing: GracefulClose) -> Self {
-        let cluster = &node.cluster;
-        Self { cluster: cluster.name.clone(), me: cluster.me, ring: cluster.mark.clone(), node, closing }
+        Self { node, closing }
     }
+}
 
-    /// Checks the headers of a caller. Returns its id and the common protocol version.
-    fn check(&self, headers: &HeaderMap) -> Result<(NodeId, u32), Status> {
-        let text = |key: &str| headers.get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let cluster = text(CLUSTER_METADATA);
-        if cluster != self.cluster {
-            return Err(Status::failed_precondition(format!(
-                "this node belongs to cluster {:?}, the caller to {cluster:?}: nothing was exchanged; check the \
-                 addresses",
-                self.cluster
-            )));
-        }
-        let version = |key| text(key).parse().unwrap_or_default();
-        let theirs = Versions::said(version(PROTOCOL_LOWEST_METADATA), version(PROTOCOL_METADATA));
-        let common = theirs.common().map_err(Status::failed_precondition)?;
-        // Addresses move between nodes. A request for another node must not be acknowledged in its name.
-        if headers.contains_key(TARGET_METADATA) && text(TARGET_METADATA).parse() != Ok(self.me) {
-            return Err(Status::failed_precondition(format!(
-                "this node is {}, the caller looks for {}: nothing was exchanged; gossip tells where that one is now",
-                self.me,
-                text(TARGET_METADATA)
-            )));
-        }
-        if let Some(epoch) = self.ring.contradicted_by(text(RING_METADATA)) {
-            return Err(Status::failed_precondition(format!(
-                "this node and the caller have different rings of epoch {epoch}: nothing was exchanged; their \
-                 cluster.members, cluster.replication or cluster.partitions differ, or they are of two clusters with \
-                 the name {cluster:?}"
-            )));
-        }
-        let from = text(NODE_METADATA).parse();
-        let from = from.map_err(|_| Status::invalid_argument("the headers name no node id"))?;
-        Ok((from, common))
+/// Checks the headers of a caller. Returns its id and the common protocol version.
+pub fn check_peer(ours: &Cluster, headers: &HeaderMap) -> Result<(NodeId, u32), Status> {
+    let text = |key: &str| headers.get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let cluster = text(CLUSTER_METADATA);
+    if cluster != ours.name {
+        return Err(Status::failed_precondition(format!(
+            "this node belongs to cluster {:?}, the caller to {cluster:?}: nothing was exchanged; check the \
+             addresses",
+            ours.name
+        )));
     }
+    let version = |key| text(key).parse().unwrap_or_default();
+    let theirs = Versions::said(version(PROTOCOL_LOWEST_METADATA), version(PROTOCOL_METADATA));
+    let common = theirs.common().map_err(Status::failed_precondition)?;
+    // Addresses move between nodes. A request for another node must not be acknowledged in its name.
+    if headers.contains_key(TARGET_METADATA) && text(TARGET_METADATA).parse() != Ok(ours.me) {
+        return Err(Status::failed_precondition(format!(
+            "this node is {}, the caller looks for {}: nothing was exchanged; gossip tells where that one is now",
+            ours.me,
+            text(TARGET_METADATA)
+        )));
+    }
+    if let Some(epoch) = ours.mark.contradicted_by(text(RING_METADATA)) {
+        return Err(Status::failed_precondition(format!(
+            "this node and the caller have different rings of epoch {epoch}: nothing was exchanged; their \
+             cluster.members, cluster.replication or cluster.partitions differ, or they are of two clusters with \
+             the name {cluster:?}"
+        )));
+    }
+    let from = text(NODE_METADATA).parse();
+    let from = from.map_err(|_| Status::invalid_argument("the headers name no node id"))?;
+    Ok((from, common))
 }
 
 impl Framed for ReplicaService {
@@ -93,8 +89,8 @@ impl Framed for ReplicaService {
     type Caller = (NodeId, Open);
 
     fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status> {
-        let (from, common) = self.check(headers)?;
-        speaker.check(&self.cluster, from)?;
+        let (from, common) = check_peer(&self.node.cluster, headers)?;
+        speaker.check(&self.node.cluster.name, from)?;
         let open = self.closing.admit()?;
         let spoken = (HeaderName::from_static(PROTOCOL_METADATA), HeaderValue::from(common));
         Ok(((from, open), HeaderMap::from_iter([spoken])))

@@ -23,6 +23,7 @@ pub(super) struct Driver {
 pub(super) struct Caller {
     pub reply: Box<dyn FnOnce(Result<Response, Error>) + Send>,
     pub write: bool,
+    /// 0 if the request does not count in the latencies.
     pub began_us: u64,
 }
 
@@ -50,6 +51,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
             Later::Reply(Caller { reply, write, began_us }, result) => {
                 match (&result, write) {
                     (Ok(Response::Counts(_) | Response::Purged { .. }) | Err(_), _) => {}
+                    _ if began_us == 0 => {}
                     (Ok(_), true) => node.metrics.put(now - began_us),
                     (Ok(_), false) => node.metrics.got(now - began_us),
                 }

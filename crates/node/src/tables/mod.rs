@@ -102,6 +102,17 @@ pub async fn request(node: &Arc<LocalNode>, request: Request) -> Result<Response
     result.await.unwrap_or(Err(Error::MayBeWritten))
 }
 
+/// The same for a read of background work. It does not count in the latencies, which that work would yield to.
+pub async fn request_unmeasured(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
+    let (reply, result) = oneshot::channel();
+    let reply = Box::new(|result| drop(reply.send(result)));
+    drive(node, |driver, now| {
+        let caller = driver.callers.insert(Caller { reply, write: false, began_us: 0 });
+        driver.machine.begin(caller as u64, request, now);
+    });
+    result.await.unwrap_or(Err(Error::NotReady))
+}
+
 /// Gives the machine an event and the time.
 pub fn step(node: &Arc<LocalNode>, event: impl FnOnce(&mut Tables, u64)) {
     drive(node, |driver, now| event(&mut driver.machine, now));

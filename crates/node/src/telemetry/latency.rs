@@ -100,6 +100,8 @@ pub enum Fared {
 pub struct Foreground {
     counts: Counts,
     began_us: AtomicU64,
+    /// The requests of all earlier intervals.
+    earlier: AtomicU64,
 }
 
 impl Foreground {
@@ -124,6 +126,11 @@ impl Foreground {
         self.counts.record(us);
     }
 
+    /// The number of requests since the start.
+    pub fn requests(&self) -> u64 {
+        self.earlier.load(Ordering::Relaxed) + self.counts.total()
+    }
+
     /// Reports the foreground, if there is enough data for what the caller waits for. A report starts a new interval.
     pub fn look(&self, watch: Watch, now_us: u64) -> Fared {
         let lasted = now_us.saturating_sub(self.began_us.load(Ordering::Relaxed));
@@ -141,6 +148,7 @@ impl Foreground {
             _ => return Fared::NotKnown,
         };
         self.counts.forget(0);
+        self.earlier.fetch_add(total, Ordering::Relaxed);
         self.began_us.store(now_us, Ordering::Relaxed);
         fared
     }

@@ -194,6 +194,7 @@ fn class(class: Class) -> &'static str {
         Class::AntiEntropy => "anti-entropy",
         Class::Scrub => "scrub",
         Class::Forget => "forget",
+        Class::Scans => "scans",
     }
 }
 
@@ -296,6 +297,11 @@ impl NodeMetrics {
     /// The latency of requests since the last report, if there is enough data for one.
     pub fn foreground(&self, watch: Watch, now_us: u64) -> Fared {
         self.foreground.look(watch, now_us)
+    }
+
+    /// How many requests were answered since the start.
+    pub fn requests(&self) -> u64 {
+        self.foreground.requests()
     }
 
     /// A get was answered.

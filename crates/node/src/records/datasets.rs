@@ -1,0 +1,157 @@
+//! Finds, describes and creates datasets: buckets and DynamoDB tables.
+//!
+//! Buckets spread by gossip, so this node may not have heard of a new one. It asks its peers before it lists the
+//! buckets, and before it says that one does not exist. Otherwise a backup could leave a bucket out in silence.
+
+use std::sync::Arc;
+
+use dynamo_dynamodb::{
+    ApiError,
+    portable::{self, ItemFormat, PortableTable},
+};
+use dynamo_request::{Refused, buckets::BucketSettings};
+use dynamo_ring::NodeId;
+use dynamo_wire::v1::{
+    Bucket, BucketMode, Coverage, CreateDatasetResponse, Dataset, DescribeDatasetsRequest, DescribeDatasetsResponse,
+    DynamoDbTable, ErrorCode, dataset::Kind,
+};
+use futures_util::future::join_all;
+
+use super::{NodeRecords, invalid};
+use crate::{service::admin::create_bucket, tables};
+
+impl NodeRecords {
+    pub(super) async fn describe(&self, request: DescribeDatasetsRequest) -> Result<DescribeDatasetsResponse, Refused> {
+        self.admit()?;
+        let coverage = Coverage::try_from(request.coverage);
+        let coverage = coverage.map_err(|_| invalid("this node does not know the coverage", "upgrade the node"))?;
+        let mut partial = false;
+        let mut tolerate = |refused: Refused| {
+            partial = coverage == Coverage::BestEffort && refused.code == ErrorCode::NotEnoughReplicas;
+            if partial { Ok(()) } else { Err(refused) }
+        };
+        self.learn_buckets(coverage).await.or_else(&mut tolerate)?;
+        let mut datasets: Vec<Dataset> = self.node.buckets.list().iter().map(|its| its.to_wire().into()).collect();
+        match portable::tables(&*self.dynamodb).await {
+            Ok(tables) => datasets.extend(tables.into_iter().map(dataset_of)),
+            Err(error) => tolerate(api_refusal(error))?,
+        }
+        let view = self.node.cluster.view();
+        Ok(DescribeDatasetsResponse {
+            cluster: self.node.cluster.name.clone(),
+            partitions: view.ring().partitions().get(),
+            replicas: view.ring().n().into(),
+            datasets,
+            key_bytes_max: self.node.limits.key_bytes as u64,
+            value_bytes_max: self.node.limits.value_bytes as u64,
+            partial,
+        })
+    }
+
+    pub(super) async fn create(&self, dataset: Dataset) -> Result<CreateDatasetResponse, Refused> {
+        self.admit()?;
+        let (dataset, created) = match dataset.kind.ok_or_else(unknown_kind)? {
+            Kind::Bucket(bucket) => self.create_bucket(bucket).await?,
+            Kind::DynamodbTable(DynamoDbTable { name, definition, .. }) => {
+                let created = portable::create(self.dynamodb.api(), &*self.dynamodb, &name, &definition).await;
+                created.map(|(table, created)| (dataset_of(table), created)).map_err(api_refusal)?
+            }
+        };
+        Ok(CreateDatasetResponse { dataset: Some(dataset), created })
+    }
+
+    /// An existing bucket of the same mode keeps its other settings.
+    async fn create_bucket(&self, bucket: Bucket) -> Result<(Dataset, bool), Refused> {
+        let wanted = settings_of(bucket, self.node.cluster.view().ring().n())?;
+        if let Ok(found) = self.find_bucket(&wanted.name).await
+            && (found.mode, found.table) == (wanted.mode, wanted.table)
+        {
+            return Ok((found.to_wire().into(), false));
+        }
+        match create_bucket(&self.node, &self.membership, wanted).await {
+            Ok(response) => Ok((response.bucket.unwrap_or_default().into(), response.created)),
+            // The cluster has the most buckets that it can have. A client must not wait for that to pass.
+            Err(Refused { code: ErrorCode::Overloaded, message }) => {
+                Err(Refused::new(ErrorCode::InvalidArgument, message))
+            }
+            Err(refused) => Err(refused),
+        }
+    }
+
+    pub(super) async fn find_bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
+        if let Ok(bucket) = self.node.buckets.get(name) {
+            return Ok(bucket);
+        }
+        let learnt = self.learn_buckets(Coverage::Unspecified).await;
+        self.node.buckets.get(name).map_err(|unknown| learnt.err().unwrap_or(unknown))
+    }
+
+    pub(super) async fn open_table(&self, table: &DynamoDbTable) -> Result<ItemFormat, Refused> {
+        if !tables::are_active(&self.node).await? {
+            let why = format!("there is no DynamoDB table {:?}: nothing was read or written", table.name);
+            return Err(Refused::new(ErrorCode::UnknownBucket, why));
+        }
+        portable::open(self.dynamodb.api(), &*self.dynamodb, &table.name, table.id).await.map_err(api_refusal)
+    }
+
+    /// Merges the members' tables of buckets into this node's. Fails if the members that don't answer are so many that
+    /// they could have created a bucket and acknowledged writes to it among themselves.
+    async fn learn_buckets(&self, coverage: Coverage) -> Result<(), Refused> {
+        let view = Arc::clone(&self.node.cluster.view());
+        let (ring, members) = (view.ring(), view.ring().members());
+        let answered = join_all(members.iter().map(|member| self.learn_buckets_from(member.id))).await;
+        let silent = members.iter().zip(answered).filter(|(_, answered)| !answered);
+        let mut silent: Vec<&str> = silent.map(|(member, _)| member.name.as_str()).collect();
+        let tolerated = if coverage == Coverage::AllNodes { 0 } else { ring.homes() / 2 };
+        if silent.is_empty() || silent.len() <= tolerated && self.node.buckets.are_complete() {
+            return Ok(());
+        }
+        silent.sort_unstable();
+        let why = format!(
+            "some buckets may be known only to nodes that don't answer ({}): nothing was read or written; start these \
+             nodes, or wait for them",
+            silent.join(", ")
+        );
+        Err(Refused::new(ErrorCode::NotEnoughReplicas, why))
+    }
+
+    async fn learn_buckets_from(&self, member: NodeId) -> bool {
+        if member == self.node.cluster.me {
+            return true;
+        }
+        let Some(buckets) = self.peers.buckets(member).await else { return false };
+        self.membership.on_message(member, buckets);
+        true
+    }
+}
+
+/// The bucket may come from a cluster with a larger N, or of a later release.
+fn settings_of(bucket: Bucket, n: u8) -> Result<BucketSettings, Refused> {
+    if bucket.is_table() {
+        return BucketSettings::table(&bucket.name);
+    }
+    BucketMode::try_from(bucket.mode).map_err(|_| unknown_kind())?;
+    let (r, w) = (bucket.r.min(n.into()), bucket.w.min(n.into()));
+    BucketSettings::from_wire(&Bucket { r, w, ..bucket }, n)
+}
+
+fn dataset_of(PortableTable { name, id, definition }: PortableTable) -> Dataset {
+    DynamoDbTable { name, id, definition }.into()
+}
+
+pub(super) fn unknown_kind() -> Refused {
+    invalid("the dataset is no bucket or table that this node knows", "name one, or upgrade the node")
+}
+
+pub(super) fn api_refusal(error: ApiError) -> Refused {
+    let code = match error.name() {
+        "ResourceNotFoundException" => ErrorCode::UnknownBucket,
+        "ResourceInUseException" => ErrorCode::BucketConflict,
+        "ThrottlingException" => ErrorCode::Overloaded,
+        "ServiceUnavailable" => ErrorCode::NotEnoughReplicas,
+        _ if error == ApiError::from(dynamo_item::Error::MayBeWritten) => ErrorCode::MayBeWritten,
+        "InternalServerError" => ErrorCode::Internal,
+        _ => ErrorCode::InvalidArgument,
+    };
+    Refused::new(code, error.message())
+}

@@ -1,0 +1,82 @@
+//! Lists the keys of a bucket: one message for each page, one partition after the other. The node reads the next page
+//! only when the connection has room for it.
+//!
+//! A listing's cursor is the number of a partition in two bytes, and then a scan's cursor in that partition.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use dynamo_request::Refused;
+use dynamo_wire::v1::{Bucket, ErrorCode, ListKeysRequest, ListKeysResponse, ScanRequest, ScanResponse};
+use futures_util::{Stream, stream};
+use tokio::task::JoinSet;
+
+use super::{NodeRecords, invalid};
+use crate::tls::Grant;
+
+pub(super) struct Listing {
+    records: Arc<NodeRecords>,
+    /// Asks for the next page.
+    request: ScanRequest,
+    partitions: u32,
+    grant: Option<Grant>,
+}
+
+impl Listing {
+    pub fn new(records: Arc<NodeRecords>, request: ListKeysRequest, grant: Option<Grant>) -> Result<Self, Refused> {
+        let ListKeysRequest { bucket, prefix, mut cursor } = request;
+        let partitions = records.node.cluster.view().ring().partitions().get();
+        let partition = if cursor.is_empty() { Some(0) } else { cursor.try_get_u16().ok().map(u32::from) };
+        let Some(partition) = partition.filter(|partition| *partition < partitions) else {
+            return Err(invalid("the cursor is damaged, or belongs to another cluster", "begin again without one"));
+        };
+        let request = ScanRequest {
+            scan: rand::random(),
+            datasets: vec![Bucket { name: bucket, ..Bucket::default() }.into()],
+            partition,
+            after: cursor,
+            prefix,
+            without_values: true,
+            ..ScanRequest::default()
+        };
+        Ok(Self { records, request, partitions, grant })
+    }
+
+    pub fn into_stream(self) -> impl Stream<Item = Result<ListKeysResponse, Refused>> + Send {
+        stream::try_unfold(self, |mut listing| async move {
+            if listing.has_ended() { Ok(None) } else { listing.next().await.map(|keys| Some((keys, listing))) }
+        })
+    }
+
+    fn has_ended(&self) -> bool {
+        self.request.partition == self.partitions
+    }
+
+    /// Reads the page in a task. The stream is not polled while its client pauses, and a page that stood still would
+    /// keep its places from all other scans.
+    async fn page(&self) -> Result<ScanResponse, Refused> {
+        let (records, request) = (self.records.clone(), self.request.clone());
+        let mut task = JoinSet::new();
+        task.spawn(async move { records.page(request).await });
+        task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(Refused::lost()))
+    }
+
+    async fn next(&mut self) -> Result<ListKeysResponse, Refused> {
+        let page = self.page().await?;
+        if self.grant.as_mut().is_some_and(|grant| !grant.holds()) {
+            // Not `NotAllowed`: a client that has a newer token by now goes on with that one.
+            let why = "the token of this listing was removed: keys are missing; go on from the last cursor with a \
+                       valid token";
+            return Err(Refused::new(ErrorCode::NotReady, why));
+        }
+        self.request.partition += u32::from(page.next.is_empty());
+        self.request.after = page.next;
+        let cursor = [&(self.request.partition as u16).to_be_bytes()[..], &self.request.after].concat();
+        Ok(ListKeysResponse {
+            keys: page.records.into_iter().map(|record| record.key).collect(),
+            cursor: if self.has_ended() { Bytes::new() } else { cursor.into() },
+            partitions_done: self.request.partition,
+            partitions: self.partitions,
+        })
+    }
+}

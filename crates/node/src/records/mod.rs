@@ -1,0 +1,113 @@
+//! Reads and writes many keys at once, for listings, exports, imports, backups and restores (`records.proto`).
+//! [`dynamo_scan`] decides which nodes a page needs, and how a record is stored. This module gives it peers, the store
+//! and the tables.
+//!
+//! | module | what it is for |
+//! | --- | --- |
+//! | `service` | the calls of clients, and how many of them may be open |
+//! | `datasets` | finds, describes and creates buckets and DynamoDB tables |
+//! | `pages`, `listing` | one page of a scan, and a stream of keys that is made of pages |
+//! | `store` | writes records |
+//! | `peers`, `replica` | asks other nodes, and answers them |
+//! | `throttle` | makes scans yield to requests |
+//! | `observe` | metrics |
+
+mod datasets;
+mod listing;
+mod observe;
+mod pages;
+mod peers;
+mod replica;
+mod service;
+mod store;
+mod throttle;
+
+use std::sync::Arc;
+
+use dynamo_request::Refused;
+use dynamo_scan::Surveys;
+use dynamo_wire::{PEER_PROTOCOL_SCANS, v1::ErrorCode};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use self::{observe::RecordMetrics, peers::Peers, store::Window};
+pub use self::{replica::peer_service, service::routes, throttle::Throttle};
+use crate::{
+    cluster::{membership::Membership, protocol_version::known_by_all},
+    config::Config,
+    dynamodb::NodeApi,
+    local_node::LocalNode,
+    net::link::StreamIdentity,
+};
+
+/// How many pages a node coordinates at once. Further ones wait. Each takes a few MiB.
+const PAGES: usize = 8;
+
+/// This node's part in scans and stores.
+pub struct NodeRecords {
+    node: Arc<LocalNode>,
+    membership: Arc<Membership>,
+    dynamodb: Arc<NodeApi>,
+    peers: Peers,
+    surveys: Mutex<Surveys>,
+    pages: Semaphore,
+    /// Scans of buckets leave half of the store's reading threads to requests. Further reads wait.
+    reads: Semaphore,
+    window: Window,
+    metrics: RecordMetrics,
+}
+
+impl NodeRecords {
+    /// Registers the metrics. `identity` is what this node says about itself to its peers.
+    pub fn new(
+        node: Arc<LocalNode>,
+        membership: Arc<Membership>,
+        dynamodb: Arc<NodeApi>,
+        identity: StreamIdentity,
+        config: &Config,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            peers: Peers::new(identity, membership.clone()),
+            membership,
+            dynamodb,
+            surveys: Mutex::default(),
+            pages: Semaphore::new(PAGES),
+            reads: Semaphore::new((config.storage.readers / 2).max(1)),
+            window: Window::new(&config.limits),
+            metrics: RecordMetrics::new(),
+        })
+    }
+
+    /// Refuses a call while this node starts or stops, or while a member does not know scans.
+    fn admit(&self) -> Result<(), Refused> {
+        self.check_serving()?;
+        let view = self.node.cluster.view();
+        let mut old: Vec<String> = self.membership.with(|gossip| {
+            let members = view.ring().members().iter().filter_map(|member| gossip.info(member.id));
+            // A member that was never heard of just counts as one that does not answer.
+            let old = members.filter(|info| info.incarnation != 0 && known_by_all([*info]) < PEER_PROTOCOL_SCANS);
+            old.map(|info| info.name.clone()).collect()
+        });
+        if old.is_empty() {
+            return Ok(());
+        }
+        old.sort_unstable();
+        Err(invalid("some nodes run a release without scans", &format!("upgrade {} first", old.join(", "))))
+    }
+
+    /// A node that drains still takes gets and puts. It takes no long work, which would keep it from stopping.
+    fn check_serving(&self) -> Result<(), Refused> {
+        let why = "the node is starting or stopping: nothing was read or written; ask another node";
+        if self.node.tables.is_serving() { Ok(()) } else { Err(Refused::new(ErrorCode::NotReady, why)) }
+    }
+}
+
+fn invalid(what: &str, advice: &str) -> Refused {
+    Refused::new(ErrorCode::InvalidArgument, format!("{what}: nothing was read or written; {advice}"))
+}
+
+fn overloaded() -> Refused {
+    let why = "the node is busy with other listings, backups or restores: nothing was read or written; try again later";
+    Refused::new(ErrorCode::Overloaded, why)
+}

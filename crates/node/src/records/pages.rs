@@ -1,0 +1,102 @@
+//! Coordinates one page of a scan: drives a [`BucketScan`] with the peers, or a [`TableScan`] with the tables.
+
+use std::time::Duration;
+
+use dynamo_item::TableId;
+use dynamo_request::Refused;
+use dynamo_ring::NodeId;
+use dynamo_scan::{Answer, BucketScan, Limits, Question, Step, TableScan};
+use dynamo_wire::v1::{Coverage, ErrorCode, ScanRequest, ScanResponse, dataset::Kind};
+use futures_util::future::join_all;
+use tokio::time::{Instant, timeout};
+
+use super::{NodeRecords, datasets::unknown_kind, overloaded};
+use crate::{
+    requests::{NodeHost, table_refusal},
+    tables,
+};
+
+/// How long a page waits for one of the node's places.
+const QUEUE_TIME: Duration = Duration::from_secs(30);
+
+impl NodeRecords {
+    /// Reads one page, once the background rate allows it.
+    pub async fn page(&self, request: ScanRequest) -> Result<ScanResponse, Refused> {
+        let page = self.page_in_turn(request).await;
+        let count = if page.is_ok() { &self.metrics.pages } else { &self.metrics.pages_failed };
+        count.increment(1);
+        page
+    }
+
+    async fn page_in_turn(&self, request: ScanRequest) -> Result<ScanResponse, Refused> {
+        self.admit()?;
+        let table = self.find_table(&request).await?;
+        let arrived = Instant::now();
+        let _turn = self.node.scans.turn(|| self.check_serving()).await?;
+        self.metrics.delay.record(arrived.elapsed());
+        let _place = timeout(QUEUE_TIME, self.pages.acquire()).await.map_err(|_| overloaded())?;
+        match table {
+            Some(table) => self.page_of_table(request, table).await,
+            None => self.page_of_buckets(request).await,
+        }
+    }
+
+    /// Looks up the request's datasets. Returns the first table among them.
+    async fn find_table(&self, request: &ScanRequest) -> Result<Option<TableId>, Refused> {
+        let best_effort = request.coverage() == Coverage::BestEffort;
+        for dataset in &request.datasets {
+            match dataset.kind.as_ref().ok_or_else(unknown_kind)? {
+                Kind::Bucket(bucket) => {
+                    let bucket = self.find_bucket(&bucket.name).await?;
+                    if bucket.table {
+                        return Ok(Some(TableId::of_bucket(bucket.stored_name())));
+                    }
+                }
+                Kind::DynamodbTable(table) => {
+                    return match self.open_table(table).await {
+                        // The items may be readable although the catalog is not.
+                        Err(refused) if !best_effort || refused.code != ErrorCode::NotEnoughReplicas => Err(refused),
+                        _ => Ok(Some(TableId(table.id))),
+                    };
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn page_of_buckets(&self, request: ScanRequest) -> Result<ScanResponse, Refused> {
+        let mut scan = BucketScan::new(request, Limits::default(), &NodeHost::new(&self.node))?;
+        let mut answers = Vec::new();
+        loop {
+            let step = scan.step(answers, &mut self.surveys.lock(), &NodeHost::new(&self.node));
+            answers = match step {
+                Step::Ask(questions) => join_all(questions.into_iter().map(|(to, what)| self.ask(to, what))).await,
+                Step::Done(page) => {
+                    self.count_read(scan.bytes_read());
+                    return page;
+                }
+            };
+        }
+    }
+
+    async fn ask(&self, to: NodeId, question: Question) -> (NodeId, Option<Answer>) {
+        let is_me = to == self.node.cluster.me;
+        (to, if is_me { Some(self.answer(question).await) } else { self.peers.ask(to, question).await })
+    }
+
+    async fn page_of_table(&self, request: ScanRequest, table: TableId) -> Result<ScanResponse, Refused> {
+        let mut scan = TableScan::new(request, table, Limits::default(), &NodeHost::new(&self.node))?;
+        loop {
+            let result = tables::request_unmeasured(&self.node, scan.request()).await;
+            if let Some(page) = scan.on_result(result) {
+                self.count_read(scan.bytes_read());
+                return page.map_err(table_refusal);
+            }
+        }
+    }
+
+    fn count_read(&self, bytes: usize) {
+        self.node.scans.charge(bytes);
+        self.metrics.read_bytes.increment(bytes as u64);
+    }
+}

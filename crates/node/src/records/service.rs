@@ -1,0 +1,92 @@
+//! Serves `dynamo.v1.Records`, and limits how many of its calls are open.
+
+use std::sync::Arc;
+
+use axum::{
+    body::Body,
+    extract::State,
+    middleware::{Next, from_fn_with_state},
+};
+use dynamo_wire::v1::{
+    CreateDatasetRequest, CreateDatasetResponse, DescribeDatasetsRequest, DescribeDatasetsResponse, ListKeysRequest,
+    ListKeysResponse, ScanRequest, ScanResponse, StoreRequest, StoreResponse,
+    records_server::{Records, RecordsServer},
+};
+use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
+use http_body_util::BodyExt;
+use tokio::sync::Semaphore;
+use tonic::{Request, Response, Status, service::Routes};
+
+use super::{NodeRecords, listing::Listing, overloaded};
+use crate::{net::link::PEER_MESSAGE_BYTES, requests::reply::status, tls::Grant};
+
+/// The most open listings, the most open stores, and the most other calls. Further ones are refused. If they waited,
+/// their unread messages would block the connection for the calls that they wait for.
+const CALLS: usize = 32;
+/// Room for a batch of the client library, or for a scan with the most fingerprints.
+const BATCH_BYTES: usize = 2 << 20;
+
+/// Each kind has its own places, so listings whose readers have paused don't keep a backup out.
+struct Places {
+    listings: Arc<Semaphore>,
+    stores: Arc<Semaphore>,
+    others: Arc<Semaphore>,
+}
+
+/// The service. Its limit does not apply to services that are added later.
+pub fn routes(records: Arc<NodeRecords>) -> Routes {
+    let limits = &records.node.limits;
+    // All siblings of a key come in one message.
+    let record_bytes = limits.value_bytes.saturating_mul(limits.siblings_max).min(PEER_MESSAGE_BYTES);
+    let message_bytes = limits.message_bytes.max(record_bytes + BATCH_BYTES);
+    let service = RecordsServer::new(RecordsService(records)).max_decoding_message_size(message_bytes);
+    let places = || Arc::new(Semaphore::new(CALLS));
+    let places = Arc::new(Places { listings: places(), stores: places(), others: places() });
+    Routes::new(service).into_axum_router().route_layer(from_fn_with_state(places, limit)).into()
+}
+
+/// A call has its place from before its message is read until its answer is sent.
+async fn limit(State(places): State<Arc<Places>>, call: http::Request<Body>, next: Next) -> http::Response<Body> {
+    let places = match call.uri().path() {
+        "/dynamo.v1.Records/ListKeys" => &places.listings,
+        "/dynamo.v1.Records/Store" => &places.stores,
+        _ => &places.others,
+    };
+    let Ok(place) = places.clone().try_acquire_owned() else { return status(overloaded()).into_http() };
+    let holding = move |frame| {
+        let _held = &place;
+        frame
+    };
+    next.run(call).await.map(|body| Body::new(body.map_frame(holding)))
+}
+
+struct RecordsService(Arc<NodeRecords>);
+
+type Answer<T> = Result<Response<T>, Status>;
+
+#[tonic::async_trait]
+impl Records for RecordsService {
+    type ListKeysStream = BoxStream<'static, Result<ListKeysResponse, Status>>;
+
+    async fn list_keys(&self, mut request: Request<ListKeysRequest>) -> Answer<Self::ListKeysStream> {
+        let grant = request.extensions_mut().remove::<Grant>();
+        let listing = Listing::new(self.0.clone(), request.into_inner(), grant).map_err(status)?;
+        Ok(Response::new(TryStreamExt::map_err(listing.into_stream(), status).boxed()))
+    }
+
+    async fn describe_datasets(&self, request: Request<DescribeDatasetsRequest>) -> Answer<DescribeDatasetsResponse> {
+        self.0.describe(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn create_dataset(&self, request: Request<CreateDatasetRequest>) -> Answer<CreateDatasetResponse> {
+        self.0.create(request.into_inner().dataset.unwrap_or_default()).await.map(Response::new).map_err(status)
+    }
+
+    async fn scan(&self, request: Request<ScanRequest>) -> Answer<ScanResponse> {
+        self.0.page(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn store(&self, request: Request<StoreRequest>) -> Answer<StoreResponse> {
+        self.0.store(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+}

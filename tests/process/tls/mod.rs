@@ -2,7 +2,8 @@
 //! change in a running cluster (docs/operating/SECURITY.md).
 
 mod local;
-mod pki;
+pub mod pki;
+mod roles;
 mod rotation;
 mod signer;
 mod strangers;

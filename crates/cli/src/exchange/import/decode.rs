@@ -1,0 +1,137 @@
+//! Turns lines into records for one bucket or table, and notices whether the input is whole.
+
+use dynamo_wire::v1::Record;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Import, source::Place, target::Target};
+use crate::{
+    exchange::{
+        Name, header, keeps_siblings,
+        line::{self, Line},
+    },
+    progress::counted,
+    records::input::Text,
+};
+
+/// A record, a line that needs no write, or what is wrong with the line.
+pub type Decoded = Result<Option<Record>, String>;
+
+pub struct Decoder<'a> {
+    import: &'a Import,
+    target: &'a Target,
+    digest: u64,
+    /// Several exports may follow each other.
+    headers: u64,
+    ends: u64,
+    /// The sum of the last lines' counts.
+    announced: u64,
+    good: u64,
+    bad: u64,
+}
+
+impl<'a> Decoder<'a> {
+    pub fn new(import: &'a Import, target: &'a Target) -> Self {
+        Self { import, target, digest: 0, headers: 0, ends: 0, announced: 0, good: 0, bad: 0 }
+    }
+
+    /// Fails if the following lines must not be imported either.
+    pub fn decode(&mut self, place: &Place, text: Text) -> Result<Decoded, String> {
+        self.digest = xxh3_64_with_seed(text.as_deref().unwrap_or_default(), self.digest);
+        let record = match text.and_then(|text| self.read(&text)) {
+            Ok(Line::Header(header)) => {
+                let own = header::read(&header).and_then(|dataset| self.check_name(&Name::of(&dataset)));
+                self.headers += 1;
+                return own.map(|()| Ok(None)).map_err(|why| format!("{place}: {why}"));
+            }
+            Ok(Line::End { keys }) => {
+                (self.ends, self.announced) = (self.ends + 1, self.announced.saturating_add(keys));
+                return Ok(Ok(None));
+            }
+            Ok(Line::Key { record, .. }) if !record.key.starts_with(&self.import.prefix) => Ok(None),
+            Ok(Line::Key { record, bucket }) => self.check(&record, bucket).map(|()| Some(record)),
+            Ok(Line::Item) => {
+                Err("a bucket takes only items of the two attributes \"key\" and \"value\": use --table".to_owned())
+            }
+            Err(problem) => Err(problem),
+        };
+        *if record.is_ok() { &mut self.good } else { &mut self.bad } += 1;
+        Ok(record)
+    }
+
+    /// Returns an item as [`Line::Key`] if the target can take it.
+    fn read(&self, text: &[u8]) -> Result<Line, String> {
+        // Files that were joined with `cat` have byte order marks in the middle.
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let line_of = |record| Line::Key { record, bucket: None };
+        match self.target.format.as_ref().map(|format| format.from_json(text)) {
+            Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {
+                Ok(line_of(Record { key, sort_key, values: vec![item], ..Record::default() }))
+            }
+            Some(Err(error)) => match Line::read(text)? {
+                Line::Item => Err(line::without_line(error.message())),
+                Line::Key { .. } => Err("it is a key of a bucket, and no item: use --bucket".to_owned()),
+                other => Ok(other),
+            },
+            None => match Line::read(text)? {
+                Line::Item => Ok(line::read_pair(text).map_or(Line::Item, line_of)),
+                other => Ok(other),
+            },
+        }
+    }
+
+    fn check_name(&self, own: &Name) -> Result<(), String> {
+        let target = &self.target.name;
+        if self.import.name.is_some() || own == target {
+            return Ok(());
+        }
+        let flag = target.parts().0;
+        Err(format!("it belongs to the {own}, not the {target}: import them one by one, or merge them with --{flag}"))
+    }
+
+    fn check(&self, record: &Record, bucket: Option<String>) -> Result<(), String> {
+        let Target { name, dataset, format: None, key_bytes_max, value_bytes_max, .. } = self.target else {
+            return Ok(());
+        };
+        let (key, value) = (record.key.len() as u64, record.values.iter().map(|value| value.len() as u64).max());
+        if !(1..=*key_bytes_max).contains(&key) {
+            return Err(format!("the key has {key} bytes, and the cluster takes 1 to {key_bytes_max}"));
+        }
+        if let Some(value) = value.filter(|value| value > value_bytes_max) {
+            return Err(format!(
+                "a value has {value} bytes, and the cluster's limits.value_bytes is {value_bytes_max}"
+            ));
+        }
+        if record.values.len() > 1 && !keeps_siblings(dataset) {
+            let (key, count) = (self.target.show_key(record), record.values.len());
+            return Err(format!(
+                "the key {key} has {count} siblings, and the {name} keeps only one value: merge them, or use a bucket \
+                 of mode siblings"
+            ));
+        }
+        bucket.map_or(Ok(()), |bucket| self.check_name(&Name::Bucket(bucket)))
+    }
+
+    /// Whether any line was a valid record.
+    pub fn has_understood(&self) -> bool {
+        self.good > 0
+    }
+
+    /// A hash of all lines so far.
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    pub fn check_end(&self, input: &str) -> Result<(), String> {
+        if self.headers > self.ends {
+            return Err(format!("{input} is cut short, because the export's last line {{\"end\": ...}} is missing"));
+        }
+        Ok(())
+    }
+
+    /// People edit and filter exports, so another count is no failure.
+    pub fn count_warning(&self) -> Option<String> {
+        let (announced, found) = (counted(self.announced, "key"), counted(self.good + self.bad, "key"));
+        (self.ends > 0 && announced != found)
+            .then(|| format!("warning: the export had {announced}, and the input has {found}: it was edited"))
+    }
+}

@@ -1,0 +1,261 @@
+//! One line of an export, in both directions.
+//!
+//! ```text
+//! {"export":{...}}                                   the header
+//! {"key":"k","values":["text",{"base64":"/w=="}]}    a key of a bucket
+//! {"Item":{"id":{"S":"k"}}}                          an item, as DynamoDB exports it
+//! {"end":{"keys":2}}                                 shows that the export was not cut short
+//! ```
+
+use std::{collections::BTreeMap, fmt};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use dynamo_dynamodb::portable::ItemFormat;
+use dynamo_wire::v1::Record;
+use serde::{
+    Deserialize, Deserializer,
+    de::{Error, IgnoredAny, MapAccess, Visitor},
+};
+use serde_json::{Value, json};
+
+use super::manifest::{INCREMENTAL, ION};
+use crate::output::bytes_to_json;
+
+/// How records become lines.
+#[derive(Clone)]
+pub enum Encoding {
+    Keys,
+    /// The keys of a bucket without siblings, as items with the attributes `key` and `value`.
+    Pairs,
+    Items(ItemFormat),
+}
+
+impl Encoding {
+    /// Appends a record's line. Returns its size, for an item by DynamoDB's way to count.
+    pub fn write(&self, record: &Record, out: &mut Vec<u8>) -> Result<usize, String> {
+        let line = match (self, &record.values[..]) {
+            (Self::Keys, values) => {
+                let values = values.iter().map(|value| bytes_to_json(value)).collect();
+                Value::from_iter([("key", bytes_to_json(&record.key)), ("values", values)])
+            }
+            (Self::Pairs, [value]) => {
+                // All keys of a DynamoDB table have one type, and only B can hold every key.
+                let binary = |bytes: &[u8]| json!({ "B": STANDARD.encode(bytes) });
+                let value = str::from_utf8(value).map_or_else(|_| binary(value), |text| json!({ "S": text }));
+                json!({ "Item": { "key": binary(&record.key), "value": value } })
+            }
+            (Self::Items(format), [item]) => {
+                let size = format.to_json(item, out).map_err(|_| "its format is newer than this command")?;
+                out.push(b'\n');
+                return Ok(size);
+            }
+            _ => return Err("it has siblings, and an item has one value".to_owned()),
+        };
+        serde_json::to_writer(&mut *out, &line).expect("a vector takes any JSON");
+        out.push(b'\n');
+        Ok(record.bytes())
+    }
+}
+
+/// The last line.
+pub fn end(keys: u64) -> String {
+    format!("{}\n", json!({ "end": { "keys": keys } }))
+}
+
+/// What a line holds.
+pub enum Line {
+    Header(Value),
+    End {
+        keys: u64,
+    },
+    /// `dynamo get -o json` also names the bucket.
+    Key {
+        record: Record,
+        bucket: Option<String>,
+    },
+    /// Only its table or bucket can tell whether it is valid.
+    Item,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Members {
+    key: Option<Data>,
+    values: Option<Vec<Data>>,
+    value: Option<Data>,
+    bucket: Option<String>,
+    #[serde(rename = "context")]
+    _context: Option<IgnoredAny>,
+    #[serde(rename = "version")]
+    _version: Option<IgnoredAny>,
+    #[serde(rename = "Item")]
+    item: Option<IgnoredAny>,
+    export: Option<Value>,
+    end: Option<End>,
+}
+
+#[derive(Deserialize)]
+struct End {
+    keys: u64,
+}
+
+const SHAPE: &str = r#"a record looks like {"key": "k", "values": ["v"]}"#;
+
+impl Line {
+    pub fn read(text: &[u8]) -> Result<Self, String> {
+        match text.trim_ascii_start() {
+            [b'{', ..] => {}
+            other if other.starts_with(b"$ion_") => return Err(ION.to_owned()),
+            other => {
+                let begin = String::from_utf8_lossy(&other[..other.len().min(30)]);
+                return Err(format!("{begin:?} does not begin a JSON object: {SHAPE}"));
+            }
+        }
+        let Members { key, values, value, bucket, item, export, end, .. } =
+            serde_json::from_slice(text).map_err(|error| explain(text, &error))?;
+        let values = match (values, value) {
+            (Some(_), Some(_)) => return Err("it has both \"value\" and \"values\"".to_owned()),
+            (values, value) => values.or(value.map(|value| vec![value])),
+        };
+        match (key, values, item, export, end) {
+            (Some(key), Some(values), None, None, None) => Ok(Self::Key { record: record(key, values)?, bucket }),
+            (None, None, Some(_), None, None) => Ok(Self::Item),
+            (None, None, None, Some(header), None) => Ok(Self::Header(header)),
+            (None, None, None, None, Some(End { keys })) => Ok(Self::End { keys }),
+            _ => Err(format!("it is no record: {SHAPE}")),
+        }
+    }
+}
+
+fn record(key: Data, values: Vec<Data>) -> Result<Record, String> {
+    if values.is_empty() {
+        return Err("\"values\" is empty, and an import deletes no keys".to_owned());
+    }
+    let mut values: Vec<Bytes> = values.into_iter().map(|value| value.0).collect();
+    values.sort();
+    values.dedup();
+    Ok(Record { key: key.0, values, ..Record::default() })
+}
+
+/// Reads a line of [`Encoding::Pairs`].
+pub fn read_pair(text: &[u8]) -> Option<Record> {
+    #[derive(Deserialize)]
+    enum Attribute {
+        S(String),
+        B(String),
+    }
+    let mut line: BTreeMap<String, BTreeMap<String, Attribute>> = serde_json::from_slice(text).ok()?;
+    let mut item = line.remove("Item").filter(|item| item.len() == 2)?;
+    let mut bytes = |name: &str| match item.remove(name)? {
+        Attribute::S(text) => Some(Bytes::from(text)),
+        Attribute::B(text) => STANDARD.decode(text).ok().map(Bytes::from),
+    };
+    Some(Record { key: bytes("key")?, values: vec![bytes("value")?], ..Record::default() })
+}
+
+/// Names the formats that people may take for this one.
+fn explain(text: &[u8], error: &serde_json::Error) -> String {
+    if str::from_utf8(text).is_err_and(|error| error.error_len().is_some()) {
+        return "it is not valid UTF-8: save the file as UTF-8".to_owned();
+    }
+    let names: BTreeMap<String, IgnoredAny> = match serde_json::from_slice(text) {
+        Ok(names) => names,
+        Err(error) if error.is_eof() => return "the JSON is cut short".to_owned(),
+        Err(_) if text.windows(3).any(|three| three == b"}\r{") => {
+            return "the lines end with CR alone: save the file with LF or CRLF".to_owned();
+        }
+        Err(error) => return format!("invalid JSON: {}", without_line(&error.to_string())),
+    };
+    let has = |name: &str| names.contains_key(name);
+    if has("Keys") && has("Metadata") {
+        INCREMENTAL.to_owned()
+    } else if has("Items") {
+        "it is the answer to a Scan or Query: convert it with `jq -c '{Item: .Items[]}'`".to_owned()
+    } else if ["key", "Item", "export", "end"].into_iter().any(has) {
+        without_line(&error.to_string())
+    } else {
+        "it has neither \"key\" nor \"Item\": to store whole JSON documents, use `dynamo load --key-field`".to_owned()
+    }
+}
+
+/// A message of serde_json without its line, which counts from the record's start. The message may quote a large value.
+pub fn without_line(message: &str) -> String {
+    match message.rsplit_once(" at line ") {
+        Some((what, _)) if what.ends_with("hex escape") => "a string has half of a \\u surrogate pair".to_owned(),
+        Some((what, place)) if place.starts_with("1 column") => format!("{what:.300} at {}", &place[2..]),
+        Some((what, _)) => format!("{what:.300}"),
+        None => format!("{message:.300}"),
+    }
+}
+
+/// A key or a value: the opposite of [`bytes_to_json`]. A whole number stands for its digits.
+struct Data(Bytes);
+
+impl<'de> Deserialize<'de> for Data {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_any(DataVisitor).map(Data)
+    }
+}
+
+struct DataVisitor;
+
+impl<'de> Visitor<'de> for DataVisitor {
+    type Value = Bytes;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(r#"a string or {"base64": "..."}"#)
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Bytes, E> {
+        Ok(Bytes::copy_from_slice(text.as_bytes()))
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Bytes, E> {
+        Ok(number.to_string().into())
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Bytes, E> {
+        Ok(number.to_string().into())
+    }
+
+    fn visit_f64<E: Error>(self, _: f64) -> Result<Bytes, E> {
+        Err(E::custom("a fraction or a very large number has to be in quotes"))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Bytes, A::Error> {
+        let other = || A::Error::custom("a JSON object has to be written as a string (in jq: tojson)");
+        input.next_key::<String>()?.filter(|name| name == "base64").ok_or_else(other)?;
+        let text: String = input.next_value()?;
+        if input.next_key::<IgnoredAny>()?.is_some() {
+            return Err(other());
+        }
+        crate::args::key_bytes(text.as_ref(), true).map_err(|_| Error::custom("invalid base64"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_bytes_come_back_as_they_were() {
+        bolero::check!().with_iterations(500).with_type::<(Vec<u8>, Vec<u8>)>().cloned().for_each(|(key, value)| {
+            let written = Record { key: key.into(), values: vec![value.into()], ..Record::default() };
+            let (mut keys, mut pairs) = (Vec::new(), Vec::new());
+            Encoding::Keys.write(&written, &mut keys).unwrap();
+            Encoding::Pairs.write(&written, &mut pairs).unwrap();
+            assert!(matches!(Line::read(&keys), Ok(Line::Key { record, .. }) if record == written));
+            assert_eq!(read_pair(&pairs), Some(written));
+        });
+    }
+
+    #[test]
+    fn no_line_causes_a_panic() {
+        bolero::check!().with_iterations(500).for_each(|rubbish: &[u8]| {
+            for begin in ["", "{", r#"{"key":""#, r#"{"key":"k","values":[{"base64":""#] {
+                let _ = Line::read(&[begin.as_bytes(), rubbish].concat());
+            }
+        });
+    }
+}

@@ -1,11 +1,11 @@
-//! Tests with boto3. Each starts a cluster here, and runs a function of `access.py` or `items.py` against it.
+//! Tests with boto3. Each starts a cluster here, and runs a function of a Python file in this folder against it.
 
 use std::{fs, path::Path};
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 
 use crate::{
-    cluster::DYNAMO,
+    cluster::{Cluster, DYNAMO},
     harness::{client, cluster, endpoints, ok, python, repository},
 };
 
@@ -84,4 +84,25 @@ fn items_expire_and_the_others_stay() {
 #[test]
 fn conditional_counters_count_right_while_a_node_is_killed() {
     check("items.counters", 3, &[], no_files);
+}
+
+/// `other.json` describes a second cluster, of another shape.
+fn check_with_two_clusters(function: &str, nodes: usize, other_nodes: usize) {
+    let other = Cluster::start(other_nodes, &["--partitions", "16"]);
+    check(function, nodes, &[], |dir| fs::write(dir.join("other.json"), other.described().to_string()).unwrap());
+}
+
+#[test]
+fn an_export_in_either_format_copies_a_table_with_its_indexes_and_settings() {
+    check_with_two_clusters("copies.exports", 1, 3);
+}
+
+#[test]
+fn a_backup_restores_a_table_elsewhere_under_another_name_and_in_place() {
+    check_with_two_clusters("copies.backups", 3, 1);
+}
+
+#[test]
+fn an_export_of_aws_is_imported_only_if_it_is_whole() {
+    check("copies.from_aws", 1, &[], no_files);
 }

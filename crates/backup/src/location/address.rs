@@ -1,0 +1,71 @@
+//! Parses the URL of a location. Messages don't repeat a wrong URL, because it may hold a password.
+
+use std::path::PathBuf;
+
+use object_store::path::Path;
+
+use super::Error;
+
+const FORMS: &str = "Use s3://BUCKET/PATH, file:///PATH or the path of a folder";
+
+/// What a URL names.
+pub enum Address {
+    Folder(PathBuf),
+    S3 { bucket: String, prefix: Path },
+}
+
+impl Address {
+    pub fn parse(url: &str) -> Result<Self, Error> {
+        let (scheme, rest) = url.trim().split_once(':').unwrap_or_default();
+        match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
+            _ if url.trim().is_empty() => Err(Error::refused(format!("the location is empty. {FORMS}"))),
+            ("s3", Some(rest)) => s3(rest),
+            ("file", after_slashes) => file(after_slashes.unwrap_or(rest)),
+            ("http" | "https", Some(_)) => Err(Error::refused(
+                "the location is a server's address. Use s3://BUCKET/PATH, and name the server with --s3-endpoint",
+            )),
+            // A backup that was meant for S3 must not end up in a local folder with the name `s3:`.
+            ("s3" | "arn", _) | (_, Some(_)) => Err(unknown()),
+            _ if url.starts_with("s3//") => Err(unknown()),
+            _ => Ok(Self::Folder(from_home(url.into()))),
+        }
+    }
+}
+
+fn unknown() -> Error {
+    Error::refused(format!("this form of location is not supported. {FORMS}"))
+}
+
+fn s3(rest: &str) -> Result<Address, Error> {
+    let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+    let is_name = bucket.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && bucket.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    if !is_name {
+        return Err(Error::refused(
+            "the name of an S3 bucket has to follow s3://. Give the server with --s3-endpoint, and the keys with \
+             --s3-credentials",
+        ));
+    }
+    let parts: Vec<_> = prefix.split('/').filter(|part| !part.is_empty()).collect();
+    let prefix = Path::parse(parts.join("/")).ok().filter(|_| !prefix.contains('?')).ok_or_else(|| {
+        Error::refused("the path in the S3 bucket has `.`, `..`, `?` or a control character. Use plain names")
+    })?;
+    Ok(Address::S3 { bucket: bucket.to_owned(), prefix })
+}
+
+fn file(rest: &str) -> Result<Address, Error> {
+    let path = rest.strip_prefix("localhost").unwrap_or(rest);
+    if !path.starts_with('/') {
+        return Err(Error::refused(format!("a file URL needs three slashes and an absolute path. {FORMS}")));
+    }
+    let decode = |part: &str| Path::from_url_path(part).map_or_else(|_| part.to_owned(), String::from);
+    Ok(Address::Folder(path.split('/').map(decode).collect::<Vec<_>>().join("/").into()))
+}
+
+/// A shell does not replace the `~` in `--to=~/backups`.
+fn from_home(path: PathBuf) -> PathBuf {
+    match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) if !path.exists() => home.join(rest),
+        _ => path,
+    }
+}

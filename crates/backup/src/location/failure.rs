@@ -1,0 +1,165 @@
+//! Turns the errors of disks and S3 servers into sentences, and sorts them by whether waiting can help.
+
+use std::{
+    error::Error as StdError,
+    io::{self, ErrorKind},
+    iter,
+    time::Duration,
+};
+
+use super::transport::{Answer, Failed, How};
+
+const CHECK_ENDPOINT: &str = "Check --s3-endpoint, and that the server runs";
+const MAKE_ROOM: &str = "Make room, for example with `dynamo backup prune`, or use another location";
+
+/// Why a location can't be used. The message holds no secret.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{what}{}{advice}", if advice.is_empty() { "" } else { ". " })]
+pub struct Error {
+    pub(super) kind: Kind,
+    what: String,
+    advice: &'static str,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// The object does not exist.
+    Missing,
+    /// No answer came.
+    Unreachable,
+    /// The server is overloaded, or starts.
+    Passing,
+    /// The answer is not S3's. A gateway may send it while the server behind it is down.
+    NotS3,
+    /// The keys are unknown, wrong or expired.
+    BadKeys,
+    /// The keys lack a right.
+    Denied,
+    /// The user has to change something else.
+    Refused,
+    /// The cause is not known. It is not worth waiting for, but a later run may succeed.
+    Broken,
+}
+
+impl Error {
+    /// Whether another attempt would fail in the same way.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self.kind, Kind::NotS3 | Kind::BadKeys | Kind::Denied | Kind::Refused)
+    }
+
+    fn new(kind: Kind, what: impl Into<String>, advice: &'static str) -> Self {
+        Self { kind, what: what.into(), advice }
+    }
+
+    pub(super) fn refused(message: impl Into<String>) -> Self {
+        Self::new(Kind::Refused, message, "")
+    }
+
+    /// Adds what was tried.
+    pub(super) fn during(self, verb: &str, object: &str) -> Self {
+        Self { what: format!("can't {verb} {object}: {}", self.what), ..self }
+    }
+
+    /// Adds for how long it was tried.
+    pub(super) fn after(self, waited: Duration) -> Self {
+        match waited.as_secs() {
+            0 => self,
+            seconds => Self { what: format!("{} (tried for {seconds} s)", self.what), ..self },
+        }
+    }
+
+    /// `keys` says where the keys came from.
+    pub(super) fn of_store(error: &object_store::Error, keys: Option<&str>) -> Self {
+        if let Some(Failed { server, how }) = causes(error).find_map(|cause| cause.downcast_ref::<Failed>()) {
+            return match how {
+                How::Answered(answer) => of_answer(server, answer, keys.unwrap_or("AWS_WEB_IDENTITY_TOKEN_FILE")),
+                How::Connection(error) => of_connection(server, &root_cause(error)),
+                How::Silent(limit) => of_connection(server, &format!("it was silent for {} s", limit.as_secs())),
+            };
+        }
+        let cause = root_cause(error);
+        match (error, causes(error).find_map(|cause| cause.downcast_ref::<io::Error>())) {
+            (object_store::Error::NotFound { .. }, _) => Self::new(Kind::Missing, "it does not exist", ""),
+            (_, Some(error)) => Self::of_file(error),
+            _ if cause.contains("No CA certificates") => {
+                Self::refused("this system has no certificate authorities. Give the server's authority with --s3-ca")
+            }
+            _ => Self::new(Kind::Broken, cause, ""),
+        }
+    }
+
+    pub(super) fn of_file(error: &io::Error) -> Self {
+        let check_rights = "Check the folder's owner and rights, or use another location";
+        let (kind, advice) = match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+                return Self::new(Kind::Refused, "the disk is full", MAKE_ROOM);
+            }
+            ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => (Kind::Refused, check_rights),
+            ErrorKind::NotADirectory | ErrorKind::InvalidFilename => (Kind::Refused, "Check the path"),
+            _ => (Kind::Broken, "Check the disk"),
+        };
+        Self::new(kind, error.to_string(), advice)
+    }
+}
+
+fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+    iter::successors(Some(error), |&error| error.source())
+}
+
+fn root_cause(error: &(dyn StdError + 'static)) -> String {
+    causes(error).last().unwrap_or(error).to_string()
+}
+
+fn of_connection(server: &str, cause: &str) -> Error {
+    if cause.contains("certificate") {
+        let advice = "Give its authority with --s3-ca, and use a host name that its certificate has";
+        Error::new(Kind::Refused, format!("{server} is not trusted: {cause}"), advice)
+    } else if cause.contains("corrupt message") {
+        Error::new(Kind::NotS3, format!("{server} does not speak TLS"), "Check the port, or use http://")
+    } else {
+        Error::new(Kind::Unreachable, format!("{server} does not answer: {cause}"), CHECK_ENDPOINT)
+    }
+}
+
+fn of_answer(server: &str, Answer { status, code, region }: &Answer, keys: &str) -> Error {
+    let error = |kind, what: &str, advice| {
+        let label = format!("{} {code}", status.as_u16());
+        Error::new(kind, format!("{server} {what} ({})", label.trim_end()), advice)
+    };
+    let bad_keys = |what, advice| error(Kind::BadKeys, &format!("{what} from {keys}"), advice);
+    match (status.as_u16(), code.as_str()) {
+        // A bare 404 may be a gateway's, and does not prove that the object is gone.
+        (_, "NoSuchKey") => error(Kind::Missing, "has no such object", ""),
+        (_, "NoSuchBucket" | "InvalidBucketName") => {
+            error(Kind::Refused, "has no such bucket", "Check the S3 bucket's name, or create it first")
+        }
+        (_, "InvalidAccessKeyId") => bad_keys("does not know the access key", "Check the key and --s3-endpoint"),
+        (_, "SignatureDoesNotMatch") => bad_keys("refuses the secret key", "Check that it belongs to the access key"),
+        _ if code.contains("Token") => bad_keys("refuses the token", "It may have expired: renew the keys"),
+        (_, "RequestTimeTooSkewed") => error(Kind::Refused, "has another time", "Set this machine's clock"),
+        (301 | 307, _) | (_, "AuthorizationHeaderMalformed" | "InvalidRegion") if !region.is_empty() => {
+            error(Kind::Refused, &format!("expects the region {region}"), "Give it with --s3-region")
+        }
+        (_, "InvalidObjectState") => error(
+            Kind::Refused,
+            "has moved the object to an archive",
+            "Bring it back, and remove the lifecycle rule for this path",
+        ),
+        (status, _) if status == 507 || code.contains("QuotaExceeded") => error(Kind::Refused, "is full", MAKE_ROOM),
+        (501, _) => error(Kind::Refused, "does not support the request", "Check --s3-endpoint"),
+        (408 | 409 | 429 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody" | "XAmzContentSHA256Mismatch") => {
+            error(Kind::Passing, "is overloaded or failing", "If that lasts, look at the server, or raise --patience")
+        }
+        (_, "") => error(
+            Kind::NotS3,
+            "does not answer like an S3 server",
+            "Check the port of --s3-endpoint, and whether it needs https://",
+        ),
+        (401 | 403, _) => error(
+            Kind::Denied,
+            &format!("denies this to the keys from {keys}"),
+            "Grant them s3:ListBucket and s3:GetObject, and to create or prune also s3:PutObject and s3:DeleteObject",
+        ),
+        _ => error(Kind::Refused, "refuses the request", "Check --s3-endpoint, --s3-region and the server's log"),
+    }
+}

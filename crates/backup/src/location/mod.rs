@@ -1,0 +1,248 @@
+//! A location: the folder, or the path in an S3 bucket, that holds backups.
+//!
+//! It stores named objects. A write is atomic and durable. Each call waits through outages and expired keys, and fails
+//! at once if waiting can't help. This module knows nothing of the format of backups.
+
+mod address;
+mod credentials;
+mod failure;
+mod folder;
+mod s3;
+mod transport;
+
+use std::{fmt, ops::Range, path::PathBuf, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::TryStreamExt;
+use jiff::Timestamp;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
+use tokio::time::{Instant, sleep};
+
+pub use self::failure::Error;
+use self::{address::Address, credentials::Keys, failure::Kind};
+
+/// The first and the longest pause between two attempts.
+const PAUSES: Range<Duration> = Duration::from_millis(50)..Duration::from_secs(5);
+/// How long to try an endpoint that has never answered. It is more likely misspelt than down.
+const FIRST_CONTACT: Duration = Duration::from_secs(3);
+
+/// Is told why a call waits.
+pub type OnWait = Arc<dyn Fn(&Error) + Send + Sync>;
+
+/// How to reach a location. Settings for S3 that are missing here come from AWS's environment variables.
+#[derive(Clone, Default)]
+pub struct Options {
+    /// The URL of the S3 server.
+    pub endpoint: Option<String>,
+    /// The region of the S3 bucket.
+    pub region: Option<String>,
+    /// A PEM file with authorities to trust beside the system's.
+    pub authorities: Option<PathBuf>,
+    /// An AWS credentials file, or a folder with one file for each variable.
+    pub credentials: Option<PathBuf>,
+    /// Whether to create a missing folder. An S3 bucket is never created.
+    pub create: bool,
+    /// How long a call is repeated after its first failure.
+    pub patience: Duration,
+    /// Called before each pause.
+    pub on_wait: Option<OnWait>,
+}
+
+/// An entry of a listing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Object {
+    /// Relative to the location.
+    pub name: String,
+    /// Its length.
+    pub bytes: u64,
+    /// When it was written, by the server's clock.
+    pub modified: Timestamp,
+}
+
+/// An open location. Clones share their connections.
+#[derive(Clone)]
+pub struct Location {
+    store: Arc<dyn ObjectStore>,
+    name: Arc<str>,
+    folder: Option<PathBuf>,
+    keys: Option<Arc<Keys>>,
+    patience: Duration,
+    on_wait: Option<OnWait>,
+    /// Whether the endpoint and the keys have worked once.
+    proven: bool,
+}
+
+impl Location {
+    /// Opens `s3://bucket/path`, `file:///path` or a plain path, and checks that it can be listed.
+    pub async fn open(url: &str, options: &Options) -> Result<Self, Error> {
+        let mut location = match Address::parse(url)? {
+            Address::Folder(path) => folder::open(&path, options.create)?,
+            Address::S3 { bucket, prefix } => s3::open(&bucket, prefix, options)?,
+        };
+        location.patience = options.patience;
+        location.on_wait.clone_from(&options.on_wait);
+        location.is_empty().await?;
+        Ok(Self { proven: true, ..location })
+    }
+
+    /// Opens a folder, and creates it if it is missing.
+    pub fn folder(path: &std::path::Path) -> Result<Self, Error> {
+        folder::open(path, true)
+    }
+
+    /// A location in any store. Each call makes one attempt.
+    pub fn of_store(store: Arc<dyn ObjectStore>, name: &str) -> Self {
+        let name = name.into();
+        Self { store, name, folder: None, keys: None, patience: Duration::ZERO, on_wait: None, proven: false }
+    }
+
+    /// Reads an object. `None` if it is missing.
+    pub async fn get(&self, name: &str) -> Result<Option<Bytes>, Error> {
+        let path = path(name);
+        found(self.insist("read", name, || async { self.store.get(&path).await?.bytes().await }).await)
+    }
+
+    /// Reads a part of an object. `None` if the object is missing. The result is short if the object is.
+    pub async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Option<Bytes>, Error> {
+        let path = path(name);
+        let read = || async {
+            let read = self.store.get_range(&path, range.clone()).await;
+            // Each store has another error for a range behind the end.
+            if read.is_err() && self.store.head(&path).await.is_ok_and(|object| object.size <= range.start) {
+                return Ok(Bytes::new());
+            }
+            read
+        };
+        found(self.insist("read", name, read).await)
+    }
+
+    /// Writes or replaces an object.
+    pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
+        let path = path(name);
+        self.insist("write", name, || self.store.put(&path, bytes.clone().into())).await.map(drop)
+    }
+
+    /// Deletes an object, if it exists.
+    pub async fn delete(&self, name: &str) -> Result<(), Error> {
+        let path = path(name);
+        found(self.insist("delete", name, || self.store.delete(&path)).await).map(drop)
+    }
+
+    /// All objects below a folder of the location, sorted by name.
+    pub async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
+        let path = path(folder);
+        let listed: Vec<_> = self.insist("list", folder, || self.store.list(Some(&path)).try_collect()).await?;
+        let mut objects: Vec<_> = listed.into_iter().filter(|meta| meta.location != path).map(object).collect();
+        objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        Ok(objects)
+    }
+
+    /// Whether the location holds nothing.
+    pub async fn is_empty(&self) -> Result<bool, Error> {
+        if let Some(path) = &self.folder {
+            return folder::is_empty(path).map_err(|error| Error::of_file(&error).during("list", &self.name));
+        }
+        let is_empty = || async {
+            let mut objects = self.store.list(None);
+            while let Some(object) = objects.try_next().await? {
+                // "Create folder" in a web console makes an object with the folder's own name.
+                if !object.location.as_ref().is_empty() {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        };
+        self.insist("list", "", is_empty).await
+    }
+
+    /// Deletes the temporary files that killed writers have left in a folder.
+    pub async fn remove_leftovers(&self) -> Result<(), Error> {
+        let Some(path) = self.folder.clone() else { return Ok(()) };
+        let removed = tokio::task::spawn_blocking(move || folder::remove_leftovers(&path)).await;
+        let removed = removed.unwrap_or_else(|error| Err(error.into()));
+        removed.map_err(|error| Error::of_file(&error).during("delete temporary files in", &self.name))
+    }
+
+    /// The free space of a folder's disk. S3 does not tell it.
+    pub fn free_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(self.folder.as_ref()?).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    /// Repeats a call for as long as waiting may help.
+    async fn insist<T, F>(&self, verb: &str, name: &str, call: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        let (mut first_failure, mut pause) = (None, PAUSES.start);
+        let keys = || self.keys.as_deref().map(Keys::current);
+        loop {
+            let used = keys();
+            let error = match call().await {
+                Ok(result) => return Ok(result),
+                Err(error) => Error::of_store(&error, self.keys.as_deref().map(Keys::origin)),
+            };
+            let mut error = error.during(verb, format!("{self}/{name}").trim_end_matches('/'));
+            if error.kind == Kind::Denied && keys() != used {
+                error.kind = Kind::Passing;
+            }
+            let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
+            let left = self.patience_with(&mut error).saturating_sub(waited);
+            if left.is_zero() {
+                return Err(error.after(waited));
+            }
+            if let Some(on_wait) = self.on_wait.as_ref().filter(|_| self.proven || error.kind == Kind::Passing) {
+                on_wait(&error);
+            }
+            sleep(pause.mul_f64(rand::random_range(0.5..1.0)).min(left)).await;
+            pause = PAUSES.end.min(pause * 2);
+        }
+    }
+
+    /// How long to repeat a call that fails in this way. What shows a mistake at first is an outage later.
+    fn patience_with(&self, error: &mut Error) -> Duration {
+        let can_be_renewed = self.keys.as_deref().is_none_or(Keys::can_change);
+        if self.proven && (error.kind == Kind::NotS3 || (error.kind == Kind::BadKeys && can_be_renewed)) {
+            error.kind = Kind::Passing;
+        }
+        match error.kind {
+            Kind::Unreachable if !self.proven => self.patience.min(FIRST_CONTACT),
+            Kind::Unreachable | Kind::Passing => self.patience,
+            _ => Duration::ZERO,
+        }
+    }
+}
+
+/// A name from a listing is taken as it is. Any other is escaped, so that it can't lead out of the location.
+fn path(name: &str) -> Path {
+    Path::parse(name).unwrap_or_else(|_| Path::from(name))
+}
+
+fn object(meta: ObjectMeta) -> Object {
+    let modified = Timestamp::from_millisecond(meta.last_modified.timestamp_millis()).unwrap_or_default();
+    Object { name: meta.location.into(), bytes: meta.size, modified }
+}
+
+fn found<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.kind == Kind::Missing => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// An environment variable. An empty one counts as not set.
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl fmt::Debug for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}

@@ -1,0 +1,85 @@
+//! `dynamo backup list`: shows the backups of a location.
+
+use clap::Args;
+use dynamo_backup::{Listed, Summary};
+use indicatif::HumanCount;
+use serde_json::{Value, json};
+
+use super::{session::Access, time};
+use crate::{
+    args,
+    failure::Failure,
+    output::{self, bytes_for_people},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo backup list /mnt/backups/shop
+  dynamo backup list s3://backups/shop -o json
+
+SIZE counts keys and values. STORED counts the objects that a backup uses. Backups share objects, so together they \
+need less than the sum.
+
+States:
+  good        finished, and no damage is known; `dynamo backup verify` reads it back
+  partial     made with --best-effort while too few nodes answered, so it may lack writes
+  damaged     an object that it uses is damaged or missing
+  unreadable  its manifest can't be read
+  unfinished  running or interrupted";
+
+/// Lists the backups in a location, oldest first
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The location: s3://BUCKET/PATH, file:///PATH or a folder
+    url: String,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let backups = self.access.open(&self.url).await?.repository.list().await?;
+        if self.output.json() {
+            return output::document(&json!({ "backups": backups.iter().map(document).collect::<Value>() }));
+        }
+        if backups.is_empty() {
+            return output::line(format!("{} holds no backups.", self.url));
+        }
+        let header = ["BACKUP", "STATE", "STARTED", "KEYS", "SIZE", "STORED", "CLUSTER", "HOLDS"];
+        output::print_table(&output::table(&header, &header[3..6], backups.iter().map(row).collect()))?;
+        let problem = |listed: &Listed| Some(format!("{}: {}", listed.id, listed.problem.as_ref()?));
+        super::warn(&backups.iter().filter_map(problem).collect::<Vec<_>>());
+        Ok(())
+    }
+}
+
+fn document(listed: &Listed) -> Value {
+    let state = json!({ "backup": listed.id, "state": listed.state.to_string(), "problem": listed.problem });
+    super::merged([state].into_iter().chain(listed.summary.as_ref().map(super::document)))
+}
+
+fn row(listed: &Listed) -> Vec<String> {
+    let details = listed.summary.iter().flat_map(|backup| {
+        [
+            time(backup.started),
+            HumanCount(backup.keys()).to_string(),
+            bytes_for_people(backup.bytes()),
+            bytes_for_people(backup.stored_bytes),
+            backup.cluster.clone(),
+            holds(backup),
+        ]
+    });
+    [listed.id.clone(), listed.state.to_string()].into_iter().chain(details).collect()
+}
+
+fn holds(backup: &Summary) -> String {
+    let names: Vec<_> = backup.datasets.iter().map(|dataset| dataset.name.as_str()).collect();
+    match names.len() {
+        _ if backup.everything => "everything".to_owned(),
+        ..=3 => names.join(","),
+        all => format!("{} and {} more", names[..2].join(","), all - 2),
+    }
+}

@@ -1,0 +1,92 @@
+//! `dynamo backup prune`: removes old backups, and the objects that no backup uses.
+
+use std::time::Duration;
+
+use clap::Args;
+use dynamo_backup::{PruneOptions, Pruned};
+use serde_json::json;
+
+use super::session::Access;
+use crate::{args, failure::Failure, output, patience, progress::counted};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo backup prune s3://backups/shop --keep-last 7 --keep-within 30d --dry-run
+  dynamo backup prune /mnt/backups/shop --keep-last 3
+
+A backup stays if either rule keeps it. The last good backup always stays. Without a rule all backups stay, and only \
+unused objects are removed. It is safe to prune while a backup or a restore runs.";
+
+/// Removes old backups
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The location: s3://BUCKET/PATH, file:///PATH or a folder
+    url: String,
+    #[command(flatten)]
+    retention: Retention,
+    /// Only show what would be removed
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+/// Which backups to keep.
+#[derive(Debug, Args)]
+pub struct Retention {
+    /// Keep the newest N backups
+    #[arg(long, value_name = "N")]
+    keep_last: Option<usize>,
+    /// Keep the backups that are younger than this (36h, 30d, 8w)
+    #[arg(long, value_name = "DURATION", value_parser = age)]
+    keep_within: Option<Duration>,
+}
+
+impl Retention {
+    pub fn has_rule(&self) -> bool {
+        self.keep_last.is_some() || self.keep_within.is_some()
+    }
+
+    pub fn options(&self, dry_run: bool) -> PruneOptions {
+        PruneOptions { keep_last: self.keep_last, keep_within: self.keep_within, dry_run }
+    }
+}
+
+/// A user who means 30 days by `30`, or 6 months by `6m`, would lose nearly all backups.
+fn age(text: &str) -> Result<Duration, String> {
+    match text.trim().trim_end_matches(['m', 'M']).trim().parse::<f64>() {
+        Ok(_) => Err("the unit is unclear. Write days as 30d, and minutes as 0h30m".to_owned()),
+        Err(_) => patience::duration(text),
+    }
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let session = self.access.open(&self.url).await?;
+        let work = async { Ok(session.repository.prune(&self.retention.options(self.dry_run)).await?) };
+        let pruned = session.run(work, || "The backups that are left are whole. Prune again to finish").await?;
+        super::warn(&pruned.warnings);
+        if self.output.json() {
+            return output::document(&super::merged([json!(pruned), json!({ "dry_run": self.dry_run })]));
+        }
+        self.print(&pruned)
+    }
+
+    fn print(&self, pruned: &Pruned) -> Result<(), Failure> {
+        let row = |id: &str, action: &str, why: &str| vec![id.to_owned(), action.to_owned(), why.to_owned()];
+        let abandoned = pruned.abandoned.iter().map(|id| row(id, "remove", "never finished"));
+        let removed = pruned.removed.iter().map(|id| row(id, "remove", "no rule keeps it"));
+        let kept = pruned.kept.iter().map(|kept| row(&kept.id, "keep", &kept.reason));
+        let rows = abandoned.chain(removed).chain(kept).collect();
+        output::print_table(&output::table(&["BACKUP", "ACTION", "REASON"], &[], rows))?;
+        let backups = counted(pruned.removed.len() as u64, "backup");
+        let bytes = output::bytes_for_people(pruned.freed_bytes);
+        output::line(match self.dry_run {
+            true => format!("\nThis would remove {backups} and free {bytes}. Nothing was changed."),
+            false => format!("\nRemoved {backups} and freed {bytes}."),
+        })
+    }
+}

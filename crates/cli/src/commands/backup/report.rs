@@ -1,0 +1,68 @@
+//! `--report`: the result of a backup or restore in a small file. The operator reads it as a Job's termination message.
+
+use std::{fs, path::PathBuf};
+
+use clap::Args;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::{args, failure::Failure};
+
+/// Kubernetes keeps 4 KiB. JSON may double a text, and the other fields need room, too.
+const TEXT_BYTES_MAX: usize = 1500;
+
+/// Where to write the report.
+#[derive(Debug, Args)]
+pub struct ReportFile {
+    /// Also write the result or the error to this file, as JSON of less than 4 KiB
+    #[arg(long, value_name = "FILE", value_parser = args::path())]
+    report: Option<PathBuf>,
+}
+
+/// The report of a success.
+#[derive(Debug, Serialize)]
+pub struct Report {
+    pub backup: String,
+    pub started: String,
+    pub finished: String,
+    pub keys: u64,
+    pub bytes: u64,
+    pub stored_bytes: u64,
+    pub written_bytes: u64,
+    pub pruned: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+impl ReportFile {
+    /// Empties the file. So a wrong path is found before the work, and an old success can't be taken for this run's.
+    pub fn clear(&self) -> Result<(), Failure> {
+        self.save("").map_err(|why| Failure::usage(format!("{why}. Nothing was done. Check --report")))
+    }
+
+    /// Writes the report. If that fails, the result of the command still stands.
+    pub fn write(&self, ended: Result<Report, &Failure>) {
+        let document = match ended {
+            Ok(report) => json!(report),
+            Err(Failure::Told(_, message)) => json!({ "error": shortened(message) }),
+            Err(Failure::Silent(_) | Failure::BrokenPipe) => json!({ "error": "the command was cancelled" }),
+        };
+        super::warn(self.save(&format!("{document}\n")).err().as_slice());
+    }
+
+    /// Writes in place, because Kubernetes mounts the file itself.
+    fn save(&self, text: &str) -> Result<(), String> {
+        let Some(path) = &self.report else { return Ok(()) };
+        fs::write(path, text).map_err(|error| format!("can't write the report to {}: {error}", path.display()))
+    }
+}
+
+/// All warnings as one text that fits a report.
+pub fn warning(warnings: &[String]) -> Option<String> {
+    (!warnings.is_empty()).then(|| shortened(&warnings.join("; ")))
+}
+
+fn shortened(text: &str) -> String {
+    let (kept, rest) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX));
+    kept.replace(char::is_control, " ") + if rest.is_empty() { "" } else { "..." }
+}

@@ -1,0 +1,178 @@
+//! `dynamo backup restore`: compares a backup with the cluster, asks which state wins, and writes the difference.
+
+mod outcome;
+mod preview;
+
+use std::cell::Cell;
+
+use clap::{Args, ValueEnum};
+use dynamo_backup::{Plan, Restore, RestoreOptions, Restored, Winner};
+use dynamo_client::Records;
+use dynamo_output::{errln, outln};
+use jiff::Timestamp;
+
+use self::outcome::Outcome;
+use super::{Datasets, report::ReportFile, session::Access, warn};
+use crate::{
+    args,
+    failure::{Exit, Failure},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo backup restore --from s3://backups/shop --verify        # everything, into a new cluster
+  dynamo backup restore --from /mnt/shop --dry-run               # what changed since the backup?
+  dynamo backup restore --from /mnt/shop --bucket carts --as old-carts
+  dynamo backup restore --from /mnt/shop --bucket carts --winner cluster    # undo only deletions
+  dynamo backup restore --from /mnt/shop --winner backup --delete-new       # undo everything
+
+Missing buckets and tables are created. Where the cluster has data, the command shows how many keys differ, and asks \
+which state wins. Without a terminal it needs --winner.
+
+A restore is not atomic. If it is interrupted, run it again: it writes only what still differs.";
+
+const UNTOUCHED: &str = "Nothing was changed";
+const UNFINISHED: &str = "Some keys may be restored already. Run the command again with --winner to finish";
+
+/// Restores a backup into a new or an existing cluster
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The location: s3://BUCKET/PATH, file:///PATH or a folder
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// Which backup [default: the newest good one]
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    #[command(flatten)]
+    datasets: Datasets,
+    /// Restore one bucket or table under this name
+    #[arg(long = "as", value_name = "NAME")]
+    rename: Option<String>,
+    /// Whose value a changed key gets; deleted keys come back with either
+    #[arg(long, value_enum)]
+    winner: Option<Side>,
+    /// Also delete the keys that the backup does not have; only if the backup wins
+    #[arg(long)]
+    delete_new: bool,
+    /// Only show what differs
+    #[arg(long, conflicts_with_all = ["verify", "report"])]
+    dry_run: bool,
+    /// Afterwards, compare the cluster with the backup
+    #[arg(long)]
+    verify: bool,
+    /// Create DynamoDB tables with TTL switched off, so that expired items stay
+    #[arg(long)]
+    no_ttl: bool,
+    /// Restore what is left of a damaged backup
+    #[arg(long, conflicts_with = "verify")]
+    skip_damaged: bool,
+    /// Do not ask; a restore over data still needs --winner
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    report: ReportFile,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Side {
+    /// Changed keys get their old values back
+    Backup,
+    /// Changed keys stay as they are
+    Cluster,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        self.report.clear()?;
+        let ended = self.restore().await;
+        self.report.write(ended.as_ref().map(Outcome::report));
+        if self.output.json() { ended?.print_json() } else { ended?.print() }
+    }
+
+    async fn restore(&self) -> Result<Outcome, Failure> {
+        if self.delete_new && self.winner == Some(Side::Cluster) {
+            return Err(Failure::usage(format!("--delete-new needs --winner backup. {UNTOUCHED}")));
+        }
+        let started = Timestamp::now();
+        let session = self.access.open(&self.from).await?;
+        let client = self.endpoint.connect().await?;
+        let records = self.access.patience.records(&client, &session.progress);
+        let options = RestoreOptions {
+            backup: self.backup.clone(),
+            selection: self.datasets.selection(),
+            rename: self.rename.clone(),
+            no_ttl: self.no_ttl,
+            skip_damaged: self.skip_damaged,
+            // Without the status, only the check of the nodes' free space is left out.
+            nodes: client.status().await.map(|status| status.nodes).unwrap_or_default(),
+        };
+        let state = Cell::new(UNTOUCHED);
+        let work = async {
+            let restore = session.repository.plan_restore(&records, &options).await?;
+            session.progress.finish();
+            let plan = restore.plan().clone();
+            self.show(&plan);
+            let restored = if self.dry_run { Ok(None) } else { self.apply(&restore, &records, &state).await.map(Some) };
+            restore.close().await;
+            Ok(Outcome { plan, restored: restored?, verified: self.verify, started, finished: Timestamp::now() })
+        };
+        let outcome = session.run(work, || state.get()).await?;
+        outcome.restored.iter().for_each(|restored| warn(&restored.warnings));
+        Ok(outcome)
+    }
+
+    /// A reader that closes the pipe must not end the restore with exit code 0, so this can't fail.
+    fn show(&self, plan: &Plan) {
+        if !self.output.json() {
+            outln!("{}\n", preview::text(plan));
+        } else if self.winner.is_none() && !self.dry_run && self.is_over_data(plan) {
+            errln!("{}\n", preview::text(plan));
+        }
+        warn(&plan.warnings);
+    }
+
+    fn is_over_data(&self, plan: &Plan) -> bool {
+        plan.needs_winner() || (self.delete_new && preview::total(&plan.datasets).new > 0)
+    }
+
+    async fn winner(&self, plan: &Plan) -> Result<Option<Winner>, Failure> {
+        match self.winner {
+            Some(Side::Backup) => Ok(Some(Winner::Backup)),
+            Some(Side::Cluster) => Ok(Some(Winner::Cluster)),
+            None if !self.is_over_data(plan) => Ok(None),
+            None if self.yes => Err(preview::undecided(plan)),
+            None => preview::ask(plan, self.delete_new).await.map(Some),
+        }
+    }
+
+    async fn apply(&self, restore: &Restore, records: &Records, state: &Cell<&str>) -> Result<Restored, Failure> {
+        let winner = self.winner(restore.plan()).await?;
+        let delete_new = self.delete_new && matches!(winner, Some(Winner::Backup));
+        state.set(UNFINISHED);
+        let restored = restore.apply(records, winner, delete_new).await;
+        let mut restored = restored.map_err(|error| super::with_state(error, UNFINISHED))?;
+        if !self.verify {
+            return Ok(restored);
+        }
+        state.set("The restore is complete, but was not verified");
+        let checked = restore.check(records, winner, delete_new).await;
+        let checked = checked.map_err(|error| super::with_state(error, state.get()))?;
+        if !checked.matches {
+            let message = format!(
+                "the restore has ended, but the cluster differs from the backup: {}. Clients may have written \
+                 meanwhile. Stop them, and restore again",
+                preview::differences(&checked.datasets)
+            );
+            return Err(Failure::Told(Exit::NotFound, message));
+        }
+        restored.warnings.extend(checked.warnings);
+        Ok(restored)
+    }
+}

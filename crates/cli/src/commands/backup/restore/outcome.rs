@@ -1,0 +1,82 @@
+//! The result of a restore: as a summary, as JSON and as a report.
+
+use dynamo_backup::{Plan, Restored};
+use jiff::Timestamp;
+use serde_json::json;
+
+use crate::{
+    commands::backup::{
+        elapsed,
+        report::{self, Report},
+        time,
+    },
+    failure::Failure,
+    output::{self, bytes_for_people},
+    progress::counted,
+};
+
+pub struct Outcome {
+    pub plan: Plan,
+    /// `None` after a dry run.
+    pub restored: Option<Restored>,
+    pub verified: bool,
+    pub started: Timestamp,
+    pub finished: Timestamp,
+}
+
+impl Outcome {
+    /// It counts all chosen keys of the backup, so a restore that was resumed reports the same as one that was not.
+    pub fn report(&self) -> Report {
+        let Plan { backup, datasets, .. } = &self.plan;
+        let chosen = || backup.datasets.iter().filter(|one| datasets.iter().any(|plan| plan.source == one.label()));
+        Report {
+            backup: backup.id.clone(),
+            started: time(self.started),
+            finished: time(self.finished),
+            keys: chosen().map(|dataset| dataset.keys).sum(),
+            bytes: chosen().map(|dataset| dataset.bytes).sum(),
+            stored_bytes: backup.stored_bytes,
+            written_bytes: 0,
+            pruned: 0,
+            warning: report::warning(&self.warnings()),
+        }
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.plan.warnings.iter().chain(self.restored.iter().flat_map(|restored| &restored.warnings)).cloned().collect()
+    }
+
+    pub fn print_json(&self) -> Result<(), Failure> {
+        let restored = self.restored.as_ref().map(|Restored { keys, bytes, unchanged, kept, deleted, lost, .. }| {
+            json!({
+                "keys": keys, "bytes": bytes, "unchanged": unchanged, "kept": kept, "deleted": deleted, "lost": lost,
+            })
+        });
+        output::document(&json!({
+            "backup": self.plan.backup.id,
+            "cluster": self.plan.cluster,
+            "started": time(self.started),
+            "finished": time(self.finished),
+            "datasets": self.plan.datasets,
+            "restored": restored,
+            "verified": self.verified,
+            "warnings": self.warnings(),
+        }))
+    }
+
+    pub fn print(&self) -> Result<(), Failure> {
+        let Some(restored) = &self.restored else { return output::line("This was a dry run. Nothing was changed.") };
+        let (keys, bytes) = (counted(restored.keys, "key"), bytes_for_people(restored.bytes));
+        output::line(format!("Restored {keys}, {bytes}, in {}.", elapsed(self.started, self.finished)))?;
+        let others = [
+            ("Skipped", restored.unchanged, "unchanged key"),
+            ("Kept the cluster's value of", restored.kept, "changed key"),
+            ("Deleted", restored.deleted, "new key"),
+            ("Could not restore", restored.lost, "damaged key"),
+        ];
+        for (did, keys, noun) in others.into_iter().filter(|(_, keys, _)| *keys > 0) {
+            output::line(format!("{did} {}.", counted(keys, noun)))?;
+        }
+        if self.verified { output::line("Verified the cluster against the backup.") } else { Ok(()) }
+    }
+}

@@ -1,0 +1,92 @@
+//! Shows how the cluster differs from a backup, and asks which state wins.
+
+use std::io::{self, IsTerminal};
+
+use dynamo_backup::{Counts, DatasetPlan, Plan, Winner};
+use indicatif::HumanCount;
+use jiff::Timestamp;
+
+use crate::{
+    commands::backup::{elapsed, time},
+    confirm,
+    failure::Failure,
+    output,
+    progress::counted,
+};
+
+/// The backup, the cluster, and a table of their differences.
+pub fn text(plan: &Plan) -> String {
+    let absent = if plan.cluster == plan.backup.cluster && plan.needs_winner() { "DELETED" } else { "MISSING" };
+    let header = ["DATA", "UNCHANGED", "CHANGED", absent, "NEW", ""];
+    let table = output::table(&header, &header[1..5], plan.datasets.iter().map(row).collect());
+    let backup = &plan.backup;
+    format!(
+        "From: backup {} of cluster {}, {} ({} ago)\nInto: cluster {}\n\n{}",
+        backup.id,
+        backup.cluster,
+        time(backup.started),
+        elapsed(backup.started, Timestamp::now()),
+        plan.cluster,
+        output::trimmed(&table),
+    )
+}
+
+fn row(DatasetPlan { source, target, exists, expires, counts }: &DatasetPlan) -> Vec<String> {
+    let name = if source.name == target.name { source.to_string() } else { format!("{source} as {}", target.name) };
+    let counts =
+        [counts.unchanged, counts.changed, counts.deleted, counts.new].map(|keys| HumanCount(keys).to_string());
+    let note = match (exists, expires) {
+        (true, false) => "",
+        (true, true) => "TTL deletes expired items",
+        (false, false) => "will be created",
+        (false, true) => "will be created; TTL deletes expired items",
+    };
+    [name].into_iter().chain(counts).chain([note.to_owned()]).collect()
+}
+
+pub fn total(datasets: &[DatasetPlan]) -> Counts {
+    let sum = |count: fn(&Counts) -> u64| datasets.iter().map(|dataset| count(&dataset.counts)).sum();
+    Counts {
+        unchanged: sum(|counts| counts.unchanged),
+        changed: sum(|counts| counts.changed),
+        deleted: sum(|counts| counts.deleted),
+        new: sum(|counts| counts.new),
+    }
+}
+
+pub fn differences(datasets: &[DatasetPlan]) -> String {
+    let Counts { changed, deleted, new, .. } = total(datasets);
+    format!("{} changed, {} deleted, {} new", counted(changed, "key"), HumanCount(deleted), HumanCount(new))
+}
+
+/// The refusal of a restore over data that can't ask.
+pub fn undecided(plan: &Plan) -> Failure {
+    Failure::usage(format!(
+        "the cluster has data that differs from the backup: {}. Nothing was changed. Use --winner backup to undo \
+         changes and deletions, --winner cluster to undo only deletions, or --as to restore under another name",
+        differences(&plan.datasets)
+    ))
+}
+
+pub async fn ask(plan: &Plan, delete_new: bool) -> Result<Winner, Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(undecided(plan));
+    }
+    let counts = total(&plan.datasets);
+    let changed = counted(counts.changed, "changed key");
+    let deleted = counted(counts.deleted, "deleted key");
+    let new = counted(counts.new, "new key");
+    let fate = if delete_new { "DELETE" } else { "keep" };
+    let prompt = format!(
+        "  backup   bring back {deleted}, overwrite {changed}, {fate} {new}\n  \
+           cluster  bring back {deleted}, keep {changed}, keep {new}\n\n\
+         Which state wins? Type backup or cluster, or press Enter to cancel: "
+    );
+    // On a thread of its own, so that Ctrl-C still releases the lock.
+    let answer = tokio::task::spawn_blocking(move || confirm::answer(&prompt, "Choose with --winner"));
+    match answer.await.expect("asking does not panic")?.trim().to_lowercase().as_str() {
+        "backup" => Ok(Winner::Backup),
+        "cluster" => Ok(Winner::Cluster),
+        _ => Err(confirm::declined()),
+    }
+}

@@ -1,0 +1,120 @@
+//! What all actions share: the flags for S3, the progress display, and releasing locks on a signal.
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use clap::Args;
+use dynamo_backup::{
+    Phase, Repository,
+    location::{self, Location, Options},
+};
+use dynamo_process::signals::Stop;
+
+use crate::{args, failure::Failure, patience::Patience, progress::Progress};
+
+const S3: &str = "S3";
+/// Less than the 30 seconds that Kubernetes gives a pod to stop.
+const UNLOCK_WITHIN: Duration = Duration::from_secs(10);
+
+/// How to reach a location.
+#[derive(Debug, Args)]
+pub struct Access {
+    /// URL of an S3 server other than AWS [env: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL]
+    #[arg(long, value_name = "URL", help_heading = S3)]
+    s3_endpoint: Option<String>,
+    /// Region of the S3 bucket [env: AWS_REGION] [default: us-east-1]
+    #[arg(long, value_name = "REGION", help_heading = S3)]
+    s3_region: Option<String>,
+    /// Also trust these certificate authorities (PEM) [env: AWS_CA_BUNDLE]
+    #[arg(long, value_name = "FILE", value_parser = args::path(), help_heading = S3)]
+    s3_ca: Option<PathBuf>,
+    /// AWS credentials file, or folder with the files AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; read again when it
+    /// changes [default: these variables, then a web identity, then ~/.aws/credentials]
+    #[arg(long, value_name = "PATH", value_parser = args::path(), help_heading = S3)]
+    s3_credentials: Option<PathBuf>,
+    #[command(flatten)]
+    pub patience: Patience,
+}
+
+/// An open location.
+pub struct Session {
+    pub repository: Repository,
+    pub progress: Progress,
+}
+
+impl Access {
+    /// Opens a location that has to exist.
+    pub async fn open(&self, url: &str) -> Result<Session, Failure> {
+        self.session(url, false).await
+    }
+
+    /// Opens a location, and creates its folder if that is missing.
+    pub async fn create(&self, url: &str) -> Result<Session, Failure> {
+        self.session(url, true).await
+    }
+
+    async fn session(&self, url: &str, create: bool) -> Result<Session, Failure> {
+        let progress = Progress::default();
+        let notes = progress.clone();
+        let options = Options {
+            endpoint: self.s3_endpoint.clone(),
+            region: self.s3_region.clone(),
+            authorities: self.s3_ca.clone(),
+            credentials: self.s3_credentials.clone(),
+            create,
+            patience: self.patience.patience,
+            on_wait: Some(Arc::new(move |why: &location::Error| notes.waiting(why))),
+        };
+        let repository = Repository::new(Location::open(url, &options).await?).on_progress(show(progress.clone()));
+        Ok(Session { repository, progress })
+    }
+}
+
+impl Session {
+    /// Runs `work` until it ends or a signal comes. `state` tells the user what an interruption leaves behind.
+    pub async fn run<T>(
+        &self,
+        work: impl Future<Output = Result<T, Failure>>,
+        state: impl FnOnce() -> &'static str,
+    ) -> Result<T, Failure> {
+        let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
+        let ended = tokio::select! {
+            ended = Box::pin(work) => Some(ended),
+            _ = stop.told() => None,
+        };
+        self.progress.finish();
+        if let Some(ended) = ended {
+            return ended;
+        }
+        // A lock that stays expires by itself, so a second signal or a dead server may cut this short.
+        tokio::select! {
+            _ = tokio::time::timeout(UNLOCK_WITHIN, self.repository.unlock()) => {}
+            _ = stop.told() => {}
+        }
+        Err(Failure::unavailable(format!("interrupted. {}", state())))
+    }
+}
+
+/// The repository reports totals, and the display takes differences.
+fn show(progress: Progress) -> impl Fn(dynamo_backup::Progress) + Send + Sync + 'static {
+    let shown = Mutex::new(("", 0, 0));
+    move |now| {
+        let doing = match now.phase {
+            Phase::Backup => "backing up",
+            Phase::Verify => "verifying",
+            Phase::Compare => "comparing",
+            Phase::Restore => "restoring",
+        };
+        let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
+        if shown.0 != doing {
+            progress.stage(doing);
+            *shown = (doing, 0, 0);
+        }
+        let (_, keys, bytes) = std::mem::replace(&mut *shown, (doing, now.keys, now.bytes));
+        progress.add(now.keys.saturating_sub(keys), now.bytes.saturating_sub(bytes));
+        progress.position(now.done, now.total);
+    }
+}

@@ -1,0 +1,102 @@
+//! `dynamo backup verify`: reads backups back, and names the keys that damage affects.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::Args;
+use dynamo_backup::{AffectedKey, Damage, Verified};
+use dynamo_output::{out, outln};
+use serde_json::json;
+
+use super::session::Access;
+use crate::{
+    args,
+    failure::{Exit, Failure},
+    output::bytes_for_people,
+    progress::counted,
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo backup verify /mnt/backups/shop
+  dynamo backup verify s3://backups/shop --backup before-migration
+
+It needs no cluster. If an object is damaged or missing, the command prints each key that is affected, and the exit \
+code is 1.";
+
+/// Reads backups back and checks every checksum
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The location: s3://BUCKET/PATH, file:///PATH or a folder
+    url: String,
+    /// Only this backup [default: all]
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    /// A reader that closes the pipe must not turn damage into exit code 0, so this prints without `?`.
+    pub async fn run(self) -> Result<(), Failure> {
+        let session = self.access.open(&self.url).await?;
+        let document = Document::default();
+        let affected = |key: AffectedKey| {
+            // The bar would overwrite the keys.
+            session.progress.finish();
+            if self.output.json() { document.add(&key) } else { print_key(&key) }
+        };
+        let work = async { Ok(session.repository.verify(self.backup.as_deref(), &affected).await?) };
+        let verified = session.run(work, || "Not everything was verified").await?;
+        super::warn(&verified.warnings);
+        if self.output.json() {
+            document.end(&verified);
+        } else {
+            print(&verified);
+        }
+        if verified.damage.is_empty() {
+            return Ok(());
+        }
+        let advice = "Create a new backup now. To get what is left of a damaged one, restore it with --skip-damaged";
+        Err(Failure::Told(Exit::NotFound, format!("{} holds damaged backups. {advice}", self.url)))
+    }
+}
+
+/// The JSON output. It is printed piece by piece, because the affected keys may not fit into memory.
+#[derive(Default)]
+struct Document {
+    has_begun: AtomicBool,
+}
+
+impl Document {
+    const START: &str = r#"{"affected":["#;
+
+    fn add(&self, key: &AffectedKey) {
+        let before = if self.has_begun.swap(true, Ordering::Relaxed) { "," } else { Self::START };
+        out!("{before}{}", json!(key));
+    }
+
+    fn end(self, verified: &Verified) {
+        let before = if self.has_begun.into_inner() { "" } else { Self::START };
+        outln!("{before}],{}", json!(verified).to_string().trim_start_matches('{'));
+    }
+}
+
+fn print_key(AffectedKey { backup, dataset, key, lost, .. }: &AffectedKey) {
+    outln!("{backup}\t{}\t{dataset}\t{key}", if *lost { "lost" } else { "restorable" });
+}
+
+fn print(verified: &Verified) {
+    for Damage { backup, object, problem, keys, named, .. } in &verified.damage {
+        let effect = match (keys, named) {
+            (0, _) => String::new(),
+            (_, true) => format!(" This affects {}.", counted(*keys, "key")),
+            (_, false) => format!(" This affects {}, and their names are lost, too.", counted(*keys, "key")),
+        };
+        outln!("Backup {backup}: {object} {problem}.{effect}");
+    }
+    let (backups, bytes) = (counted(verified.backups.len() as u64, "backup"), bytes_for_people(verified.read_bytes));
+    outln!("Read {backups}, {bytes}: {}.", if verified.damage.is_empty() { "no damage" } else { "damage found" });
+}

@@ -1,0 +1,65 @@
+//! Each version restores the backups of earlier ones. `fixtures/make` has written the backups that are restored here.
+
+use serde_json::{Value, json};
+
+use super::{
+    small_cluster,
+    user::{Running, User},
+    values,
+};
+use crate::cluster::Cluster;
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/process/backups/fixtures");
+
+fn dynamodb(cluster: &Cluster, operation: &str, request: &Value) -> Value {
+    let user = User::new();
+    let mut curl = user.program("curl");
+    curl.args(["-sSf", "--aws-sigv4", "aws:amz:us-east-1:dynamodb", "--user", "local:local"]);
+    curl.args(["-H", "content-type: application/x-amz-json-1.0", "-d", &request.to_string()]);
+    curl.args(["-H", &format!("x-amz-target: DynamoDB_20120810.{operation}")]);
+    Running::start(curl.arg(cluster.described()["nodes"][0]["dynamodb"].as_str().unwrap())).json()
+}
+
+#[test]
+fn a_backup_of_format_1_is_restored() {
+    let cluster = small_cluster();
+    let user = User::new().at(&cluster);
+    // A restore writes a lock, so it gets a copy.
+    Running::start(user.program("cp").args(["-r", &format!("{FIXTURES}/format-1"), "backups"])).ends(0, "");
+    assert_eq!(user.backups("backups"), ["first good", "second good"]);
+    user.ok("backup verify backups");
+    user.ok("backup restore --from backups --verify");
+    user.ok("backup restore --from backups --backup first --bucket default --as earlier");
+
+    for (bucket, key, expected) in [
+        ("default", "cart", &["book", "tea"][..]),
+        ("default", "empty", &[""]),
+        ("default", "zażółć", &["漢字"]),
+        ("default", "deleted", &[]),
+        ("default", "added", &["later"]),
+        ("earlier", "deleted", &["soon"]),
+        ("earlier", "added", &[]),
+        ("sessions", "alice", &["second"]),
+        ("accounts", "alice", &["42"]),
+    ] {
+        assert_eq!(values(&cluster, bucket, key), expected, "{bucket} {key}");
+    }
+    assert_eq!(user.json("get --key-base64 /wA=")["values"], json!([{ "base64": "AP/+" }]));
+    let sessions = json!({ "name": "sessions", "mode": "last-write-wins", "r": 1, "w": 1, "strict": true });
+    assert_eq!(user.json("bucket describe sessions"), sessions);
+    assert_eq!(user.ok("put alice --bucket accounts --add 1").trim(), "43");
+
+    let ttl = dynamodb(&cluster, "DescribeTimeToLive", &json!({ "TableName": "Music" }));
+    assert_eq!(ttl["TimeToLiveDescription"], json!({ "TimeToLiveStatus": "ENABLED", "AttributeName": "Expires" }));
+    let by_plays = json!({
+        "TableName": "Music", "IndexName": "ByPlays", "ConsistentRead": true,
+        "KeyConditionExpression": "Artist = :a", "ExpressionAttributeValues": { ":a": { "S": "Miles" } },
+    });
+    let song = |name, plays| {
+        json!({
+            "Artist": { "S": "Miles" },
+            "Song": { "S": name }, "Plays": { "N": plays }, "Cover": { "B": "/wA=" },
+        })
+    };
+    assert_eq!(dynamodb(&cluster, "Query", &by_plays)["Items"], json!([song("So What", "9"), song("All Blues", "10")]));
+}

@@ -1,0 +1,114 @@
+//! A real S3 server on loopback: the MinIO that `.ci/s3` installs. It has the bucket `backups`.
+
+use std::{env, fs, net::TcpListener, path::PathBuf, process::Command};
+
+use serde_json::json;
+
+use super::user::{Running, User};
+use crate::{cluster::ten_ports, tls::pki::Authority};
+
+/// As in `.ci/s3`.
+const VERSION: &str = "2025.01.20.14.49.07";
+pub const KEY: &str = "dummy-key";
+pub const SECRET: &str = "dummy-secret/+1";
+
+pub struct Server {
+    process: Option<Running>,
+    program: PathBuf,
+    owner: User,
+    pub address: String,
+    pub url: String,
+}
+
+fn program() -> Option<PathBuf> {
+    let cache = env::var_os("XDG_CACHE_HOME").filter(|cache| !cache.is_empty()).map(PathBuf::from);
+    let cache = cache.unwrap_or_else(|| env::home_dir().unwrap_or_default().join(".cache"));
+    let program = cache.join("dynamo-s3").join(VERSION).join("minio");
+    if !program.exists() {
+        let message = "NOT RUN: there is no S3 server. Install it with .ci/s3";
+        assert!(env::var("DYNAMO_REQUIRE_S3").as_deref() != Ok("1"), "{message}");
+        eprintln!("{message}");
+        return None;
+    }
+    Some(program)
+}
+
+impl Server {
+    /// Starts a server. If none is installed, says so and returns `None`.
+    pub fn start() -> Option<Self> {
+        Self::start_as(&User::new(), "http")
+    }
+
+    pub fn start_with_tls(authority: &Authority) -> Option<Self> {
+        let (owner, (certificate, key)) = (User::new(), authority.sign_server());
+        owner.write("certs/public.crt", certificate);
+        owner.write("certs/private.key", key);
+        owner.write("ca.pem", &authority.pem);
+        Self::start_as(&owner.with("CURL_CA_BUNDLE", "ca.pem"), "https")
+    }
+
+    fn start_as(owner: &User, scheme: &str) -> Option<Self> {
+        let mut addresses = (0..100).map(|_| format!("127.0.0.1:{}", ten_ports() + 9));
+        let address = addresses.find(|address| TcpListener::bind(address).is_ok()).unwrap();
+        fs::create_dir_all(owner.path("data/backups")).unwrap();
+        let url = format!("{scheme}://{address}");
+        let mut server = Self { process: None, program: program()?, owner: owner.clone(), address, url };
+        server.restart();
+        Some(server)
+    }
+
+    /// As `kill -9`.
+    pub fn kill(&mut self) {
+        self.process = None;
+    }
+
+    pub fn restart(&mut self) {
+        let mut command = self.owner.program(&self.program);
+        command.args(["server", "--address", &self.address, "--certs-dir", "certs"]).arg(self.owner.path("data"));
+        command.envs([("MINIO_ROOT_USER", KEY), ("MINIO_ROOT_PASSWORD", SECRET)]);
+        command.envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|name| (name, "off")));
+        let mut process = Running::start(&mut command);
+        let is_ready = || self.curl("s3", "/minio/health/cluster").output().unwrap().status.success();
+        process.until("the S3 server is ready", is_ready);
+        self.process = Some(process);
+    }
+
+    /// The number of objects in a folder of the bucket.
+    pub fn objects(&self, folder: &str) -> usize {
+        let objects = self.owner.path("data/backups").join(folder).read_dir().into_iter().flatten().flatten();
+        objects.filter(|object| object.path().join("xl.meta").exists()).count()
+    }
+
+    /// Limits the bucket. 0 removes the limit.
+    pub fn set_quota(&self, bytes: u64) {
+        let quota = json!({ "size": bytes, "quota": bytes, "quotatype": "hard" }).to_string();
+        let mut curl = self.curl("s3", "/minio/admin/v3/set-bucket-quota?bucket=backups");
+        Running::start(curl.args(["-X", "PUT", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-d", &quota]))
+            .ends(0, "");
+    }
+
+    /// Temporary keys with these rights: the access key, the secret and the session token.
+    pub fn temporary_keys(&self, rights: &[&str]) -> [String; 3] {
+        let allow = json!({ "Effect": "Allow", "Action": rights, "Resource": ["arn:aws:s3:::*"] });
+        let policy = format!("Policy={}", json!({ "Version": "2012-10-17", "Statement": [allow] }));
+        let form = ["-d", "Action=AssumeRole&Version=2011-06-15", "--data-urlencode", &policy];
+        let answer = Running::start(self.curl("sts", "/").args(form)).ends(0, "");
+        ["<AccessKeyId>", "<SecretAccessKey>", "<SessionToken>"]
+            .map(|tag| answer.split_once(tag).unwrap().1.split_once('<').unwrap().0.to_owned())
+    }
+
+    fn curl(&self, service: &str, path: &str) -> Command {
+        let mut curl = self.owner.program("curl");
+        curl.args(["-sSf", "--max-time", "60", "--aws-sigv4", &format!("aws:amz:us-east-1:{service}")]);
+        curl.args(["--user", &format!("{KEY}:{SECRET}"), &format!("{}{path}", self.url)]);
+        curl
+    }
+}
+
+/// The rights that the docs name: the first two to read, and all to write.
+pub const RIGHTS: [&str; 4] = ["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"];
+
+/// The text of an AWS credentials file.
+pub fn credentials_file([key, secret, token]: &[String; 3]) -> String {
+    format!("[default]\naws_access_key_id = {key}\naws_secret_access_key = {secret}\naws_session_token = {token}\n")
+}

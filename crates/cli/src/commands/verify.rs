@@ -95,7 +95,8 @@ fn index(file: &Path, key_field: &str) -> io::Result<(File, HashMap<u128, u64>)>
     let mut input = match input.bytes {
         Some(_) => File::open(file)?,
         None => {
-            let mut kept = tempfile::tempfile()?;
+            let no_place = |error| io::Error::other(format!("it needs a temporary file ({error}): set TMPDIR"));
+            let mut kept = tempfile::tempfile().map_err(no_place)?;
             io::copy(&mut input.into_bytes(), &mut kept)?;
             kept.seek(SeekFrom::Start(0))?;
             kept

@@ -150,7 +150,7 @@ asked() { # POD COMMAND...
 keep_operator() {
   local pod to=$1
   k get dynamoclusters,statefulsets,pods,pvc,pdb,services,configmaps,networkpolicies,controllerrevisions -o yaml >"$to/dynamo.yaml" 2>&1
-  k describe dynamoclusters >"$to/dynamoclusters" 2>&1
+  k describe dynamo >"$to/dynamoclusters" 2>&1
   ks get all,leases,events -o wide >"$to/system" 2>&1
   for pod in $(ks get pods -o name 2>/dev/null); do
     ks logs "$pod" >"$to/system-${pod##*/}.log" 2>&1

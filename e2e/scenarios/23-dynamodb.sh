@@ -9,6 +9,13 @@ has_loaded() { # POD FILE. For wait_for.
   [[ $(k logs "$1") == *"dynamodb-keys/$2"* ]] || { echo "$1 has not loaded $2"; return 1; }
 }
 
+as_reports() { # CALL: makes a call of boto3 with the user's key, and prints its status or its error
+  k exec deployment/web -- python -c "import boto3, os
+client = boto3.client('dynamodb', endpoint_url=os.environ['AWS_ENDPOINT_URL_DYNAMODB'],
+    aws_access_key_id='reports', aws_secret_access_key='only-for-this-scenario')
+print('status', client.$1(TableName='e2e', Key={'id': {'S': 'none'}})['ResponseMetadata']['HTTPStatusCode'])"
+}
+
 # Kills a node with SIGKILL, and waits until it is back. A deleted pod would have time to hand over.
 node_crashes() { # POD
   local container
@@ -31,21 +38,28 @@ aws_access_key_id = reports
 aws_secret_access_key = only-for-this-scenario
 read = e2e
 Y
+papers_are_made
+authority_made own
+signed own public e2e:public "shop.$namespace.svc" "shop.$namespace.svc.cluster.local"
+k create secret generic shop-public --from-file={tls.crt="$papers/public.crt",tls.key="$papers/public.key"} >/dev/null
+k create secret generic own --from-file=ca.crt="$papers/own.crt" >/dev/null
 cluster_applied shop <<<'storage: {size: 1Gi}'
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
-cluster_edited shop '{"dynamodb": {"keysSecretName": "shop-keys"}}'
+cluster_edited shop '{"dynamodb": {"keysSecretName": "shop-keys", "certificateSecretName": "shop-public"}}'
 for pod in shop-{a,b,c}-0; do
   wait_for 300 "$pod has loaded the user's key" has_loaded "$pod" reports
 done
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 spared=$(container_of shop-c-0)
 
-begins "the example Deployment runs boto3"
+begins "the example Deployment runs boto3, and trusts the user's authority"
 k create -f "$e2e/../manifests/examples/dynamodb.yaml" --dry-run=client -o json |
   jq --arg image "$image" --arg machine "$machine" --rawfile program "$e2e/lib/table_client.py" '
     .spec.template.spec |= (. + {nodeName: $machine, terminationGracePeriodSeconds: 1}
       | .containers[0] += {image: $image, imagePullPolicy: "Never", args: ["-uc", $program]}
-      | .containers[0].env += [{name: "AWS_EC2_METADATA_DISABLED", value: "true"}])' | applies
+      | .containers[0].env += [{name: "AWS_EC2_METADATA_DISABLED", value: "true"}]
+      | .volumes += [{name: "own", secret: {secretName: "own"}}]
+      | .containers[0].volumeMounts[0].name = "own")' | applies
 client_writes 100
 cluster_edited shop '{"dynamodb": {"generatedKeys": ["key1", "key2"]}}'
 
@@ -68,4 +82,11 @@ told "$verdict"
 
 begins "the second access key arrives without a restart"
 wait_for 180 "a node has loaded it" has_loaded shop-c-0 generated-key2
+
+begins "the user's key has only its rights, until it is removed"
+wait_for 60 "it reads" tells "status 200" as_reports get_item
+wait_for 60 "it can't write" tells AccessDeniedException as_reports delete_item
+k patch secret shop-keys -p '{"data": {"reports": null}}' >/dev/null
+kubelet_looks shop
+wait_for 180 "it is refused" tells UnrecognizedClientException as_reports get_item
 is "$(container_of shop-c-0)" "$spared" "the container of shop-c-0"

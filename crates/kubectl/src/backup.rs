@@ -71,7 +71,7 @@ impl Backup {
         match backup.phase() {
             Phase::Failed => Err(Failure::Unavailable(format!("DynamoBackup {name} failed: {}", progress(&backup)))),
             _ if self.output.json() => Ok(()),
-            Phase::Completed => print(&format!("{name} is complete: {}\n", progress(&backup))),
+            Phase::Completed => print(&format!("{}\n", progress(&backup))),
             _ => print(&format!("created DynamoBackup {name}: `{} backups` says how far it is\n", target.called)),
         }
     }

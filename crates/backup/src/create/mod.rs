@@ -1,0 +1,241 @@
+//! Creates a backup.
+//!
+//! Every run scans all keys, so the backup has each write that was acknowledged before this run began. Earlier backups
+//! and interrupted runs only spare the transfer: the nodes are told which records are stored already.
+
+mod base;
+mod known;
+mod scan;
+mod source;
+mod writer;
+
+use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
+
+use dynamo_wire::v1::Coverage;
+use jiff::Timestamp;
+use serde::Serialize;
+
+use self::{base::Base, scan::Scanner, source::Source, writer::Writer};
+use crate::{
+    Cluster, DatasetSummary, Error, Label, Phase, Repository, Selection, Summary,
+    catalog::Entry,
+    check_id, cluster,
+    dataset::enumerate,
+    error::{Result, refuse},
+    format::{
+        Flaw,
+        manifest::{Group, Manifest},
+        segment::Segment,
+    },
+    lock::{Lock, Purpose},
+    progress::Meter,
+    repository::optional,
+    tasks::{LARGE, concurrently},
+};
+
+/// What to back up, and how.
+#[derive(Debug, Clone, Default)]
+pub struct CreateOptions {
+    /// The datasets.
+    pub selection: Selection,
+    /// The backup's name. By default it is made from the time.
+    pub id: Option<String>,
+    /// Shares no part with earlier backups.
+    pub full: bool,
+    /// Which nodes have to answer.
+    pub coverage: Coverage,
+    /// Accepts a place that holds only backups of other clusters.
+    pub new_cluster: bool,
+}
+
+/// The bytes that one run has moved, without the overhead of HTTP, listings and retries.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct Traffic {
+    /// To the store.
+    pub written_bytes: u64,
+    /// From the store.
+    pub read_bytes: u64,
+    /// To the nodes.
+    pub sent_bytes: u64,
+    /// From the nodes.
+    pub received_bytes: u64,
+}
+
+/// A finished backup.
+#[derive(Debug, Clone, Serialize)]
+pub struct Created {
+    /// What it holds.
+    pub backup: Summary,
+    /// An earlier run has finished the backup with this ID, so this run did nothing.
+    pub already_finished: bool,
+    /// This run built on parts of an interrupted one.
+    pub resumed: bool,
+    /// The newest backup that it built on.
+    pub based_on: Option<String>,
+    /// The keys that this run stored: new ones, changed ones, and those of parts that it replaced.
+    pub changed_keys: u64,
+    /// What this run cost.
+    pub traffic: Traffic,
+    /// Sentences for the user.
+    pub warnings: Vec<String>,
+}
+
+impl Repository {
+    /// Creates a backup, or resumes an interrupted one.
+    pub async fn create(&self, cluster: &dyn Cluster, options: &CreateOptions) -> Result<Created> {
+        let repository = self.with_new_counters();
+        let summary = begin(cluster, options).await?;
+        repository.initialize().await?;
+        let lock = Lock::write(&repository, Purpose::Create, &summary.id).await?;
+        let created = Box::pin(repository.create_locked(cluster, options, summary, &lock)).await;
+        lock.release().await;
+        created
+    }
+
+    async fn create_locked(
+        &self,
+        cluster: &dyn Cluster,
+        options: &CreateOptions,
+        mut summary: Summary,
+        lock: &Lock,
+    ) -> Result<Created> {
+        lock.exclude_others(&summary.id).await?;
+        let catalog = self.catalog().await?;
+        self.check_place(&catalog, &summary, options)?;
+        if let Some(entry) = catalog.iter().find(|entry| entry.id == summary.id) {
+            return self.report_finished(entry, &summary, options).await;
+        }
+        let newest = catalog.iter().flat_map(|entry| &entry.summary).next();
+        summary.sequence = newest.map_or(1, |newest| newest.sequence.saturating_add(1));
+        let base = Base::find(self, &catalog, &summary).await?;
+        summary.full = base.backup.is_none();
+
+        let writer = Writer::open(self, lock, &summary, &base).await?;
+        let source = Source::new(cluster, &summary, options.coverage);
+        let groups = self.scan_groups(&base.groups, &summary, &source, &writer).await;
+        if matches!(groups, Err(Error::Cluster(_))) {
+            optional(writer.checkpoint()).await;
+        }
+        let mut manifest = Manifest { summary: summary.clone(), groups: groups? };
+        let mut warnings = source.conclude(&mut manifest).await?;
+        let backup = writer.commit(manifest).await?;
+        warnings.extend(writer.warning());
+        let traffic = Traffic {
+            written_bytes: self.written_bytes.load(Relaxed),
+            read_bytes: self.read_bytes.load(Relaxed),
+            ..source.traffic()
+        };
+        let (resumed, based_on, changed_keys) = (base.is_resumed, base.backup.map(|base| base.id), writer.keys());
+        Ok(Created { backup, already_finished: false, resumed, based_on, changed_keys, traffic, warnings })
+    }
+
+    /// Scans the range of each old segment, and returns the groups with their new segments.
+    async fn scan_groups(
+        &self,
+        groups: &[Group],
+        summary: &Summary,
+        source: &Source<'_>,
+        writer: &Writer<'_>,
+    ) -> Result<Vec<Group>> {
+        let meter = &Meter::start(&self.listener, Phase::Backup, groups.len() as u64 * u64::from(summary.partitions));
+        let ranges = Vec::from_iter(groups.iter().flat_map(|group| group.segments.iter().map(move |old| (group, old))));
+        let scans = concurrently(
+            LARGE,
+            ranges.into_iter().map(|(group, old)| async move {
+                Ok((&group.name, Scanner::new(source, writer, meter, group, old).await?.run().await?))
+            }),
+        );
+        let mut scanned: BTreeMap<_, Vec<Segment>> = BTreeMap::new();
+        for (group, segments) in scans.await? {
+            scanned.entry(group).or_default().extend(segments);
+        }
+        let renewed = groups.iter().map(|Group { name, seed, .. }| {
+            let mut segments = scanned.remove(name).unwrap_or_default();
+            segments.sort_by(|a, b| a.from.cmp(&b.from));
+            Group { name: name.clone(), seed: *seed, segments }
+        });
+        Ok(renewed.collect())
+    }
+
+    fn check_place(&self, catalog: &[Entry], summary: &Summary, options: &CreateOptions) -> Result<()> {
+        let mut clusters = Vec::new();
+        for entry in catalog {
+            match &entry.summary {
+                Ok(summary) => clusters.push(&summary.cluster),
+                Err(flaw @ Flaw::Newer(_)) => return Err(self.unusable(&entry.object, *flaw, "")),
+                Err(_) => {}
+            }
+        }
+        let (place, own) = (&self.location, &summary.cluster);
+        if let Some(other) = clusters.first().filter(|_| !options.new_cluster && !clusters.contains(&own)) {
+            refuse!(
+                OtherCluster,
+                "{place} holds the backups of another cluster ({other}, not {own}): nothing was written; name another \
+                 place, or add --new-cluster if this cluster replaces that one"
+            );
+        }
+        Ok(())
+    }
+
+    /// Reports the backup that an earlier run with this ID has finished, if it is what the options ask for.
+    async fn report_finished(&self, entry: &Entry, wanted: &Summary, options: &CreateOptions) -> Result<Created> {
+        let listed = self.assess(entry, &self.inventory().await?).await?;
+        let fits = |backup: &Summary| {
+            let has_datasets = if wanted.everything { backup.everything } else { backup.labels() == wanted.labels() };
+            has_datasets && backup.cluster == wanted.cluster
+        };
+        let problem = match (listed.summary.filter(fits), listed.problem) {
+            (_, Some(problem)) => problem,
+            (None, _) => "it holds other data".to_owned(),
+            (Some(backup), _) if backup.partial && options.coverage != Coverage::BestEffort => "it is partial".into(),
+            (Some(backup), _) => {
+                let (resumed, based_on, changed_keys, traffic, warnings) = Default::default();
+                return Ok(Created {
+                    backup,
+                    already_finished: true,
+                    resumed,
+                    based_on,
+                    changed_keys,
+                    traffic,
+                    warnings,
+                });
+            }
+        };
+        refuse!(BadOption, "the backup {} exists, but {problem}: nothing was written; choose another --id", entry.id)
+    }
+}
+
+/// The summary of a backup that has no keys yet.
+async fn begin(cluster: &dyn Cluster, options: &CreateOptions) -> Result<Summary> {
+    let started = Timestamp::now();
+    let by_time = || format!("{}-{:04x}", started.strftime("%Y%m%d-%H%M%S"), rand::random::<u16>());
+    let id = options.id.clone().unwrap_or_else(by_time);
+    check_id(&id)?;
+    let description = cluster::describe(cluster, options.coverage).await?;
+    let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
+    if let Some(missing) = options.selection.missing_in(&labels) {
+        refuse!(BadOption, "the cluster has no {missing}: nothing was written; it has {}", enumerate(&labels));
+    }
+    let mut datasets = Vec::new();
+    for (dataset, label) in description.datasets.iter().zip(labels) {
+        match DatasetSummary::of(dataset) {
+            _ if !options.selection.includes(&label) => {}
+            Some(dataset) => datasets.push(dataset),
+            None => refuse!(NewerFormat, "the {label} is of a newer kind: nothing was written; upgrade this program"),
+        }
+    }
+    datasets.sort_by_cached_key(DatasetSummary::label);
+    Ok(Summary {
+        id,
+        sequence: 0,
+        cluster: description.cluster,
+        partitions: description.partitions,
+        started,
+        finished: started,
+        partial: description.partial,
+        full: options.full,
+        everything: options.selection.is_everything(),
+        stored_bytes: 0,
+        datasets,
+    })
+}

@@ -1,0 +1,129 @@
+//! Scans the range of one old segment, and turns it into one or more new segments.
+
+use bytes::Bytes;
+use dynamo_wire::v1::{Record, ScanRequest};
+use futures_util::future::try_join;
+
+use super::{
+    known::{Known, KnownRecord, bytes_of},
+    source::{Members, Source},
+    writer::Writer,
+};
+use crate::{
+    error::Result,
+    format::{
+        manifest::Group,
+        segment::{Point, Segment, width},
+    },
+    progress::Meter,
+};
+
+pub(super) struct Scanner<'a> {
+    source: &'a Source<'a>,
+    writer: &'a Writer<'a>,
+    meter: &'a Meter,
+    group: &'a Group,
+    members: Members,
+    known: Known,
+    at: Point,
+    end: Point,
+    /// The old segment has grown to the size of two parts.
+    needs_split: bool,
+}
+
+/// The pages of the segment that is being filled.
+#[derive(Default)]
+struct Filling {
+    fresh: Vec<Record>,
+    fresh_bytes: u64,
+    unchanged: Vec<KnownRecord>,
+    unchanged_bytes: u64,
+}
+
+impl<'a> Scanner<'a> {
+    pub async fn new(
+        source: &'a Source<'a>,
+        writer: &'a Writer<'a>,
+        meter: &'a Meter,
+        group: &'a Group,
+        old: &Segment,
+    ) -> Result<Self> {
+        let members = source.members(&group.name);
+        let known = Known::read(writer, &old.layers, &members.names).await?;
+        let needs_split = writer.repository.limits.is_full(old.records() / 2, old.bytes() / 2);
+        Ok(Self {
+            source,
+            writer,
+            meter,
+            group,
+            members,
+            known,
+            at: old.from.clone(),
+            end: old.to.clone(),
+            needs_split,
+        })
+    }
+
+    /// Scans each segment while it stores the one before.
+    pub async fn run(mut self) -> Result<Vec<Segment>> {
+        let (writer, group, names) = (self.writer, self.group, self.members.names.clone());
+        let (mut segments, mut next) = (Vec::new(), self.next_segment().await?);
+        while let Some((segment, fresh)) = next {
+            let stored;
+            (stored, next) = try_join(writer.store(group, segment, &names, fresh), self.next_segment()).await?;
+            segments.push(stored);
+        }
+        Ok(segments)
+    }
+
+    /// A segment with the layers that it keeps, and the records for its new layer.
+    async fn next_segment(&mut self) -> Result<Option<(Segment, Vec<Record>)>> {
+        let (from, mut filling) = (self.at.clone(), Filling::default());
+        while self.at < self.end && !self.is_full(&filling) {
+            self.read_page(&mut filling).await?;
+        }
+        let segment = Segment { from, to: self.at.clone(), layers: self.known.layers(filling.unchanged) };
+        Ok((segment.from < segment.to).then_some((segment, filling.fresh)))
+    }
+
+    fn is_full(&self, filling: &Filling) -> bool {
+        let (mut records, mut bytes) = (filling.fresh.len(), filling.fresh_bytes);
+        if self.needs_split {
+            records += filling.unchanged.len();
+            bytes += filling.unchanged_bytes;
+        }
+        self.writer.repository.limits.is_full(records as u64, bytes)
+    }
+
+    async fn read_page(&mut self, filling: &mut Filling) -> Result<()> {
+        let (position, width) = (self.at.position, width(self.source.summary.partitions));
+        let partition = (position / width) as u32;
+        let request = ScanRequest {
+            partition,
+            after: self.at.cursor.clone().into(),
+            until: if position == self.end.position { self.end.cursor.clone().into() } else { Bytes::new() },
+            seed: self.group.seed,
+            known: self.known.fingerprints(partition),
+            ..ScanRequest::default()
+        };
+        let page = self.source.scan(&self.members, request).await?;
+        let next = if page.next.is_empty() {
+            Point::at(position + width)
+        } else {
+            Point { position, cursor: page.next.to_vec() }
+        };
+        self.at = next.min(self.end.clone());
+
+        let unchanged = self.known.confirm(partition, &page);
+        let fresh = page.records.iter().map(|record| (record.dataset as usize, record.bytes() as u64));
+        let (fresh_bytes, unchanged_bytes) = (fresh.clone().map(|(_, bytes)| bytes).sum::<u64>(), bytes_of(&unchanged));
+        self.source.count(&self.members, fresh.chain(unchanged.iter().map(|record| (record.dataset, record.bytes))));
+        let keys = (page.records.len() + unchanged.len()) as u64;
+        self.meter.add(u64::from(self.at.position > position), keys, fresh_bytes + unchanged_bytes);
+        filling.fresh.extend(page.records);
+        filling.fresh_bytes += fresh_bytes;
+        filling.unchanged.extend(unchanged);
+        filling.unchanged_bytes += unchanged_bytes;
+        Ok(())
+    }
+}

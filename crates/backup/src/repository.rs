@@ -1,0 +1,175 @@
+//! A place that holds backups. Each command adds its methods in its own module.
+
+use std::{
+    collections::BTreeSet,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::{
+    Error, Progress, Refusal,
+    error::{Result, refuse},
+    format::{Flaw, MAGIC, VERSION, first_line, names},
+    location::Location,
+    progress::Listener,
+    tasks::{SMALL, concurrently},
+};
+
+/// How long a command waits for a write that it can do without.
+const OPTIONAL_WRITE: Duration = Duration::from_secs(10);
+
+/// Sizes and times that are no part of the format. Tests make them small.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// A part is full with so many bytes of keys and values.
+    pub part_bytes: u64,
+    /// A part is full with so many records.
+    pub part_records: u64,
+    /// The memory in which a restore holds keys of the cluster.
+    pub compare_bytes: usize,
+    /// A lock expires so long after its last heartbeat.
+    pub lock_expiry: Duration,
+    /// `prune` removes an interrupted backup so long after its last checkpoint.
+    pub run_expiry: Duration,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            part_bytes: 8 << 20,
+            // A segment is split at twice this number, well before its fingerprints outgrow a request.
+            part_records: 24 << 10,
+            compare_bytes: 128 << 20,
+            lock_expiry: Duration::from_secs(120),
+            run_expiry: Duration::from_secs(7 * 24 * 3600),
+        }
+    }
+}
+
+impl Limits {
+    /// Whether so many records or bytes fill a part.
+    pub(crate) fn is_full(&self, records: u64, bytes: u64) -> bool {
+        records >= self.part_records || bytes >= self.part_bytes
+    }
+}
+
+/// The backups in one folder, or under one path in S3.
+#[derive(Clone)]
+pub struct Repository {
+    pub(crate) location: Location,
+    pub(crate) limits: Limits,
+    pub(crate) listener: Listener,
+    pub(crate) read_bytes: Arc<AtomicU64>,
+    pub(crate) written_bytes: Arc<AtomicU64>,
+    /// The runs whose locks this value and its clones hold.
+    pub(crate) held: Arc<Mutex<BTreeSet<String>>>,
+}
+
+impl Repository {
+    /// Reads and writes nothing yet.
+    pub fn new(location: Location) -> Self {
+        let (limits, read_bytes, written_bytes, held) = Default::default();
+        Self { location, limits, listener: Arc::new(|_| ()), read_bytes, written_bytes, held }
+    }
+
+    /// Calls `listener` whenever a command has advanced.
+    pub fn on_progress(self, listener: impl Fn(Progress) + Send + Sync + 'static) -> Self {
+        Self { listener: Arc::new(listener), ..self }
+    }
+
+    /// Replaces the default limits.
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// A clone that counts the bytes of one command.
+    pub(crate) fn with_new_counters(&self) -> Self {
+        Self { read_bytes: Arc::default(), written_bytes: Arc::default(), ..self.clone() }
+    }
+
+    /// Refuses a place that holds no backups. A lost marker alone does not make them useless.
+    pub(crate) async fn open(&self) -> Result<()> {
+        if !self.has_marker().await? && self.manifest_objects().await?.is_empty() {
+            let place = &self.location;
+            refuse!(NoRepository, "{place} holds no backups: nothing was changed; name the URL that `create --to` got");
+        }
+        Ok(())
+    }
+
+    /// Makes an empty place a repository.
+    pub(crate) async fn initialize(&self) -> Result<()> {
+        // In this order, because another first backup may write the marker in between.
+        let is_empty = self.location.is_empty().await?;
+        if self.has_marker().await? {
+            return Ok(());
+        }
+        if !is_empty && self.manifest_objects().await?.is_empty() {
+            let place = &self.location;
+            refuse!(NoRepository, "{place} holds other files and no backups: nothing was written; name a new folder");
+        }
+        self.put(names::MARKER, format!("{MAGIC} {VERSION}\n").into()).await
+    }
+
+    async fn has_marker(&self) -> Result<bool> {
+        match first_line(&self.get(names::MARKER).await?.unwrap_or_default()) {
+            Err(flaw @ Flaw::Newer(_)) => Err(self.unusable(names::MARKER, flaw, "")),
+            line => Ok(line.is_ok()),
+        }
+    }
+
+    pub(crate) fn url(&self, object: &str) -> String {
+        format!("{}/{object}", self.location.to_string().trim_end_matches('/'))
+    }
+
+    /// The error for an object that a command can't do without. `advice` applies unless the format is newer.
+    pub(crate) fn unusable(&self, object: &str, flaw: Flaw, advice: &str) -> Error {
+        let problem = format!("{} {flaw}", self.url(object));
+        match flaw {
+            Flaw::Newer(_) => {
+                Error::Refused(Refusal::NewerFormat, problem + ": nothing was changed; upgrade this program")
+            }
+            _ => Error::Damaged(format!("{problem}: {advice}")),
+        }
+    }
+
+    pub(crate) async fn get(&self, object: &str) -> Result<Option<Bytes>> {
+        Ok(self.count_read(self.location.get(object).await?))
+    }
+
+    pub(crate) async fn get_range(&self, object: &str, range: Range<u64>) -> Result<Option<Bytes>> {
+        if range.is_empty() {
+            return Ok(Some(Bytes::new()));
+        }
+        Ok(self.count_read(self.location.get_range(object, range).await?))
+    }
+
+    fn count_read(&self, content: Option<Bytes>) -> Option<Bytes> {
+        self.read_bytes.fetch_add(content.as_ref().map_or(0, Bytes::len) as u64, Relaxed);
+        content
+    }
+
+    pub(crate) async fn put(&self, object: &str, content: Bytes) -> Result<()> {
+        self.written_bytes.fetch_add(content.len() as u64, Relaxed);
+        Ok(self.location.put(object, content).await?)
+    }
+
+    pub(crate) async fn delete(&self, object: &str) -> Result<()> {
+        Ok(self.location.delete(object).await?)
+    }
+
+    pub(crate) async fn delete_all(&self, objects: &[String]) -> Result<()> {
+        concurrently(SMALL, objects.iter().map(|object| self.delete(object))).await.map(drop)
+    }
+}
+
+/// Tries a write that the command can do without, because the place may be read-only, full or unreachable.
+pub(crate) async fn optional<T>(write: impl Future<Output = Result<T>>) -> Option<T> {
+    tokio::time::timeout(OPTIONAL_WRITE, write).await.ok()?.ok()
+}

@@ -1,0 +1,244 @@
+//! Reads backups back, and names the keys that damage affects. It needs no cluster.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::atomic::Ordering::Relaxed,
+};
+
+use serde::Serialize;
+
+use crate::{
+    Label, Phase, Repository,
+    catalog::Entry,
+    dataset::{item_format, show_key},
+    error::Result,
+    format::{
+        Flaw,
+        manifest::{Group, Manifest},
+        names,
+        part::{Hashing, Index, Part},
+        segment::Layer,
+    },
+    parts::Inventory,
+    progress::Meter,
+    repository::optional,
+    tasks::{LARGE, compute, concurrently},
+};
+
+/// A key in a damaged part.
+#[derive(Debug, Clone, Serialize)]
+pub struct AffectedKey {
+    /// The backup's ID.
+    pub backup: String,
+    /// The damaged object.
+    pub object: String,
+    /// The key's bucket or table.
+    pub dataset: Label,
+    /// The key as printable text.
+    pub key: String,
+    /// If not, only the index is damaged, and the key can still be restored.
+    pub lost: bool,
+}
+
+/// A missing or damaged object, and what it means for one backup.
+#[derive(Debug, Clone, Serialize)]
+pub struct Damage {
+    /// The backup's ID.
+    pub backup: String,
+    /// The object's name within the place.
+    pub object: String,
+    /// Words that follow the name, such as "is missing".
+    pub problem: String,
+    /// The number of affected keys. If both objects of a part are damaged, the keys count with the values.
+    pub keys: u64,
+    /// Whether the keys could be named. That takes the manifest, and one of the part's two objects.
+    pub named: bool,
+    /// If not, the keys can still be restored.
+    pub lost: bool,
+}
+
+/// The result of a verification.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Verified {
+    /// The IDs of the backups, the oldest first.
+    pub backups: Vec<String>,
+    /// The number of their parts. Each was read once.
+    pub parts: u64,
+    /// The bytes that were read from the store.
+    pub read_bytes: u64,
+    /// Empty if all is intact.
+    pub damage: Vec<Damage>,
+    /// Sentences for the user.
+    pub warnings: Vec<String>,
+}
+
+/// What is wrong with a part.
+struct Finding {
+    values: Option<Flaw>,
+    index: Option<Flaw>,
+    /// Whether later commands will know it.
+    is_recorded: bool,
+}
+
+type Listener<'a> = &'a (dyn Fn(AffectedKey) + Sync);
+
+impl Repository {
+    /// Verifies one backup, or all. If the place is writable, it marks damaged parts so that no backup builds on them.
+    pub async fn verify(&self, id: Option<&str>, affected: &(dyn Fn(AffectedKey) + Sync)) -> Result<Verified> {
+        let repository = self.with_new_counters();
+        let mut entries = repository.find(id).await?;
+        entries.reverse();
+        let parts = repository.parts_of(&entries).await?;
+        let inventory = repository.inventory().await?;
+        let meter = Meter::start(&self.listener, Phase::Verify, parts.iter().map(|(part, _)| part.bytes).sum());
+        let checks = concurrently(
+            LARGE,
+            parts.iter().map(|(part, hashing)| repository.check(part, *hashing, &inventory, &meter)),
+        );
+        let findings: HashMap<_, _> = checks.await?.into_iter().flatten().collect();
+
+        let mut verified = Verified { parts: parts.len() as u64, ..Verified::default() };
+        for entry in &entries {
+            repository.report(entry, &findings, affected, &mut verified).await?;
+        }
+        if findings.values().any(|finding| !finding.is_recorded) {
+            verified.warnings.push(format!(
+                "the damage could not be recorded in {}, so later backups would use the damaged parts: verify again \
+                 with the right to write, or make a backup with --full",
+                self.location
+            ));
+        }
+        Ok(Verified { read_bytes: repository.read_bytes.load(Relaxed), ..verified })
+    }
+
+    async fn parts_of(&self, entries: &[Entry]) -> Result<Vec<(Part, Hashing)>> {
+        let mut parts = BTreeMap::new();
+        for entry in entries {
+            let manifest = match self.read_manifest(&entry.object).await? {
+                Ok(manifest) => manifest,
+                Err(flaw @ Flaw::Newer(_)) => return Err(self.unusable(&entry.object, flaw, "")),
+                Err(_) => continue,
+            };
+            for group in &manifest.groups {
+                for Layer { part, .. } in group.layers() {
+                    parts.entry(part.name.clone()).or_insert_with(|| (part.clone(), manifest.hashing(group)));
+                }
+            }
+        }
+        Ok(parts.into_values().collect())
+    }
+
+    async fn check(
+        &self,
+        part: &Part,
+        hashing: Hashing,
+        inventory: &Inventory,
+        meter: &Meter,
+    ) -> Result<Option<(String, Finding)>> {
+        let (values, index) = match (self.rebuild_index(part, hashing).await?, self.read_index(part).await?) {
+            (Ok(rebuilt), Ok(index)) => (None, (rebuilt != index).then_some(Flaw::Malformed)),
+            (rebuilt, index) => (rebuilt.err(), index.err()),
+        };
+        let mut is_recorded = true;
+        for ((object, _), flaw) in part.objects().into_iter().zip([values, index]) {
+            match (flaw, inventory.is_marked(&object)) {
+                (Some(flaw), false) => is_recorded &= self.mark(&object, flaw).await,
+                // The object was put back from a copy.
+                (None, true) => _ = optional(self.delete(&names::mark(&object))).await,
+                _ => {}
+            }
+        }
+        meter.add(part.bytes, part.records.into(), part.bytes);
+        Ok(values.or(index).map(|_| (part.name.clone(), Finding { values, index, is_recorded })))
+    }
+
+    /// Computes a part's index from its values.
+    pub(crate) async fn rebuild_index(&self, part: &Part, hashing: Hashing) -> Result<Result<Index, Flaw>> {
+        let values = self.read_values(part).await?;
+        Ok(compute(move || Ok(values?.index(hashing))).await)
+    }
+
+    /// Reads the manifest again, so that only one is in memory, and a backup that was pruned meanwhile is no damage.
+    async fn report(
+        &self,
+        entry: &Entry,
+        findings: &HashMap<String, Finding>,
+        affected: Listener<'_>,
+        verified: &mut Verified,
+    ) -> Result<()> {
+        let id = &entry.id;
+        match self.read_manifest(&entry.object).await? {
+            Err(Flaw::Missing) => {
+                verified.warnings.push(format!("the backup {id} was removed while it was verified"));
+                return Ok(());
+            }
+            Err(flaw) => {
+                let keys = entry.summary.as_ref().map_or(0, |summary| summary.keys());
+                verified.damage.push(Damage::unnamed(id, entry.object.clone(), flaw, keys));
+            }
+            Ok(manifest) => {
+                if manifest.summary.partial {
+                    verified.warnings.push(format!("the backup {id} is partial: it may lack acknowledged writes"));
+                }
+                for group in &manifest.groups {
+                    for (layers, finding) in damaged_layers(group, findings) {
+                        verified.damage.extend(self.explain(&manifest, group, &layers, finding, affected).await?);
+                    }
+                }
+            }
+        }
+        verified.backups.push(id.clone());
+        Ok(())
+    }
+
+    /// Names the live keys of a damaged part, from the one of its objects that is intact.
+    async fn explain(
+        &self,
+        manifest: &Manifest,
+        group: &Group,
+        layers: &[&Layer],
+        finding: &Finding,
+        affected: Listener<'_>,
+    ) -> Result<Vec<Damage>> {
+        let (part, backup, lost) = (&layers[0].part, &manifest.summary.id, finding.values.is_some());
+        let intact =
+            if lost { self.read_index(part).await? } else { self.rebuild_index(part, manifest.hashing(group)).await? };
+        let flaws = part.objects().into_iter().zip([finding.values, finding.index]);
+        let mut damage =
+            Vec::from_iter(flaws.filter_map(|((object, _), flaw)| Some(Damage::unnamed(backup, object, flaw?, 0))));
+        let first = &mut damage[0];
+        let Ok(Index { digests, keys }) = intact else {
+            first.keys = layers.iter().map(|layer| u64::from(layer.records)).sum();
+            return Ok(damage);
+        };
+        (first.named, first.lost) = (true, lost);
+        let members = manifest.summary.members(&group.name);
+        let format = members.first().and_then(|dataset| item_format(&dataset.to_dataset()));
+        let datasets = Vec::from_iter(digests.names.iter().map(|name| members.iter().find(|own| own.name == *name)));
+        for number in layers.iter().flat_map(|layer| layer.live()) {
+            let Some(dataset) = digests.datasets.get(number).and_then(|own| datasets[*own as usize]) else { continue };
+            let key = show_key(format.as_ref(), &keys.keys[number], &keys.sort_keys[number]);
+            let (backup, object) = (backup.clone(), first.object.clone());
+            affected(AffectedKey { backup, object, dataset: dataset.label(), key, lost });
+            first.keys += 1;
+        }
+        Ok(damage)
+    }
+}
+
+impl Damage {
+    fn unnamed(backup: &str, object: String, flaw: Flaw, keys: u64) -> Self {
+        Self { backup: backup.to_owned(), object, problem: flaw.to_string(), keys, named: false, lost: true }
+    }
+}
+
+/// The layers of each damaged part.
+fn damaged_layers<'a>(group: &'a Group, findings: &'a HashMap<String, Finding>) -> Vec<(Vec<&'a Layer>, &'a Finding)> {
+    let mut parts = BTreeMap::new();
+    for layer in group.layers() {
+        if let Some(finding) = findings.get(&layer.part.name) {
+            parts.entry(&layer.part.name).or_insert((Vec::new(), finding)).0.push(layer);
+        }
+    }
+    parts.into_values().collect()
+}

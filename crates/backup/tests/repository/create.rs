@@ -1,0 +1,165 @@
+//! What a backup costs, and what it refuses.
+
+use bytes::Bytes;
+use dynamo_backup::{CreateOptions, Limits, Refusal, RestoreOptions, State, Traffic};
+use dynamo_wire::{fingerprint, v1::Record};
+use rand::{Rng, RngCore, SeedableRng, rngs::StdRng};
+
+use crate::{
+    assert_refused,
+    cluster::{Memory, bucket, table},
+    from, keep_last, named, only,
+    store::Place,
+};
+
+fn write_noise(cluster: &Memory, key: u32, random: &mut StdRng) {
+    let mut value = vec![0; 1024];
+    random.fill_bytes(&mut value);
+    cluster.set("carts", format!("key-{key}"), vec![value.into()]);
+}
+
+#[test]
+fn digests_and_fingerprints_keep_their_released_values() {
+    let digest = |key: &'static str, sort_key: &'static str, values: &[&str], seed| {
+        let values = values.iter().map(|value| Bytes::from(value.to_string())).collect();
+        Record { key: key.into(), sort_key: sort_key.into(), values, ..Record::default() }.compute_digest(seed)
+    };
+    let found = [
+        digest("key", "", &["value"], 0),
+        digest("key", "sort", &["", "b"], 7),
+        digest("key", "", &[&"long".repeat(300)], u64::MAX),
+        fingerprint("carts", 42),
+    ];
+    assert_eq!(found, [0xafa2_95be_5670_31e1, 0xe506_2007_06f4_a120, 0x50e6_e203_59f1_6e79, 0xbd64_6769_9539_ed18]);
+}
+
+/// Each partition has 4 MiB, as with 1 GiB in 256 partitions.
+#[tokio::test]
+async fn after_one_percent_has_changed_less_than_three_percent_travel() {
+    let (mut place, cluster, mut random) = (Place::new(), Memory::shop(8, 0), StdRng::seed_from_u64(1));
+    (place.limits, cluster.0.lock().page_bytes) = (Limits::default(), 1 << 20);
+    (0..32_768).for_each(|key| write_noise(&cluster, key, &mut random));
+    let full = place.back_up(&cluster, "a").await;
+    (0..328).for_each(|key| write_noise(&cluster, key, &mut random));
+    let next = place.back_up(&cluster, "b").await;
+    println!("{} bytes: first {:?}, then {:?}", full.backup.bytes(), full.traffic, next.traffic);
+    let Traffic { written_bytes, read_bytes, sent_bytes, received_bytes } = next.traffic;
+    assert!((written_bytes + read_bytes).max(sent_bytes + received_bytes) * 100 < 3 * full.backup.bytes());
+    assert_eq!((next.changed_keys, next.backup.keys(), next.based_on.as_deref()), (328, 32_768, Some("a")));
+}
+
+#[tokio::test]
+async fn a_year_of_daily_backups_stays_bounded() {
+    let (mut place, cluster, mut random) = (Place::new(), Memory::shop(1, 0), StdRng::seed_from_u64(2));
+    (place.limits, cluster.0.lock().page_bytes) = (Limits::default(), 1 << 20);
+    (0..400).for_each(|key| write_noise(&cluster, key, &mut random));
+    let (full, mut stored_keys, mut most_bytes) = (place.back_up(&cluster, "full").await.backup, 0, 0);
+    for day in 0..365 {
+        (0..4).for_each(|_| write_noise(&cluster, random.random_range(0..400), &mut random));
+        stored_keys += place.back_up(&cluster, &day.to_string()).await.changed_keys;
+        place.repository().prune(&keep_last(1)).await.unwrap();
+        most_bytes = most_bytes.max(place.part_bytes().await);
+        assert!(place.names("parts").await.len() <= 16);
+    }
+    println!("{stored_keys} keys stored for {} changes; at most {most_bytes} of {} bytes", 4 * 365, full.stored_bytes);
+    assert!(most_bytes < 2 * full.stored_bytes && stored_keys < 5 * 4 * 365);
+    assert_eq!(place.content("364").await, cluster.content());
+}
+
+#[tokio::test]
+async fn small_data_needs_few_objects_and_unchanged_data_none() {
+    let (mut place, cluster) = (Place::new(), Memory::shop(256, 1000));
+    place.limits = Limits::default();
+    (0..30).for_each(|number| drop(cluster.add(bucket(&format!("{number:064}")))));
+    cluster.add(table("empty", "id"));
+    place.back_up(&cluster, "a").await;
+    assert_eq!(place.names("").await.len(), 10);
+    assert_eq!(place.back_up(&cluster, "b").await.changed_keys, 0);
+    assert_eq!(place.names("").await.len(), 11);
+    let full = place.repository().create(&cluster, &CreateOptions { full: true, ..named("c") }).await.unwrap();
+    assert_eq!((full.changed_keys, full.based_on), (1000, None));
+}
+
+#[tokio::test]
+async fn a_backup_of_one_bucket_does_not_make_the_next_one_of_all_expensive() {
+    let (place, cluster) = (Place::new(), Memory::shop(4, 200));
+    cluster.add(bucket("small"));
+    cluster.fill("small", 0..5, "first");
+    place.back_up(&cluster, "a").await;
+    place.repository().create(&cluster, &CreateOptions { selection: only("small"), ..named("b") }).await.unwrap();
+    let restore = place.read_only().plan_restore(&cluster, &RestoreOptions::default()).await.unwrap();
+    assert!(restore.plan().warnings[0].contains("has only bucket small"));
+    assert_eq!(place.back_up(&cluster, "c").await.changed_keys, 0);
+}
+
+#[tokio::test]
+async fn a_dataset_that_is_deleted_meanwhile_is_left_out() {
+    for doomed in ["brief", "@brief"] {
+        for call in 1.. {
+            let (place, cluster) = (Place::new(), Memory::shop(4, 30));
+            cluster.add(bucket("brief"));
+            cluster.add(table("brief", "id"));
+            cluster.fill(doomed, 0..30, "doomed");
+            cluster.0.lock().deletes_at = Some((call, doomed));
+            let created = place.back_up(&cluster, "a").await;
+            if cluster.0.lock().calls < call {
+                break;
+            }
+            assert!(created.warnings[0].contains("brief") && created.backup.keys() == 30, "{created:?}");
+            assert_eq!(place.content("a").await, cluster.content());
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_same_id_reports_the_finished_backup_unless_that_holds_other_data() {
+    let (place, cluster) = (Place::new(), Memory::shop(4, 10));
+    let (first, again) = (place.back_up(&cluster, "a").await, place.back_up(&cluster, "a").await);
+    assert!(again.already_finished && again.backup == first.backup);
+    cluster.add(bucket("other"));
+    let other = CreateOptions { selection: only("other"), ..named("a") };
+    assert_refused(place.repository().create(&cluster, &other).await, Refusal::BadOption, "holds other data");
+}
+
+#[tokio::test]
+async fn wrong_options_and_foreign_folders_are_refused_before_anything_is_written() {
+    let (place, cluster) = (Place::new(), Memory::shop(4, 10));
+    let repository = place.repository();
+    for id in ["", "a/b", "..", &"a".repeat(101)] {
+        assert_refused(repository.create(&cluster, &named(id)).await, Refusal::BadOption, "no ID");
+    }
+    let misspelt = CreateOptions { selection: only("cart"), ..named("a") };
+    assert_refused(repository.create(&cluster, &misspelt).await, Refusal::BadOption, "it has bucket carts");
+    place.files.put("FORMAT", "2\n".into()).await.unwrap();
+    assert_refused(repository.create(&cluster, &named("a")).await, Refusal::NoRepository, "other files");
+    assert_refused(repository.list().await, Refusal::NoRepository, "no backups");
+    assert_refused(repository.prune(&keep_last(1)).await, Refusal::NoRepository, "no backups");
+    assert_refused(place.restore(&from("a")).await, Refusal::NoRepository, "no backups");
+    assert_eq!(place.names("").await, ["FORMAT"]);
+}
+
+#[tokio::test]
+async fn a_newer_format_is_refused() {
+    let (place, cluster) = (Place::new(), Memory::shop(4, 10));
+    place.back_up(&cluster, "a").await;
+    for object in ["FORMAT", &place.names("manifests").await[0]] {
+        let place = place.copy();
+        place.edit(object, |content| content["dynamo-backup ".len()] = b'2').await;
+        assert_refused(place.repository().create(&cluster, &named("b")).await, Refusal::NewerFormat, "upgrade");
+        assert_refused(place.repository().verify(None, &drop).await, Refusal::NewerFormat, "upgrade");
+        assert_refused(place.repository().prune(&keep_last(1)).await, Refusal::NewerFormat, "upgrade");
+        assert_refused(place.restore(&from("a")).await, Refusal::NewerFormat, "format 2");
+    }
+}
+
+#[tokio::test]
+async fn another_cluster_has_to_be_accepted_once() {
+    let (place, other) = (Place::new(), Memory::shop(8, 20));
+    other.0.lock().description.cluster = "other".into();
+    place.back_up(&Memory::shop(4, 10), "a").await;
+    assert_refused(place.repository().create(&other, &named("b")).await, Refusal::OtherCluster, "--new-cluster");
+    place.repository().create(&other, &CreateOptions { new_cluster: true, ..named("b") }).await.unwrap();
+    place.back_up(&other, "c").await;
+    assert_eq!(place.repository().prune(&keep_last(1)).await.unwrap().removed, ["b"]);
+    assert_eq!(place.states().await, [State::Good; 2]);
+}

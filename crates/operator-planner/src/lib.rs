@@ -13,6 +13,7 @@
 #![deny(missing_docs)]
 
 mod action;
+pub mod backups;
 pub mod certificates;
 pub mod disruption_slot;
 mod founding;

@@ -1,5 +1,6 @@
 //! One binary for all of these tests. Separate ones would each compile and link the same code again.
 
+mod backups;
 mod budget;
 mod converges;
 mod decisions;

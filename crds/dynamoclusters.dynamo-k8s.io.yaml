@@ -93,6 +93,155 @@ spec:
               The desired state of the cluster. Every key has a default. An empty spec gives three nodes, spread over the existing
               zones.
             properties:
+              bootstrap:
+                description: |-
+                  Fills a new cluster from a backup, once. Until that is done the cluster is not Available, and its Service leads
+                  to no node. It has no effect on a cluster that reuses retained volumes.
+                properties:
+                  restoreFrom:
+                    description: The backup to restore. An edit restarts an unfinished restore, and has no effect after it.
+                    properties:
+                      backup:
+                        description: |-
+                          The backup's id, from status.result.id of a DynamoBackup or from `dynamo backup list`. Default: the newest
+                          that has all its parts.
+                        maxLength: 100
+                        pattern: ^[A-Za-z0-9._-]+$
+                        type: string
+                      disableTtl:
+                        default: false
+                        description: Whether DynamoDB tables are restored without their TTL setting, so that expired items stay.
+                        type: boolean
+                      job:
+                        default:
+                          timeoutSeconds: 86400
+                        description: The settings of the Job.
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              type: string
+                            description: Annotations of its pod, for example for a service mesh.
+                            maxProperties: 64
+                            type: object
+                          certificateSecretName:
+                            description: |-
+                              Only for a cluster with tls.mode `Secret`: a Secret in this namespace with a `tls.crt` and `tls.key` of the role
+                              `backup`, or `restore` for a restore. Default: the token of that role in the cluster's tls.tokensSecretName.
+                            maxLength: 253
+                            pattern: ^[a-z0-9][-a-z0-9.]*$
+                            type: string
+                          resources:
+                            description: 'The CPU and memory of its container. Default: no requests and no limits.'
+                            properties:
+                              claims:
+                                description: |-
+                                  Claims lists the names of resources, defined in spec.resourceClaims, that are used by this container.
+
+                                  This field depends on the DynamicResourceAllocation feature gate.
+
+                                  This field is immutable. It can only be set for containers.
+                                items:
+                                  description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                                  properties:
+                                    name:
+                                      description: Name must match the name of one entry in pod.spec.resourceClaims of the Pod where this field is used. It makes that resource available inside a container.
+                                      type: string
+                                    request:
+                                      description: Request is the name chosen for a request in the referenced claim. If empty, everything from the claim is made available, otherwise only the result of this request.
+                                      type: string
+                                  required:
+                                  - name
+                                  type: object
+                                type: array
+                              limits:
+                                additionalProperties:
+                                  description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                                  x-kubernetes-int-or-string: true
+                                description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                                type: object
+                              requests:
+                                additionalProperties:
+                                  description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                                  x-kubernetes-int-or-string: true
+                                description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                                type: object
+                            type: object
+                          timeoutSeconds:
+                            default: 86400
+                            description: After how many seconds the Job fails, with all its attempts. The default is a day.
+                            maximum: 2592000.0
+                            minimum: 10.0
+                            type: integer
+                        type: object
+                      source:
+                        description: 'Where the backup is: the `destination` of the DynamoBackup or schedule that wrote it.'
+                        properties:
+                          s3:
+                            description: A path in a bucket of S3 or of a compatible store.
+                            properties:
+                              caSecretName:
+                                description: |-
+                                  A Secret in this namespace whose `ca.crt` has the authority of the store's certificate. Default: the public
+                                  authorities.
+                                maxLength: 253
+                                pattern: ^[a-z0-9][-a-z0-9.]*$
+                                type: string
+                              credentialsSecretName:
+                                description: |-
+                                  A Secret in this namespace with the keys `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally
+                                  `AWS_SESSION_TOKEN`. A running Job reads changes of the Secret.
+                                maxLength: 253
+                                pattern: ^[a-z0-9][-a-z0-9.]*$
+                                type: string
+                              endpoint:
+                                description: The address of a store other than AWS, such as `https://s3.example.com:9000`.
+                                maxLength: 512
+                                pattern: ^https?://[^@ ]+$
+                                type: string
+                              region:
+                                description: The bucket's region, such as eu-west-1.
+                                maxLength: 64
+                                minLength: 1
+                                type: string
+                              url:
+                                description: The bucket and the path, such as `s3://backups/shop`. The bucket must exist.
+                                maxLength: 512
+                                pattern: ^s3://[A-Za-z0-9._-]+(/[^?#]*)?$
+                                type: string
+                            required:
+                            - credentialsSecretName
+                            - url
+                            type: object
+                          volume:
+                            description: A folder on a volume.
+                            properties:
+                              claimName:
+                                description: A PersistentVolumeClaim in this namespace. You create it, and the operator never deletes it.
+                                maxLength: 253
+                                pattern: ^[a-z0-9][-a-z0-9.]*$
+                                type: string
+                              path:
+                                description: 'A relative path on the volume, such as prod/shop. Default: the volume''s root.'
+                                maxLength: 256
+                                pattern: ^([A-Za-z0-9_][A-Za-z0-9_.-]*/?)+$
+                                type: string
+                            required:
+                            - claimName
+                            type: object
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'backups are either in S3 or on a volume: set exactly one of s3 and volume'
+                          rule: has(self.s3) != has(self.volume)
+                      verify:
+                        default: false
+                        description: Whether the Job compares the cluster with the backup before the cluster opens.
+                        type: boolean
+                    required:
+                    - source
+                    type: object
+                required:
+                - restoreFrom
+                type: object
               buckets:
                 description: Buckets that the operator creates once the cluster runs, up to 64.
                 items:
@@ -2960,10 +3109,14 @@ spec:
                           type: string
                         role:
                           default: client
-                          description: 'What it may do. `client` (the default): read and write. `admin`: make buckets and change the ring, too.'
+                          description: |-
+                            What it may do. `client` (the default): read and write. `admin`: make buckets and change the ring, too.
+                            `backup`: read, list keys, export and back up. `restore`: that, and also write, import and restore.
                           enum:
                           - client
                           - admin
+                          - backup
+                          - restore
                           type: string
                       required:
                       - name
@@ -2996,9 +3149,9 @@ spec:
                   tokensSecretName:
                     description: |-
                       With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
-                      rights, and each is optional: `read`, `client` (read and write), `admin` (also change the ring and create
-                      buckets) and `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can
-                      add and remove tokens without a restart.
+                      rights, and each is optional: `read`, `client` (read and write), `list` (read and list keys), `backup` (also
+                      export and back up), `restore` (also write and restore), `admin` (everything) and `metrics` (read metrics only).
+                      A key may also name the tokens' owner, as in `client.shop`. You can add and remove tokens without a restart.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -3179,7 +3332,8 @@ spec:
                 description: |-
                   `Available`: every key can be read and written. `Progressing`: something is being changed. `Degraded`: something
                   needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
-                  every key is on all its replicas, no hints wait and no disk is being filled.
+                  every key is on all its replicas, no hints wait and no disk is being filled. `Restored`, only with
+                  spec.bootstrap: the backup is restored.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3358,6 +3512,44 @@ spec:
                 description: The number of node pods.
                 minimum: 0.0
                 type: integer
+              restore:
+                description: The backup that spec.bootstrap restored.
+                properties:
+                  bytes:
+                    description: The size of the keys and values.
+                    minimum: 0.0
+                    type: integer
+                  finishedAt:
+                    description: When the work ended.
+                    format: date-time
+                    type: string
+                  id:
+                    description: The backup's id, as `dynamo backup list` shows it.
+                    type: string
+                  keys:
+                    description: The number of keys.
+                    minimum: 0.0
+                    type: integer
+                  pruned:
+                    description: How many older backups the retention rules removed.
+                    minimum: 0.0
+                    type: integer
+                  startedAt:
+                    description: When the work began. A backup has the writes that were acknowledged before this time.
+                    format: date-time
+                    type: string
+                  storedBytes:
+                    description: The size of all stored objects that the backup uses. Backups share objects.
+                    minimum: 0.0
+                    type: integer
+                  warning:
+                    description: A problem that did not make the Job fail.
+                    type: string
+                  writtenBytes:
+                    description: How many bytes the Job added to the store.
+                    minimum: 0.0
+                    type: integer
+                type: object
               ring:
                 description: The ring.
                 properties:
@@ -3528,6 +3720,10 @@ spec:
           message: 'the volumes of a zone cannot shrink: set its storage.size to at least status.volumeSize, the size that all volumes have. For smaller volumes, add a zone with another name. If spec.zones was not set before, first list the existing zones in a separate edit'
           reason: FieldValueForbidden
           rule: '(has(self.spec.zones) ? (has(oldSelf.spec.zones) ? self.spec.zones.all(z, oldSelf.spec.zones.all(o, o.name != z.name || quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0)) : self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0)) : (!has(oldSelf.spec.zones) || oldSelf.spec.zones.all(o, quantity(self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0))) || (has(self.status) && has(self.status.volumeSize) && (has(self.spec.zones) ? self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))'
+        - fieldPath: .spec.bootstrap
+          message: 'bootstrap fills only a new cluster: create another DynamoCluster with it, or restore into this one with dynamo backup restore'
+          reason: FieldValueForbidden
+          rule: '!has(self.spec.bootstrap) || has(oldSelf.spec.bootstrap) || (has(self.status) && has(self.status.conditions) && self.status.conditions.exists(c, c.reason == ''RestoreIncomplete''))'
     served: true
     storage: true
     subresources:

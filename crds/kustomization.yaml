@@ -3,3 +3,5 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - dynamoclusters.dynamo-k8s.io.yaml
+- dynamobackups.dynamo-k8s.io.yaml
+- dynamobackupschedules.dynamo-k8s.io.yaml

@@ -20,9 +20,14 @@ nodeImage:
 # the operator does not notice machines that are gone for good.
 namespaces: []
 
+drills:
+  # The namespaces in which backup schedules may run restore drills, such as [shop]. They must exist. The operator gets
+  # the right to create and delete DynamoClusters there, and nowhere else.
+  namespaces: []
+
 crds:
-  # Installs the resource's definition, and upgrades it with the chart. It stays when the chart is uninstalled, since
-  # Kubernetes would delete every DynamoCluster with it.
+  # Installs the resources' definitions, and upgrades them with the chart. They stay when the chart is uninstalled,
+  # since Kubernetes would delete every DynamoCluster with them.
   install: true
 
 rbac:

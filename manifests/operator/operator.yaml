@@ -71,8 +71,18 @@ rules:
     resources: [dynamoclusters]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamoclusters/status]
+    resources: [dynamoclusters/status, dynamobackups/status, dynamobackupschedules/status]
     verbs: [patch]
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamobackupschedules]
+    verbs: [get, list, watch]
+  # A schedule creates backup objects, and deletes old ones.
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamobackups]
+    verbs: [get, list, watch, create, delete]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [get, list, create, delete]
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, update, patch, delete]
@@ -119,7 +129,7 @@ rules:
     resources: [storageclasses]
     verbs: [get, list, watch]
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters.
+# Users who may edit or view a namespace may do the same with its DynamoClusters and their backups.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -133,7 +143,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamoclusters, dynamoclusters/scale]
+    resources: [dynamoclusters, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -150,7 +160,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale]
+    resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

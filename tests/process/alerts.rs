@@ -1,5 +1,5 @@
 //! Checks that the chart's alerts and dashboards only use metrics that nodes have. For the operator's metrics, see
-//! crates/operator/tests/certificates.
+//! crates/operator/tests.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ const FILES: [&str; 3] = [
 /// All metrics of nodes that these files name. `dynamo_k8s_io_*` are labels.
 fn named() -> BTreeSet<&'static str> {
     let words = FILES.into_iter().flat_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
-    let others = ["dynamo_operator_", "dynamo_cluster_", "dynamo_node_", "dynamo_k8s_io_"];
+    let others = ["dynamo_operator_", "dynamo_cluster_", "dynamo_node_", "dynamo_backup_", "dynamo_k8s_io_"];
     words.filter(|word| word.starts_with("dynamo_") && !others.iter().any(|other| word.starts_with(other))).collect()
 }
 

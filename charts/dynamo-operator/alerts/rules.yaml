@@ -53,6 +53,35 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has {{ $value }} nodes up, fewer than it should"
           description: >-
             `kubectl dynamo why` names those that are missing, and why.
+  - name: dynamo-backups
+    rules:
+      - alert: DynamoBackupOverdue
+        expr: time() > dynamo_backup_overdue_timestamp_seconds unless dynamo_backup_paused == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} has no recent backup
+          description: >-
+            Two scheduled times have passed without a complete backup. `kubectl describe dbs` says why.
+      - alert: DynamoBackupFailed
+        expr: dynamo_backup_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} reports a failed backup
+          description: >-
+            Earlier backups are untouched. The condition BackedUp of the schedule has the error.
+      - alert: DynamoDrillFailed
+        expr: dynamo_backup_drill_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} failed its restore drill
+          description: >-
+            The backups may not be restorable. The condition DrillPassed of the schedule says why.
   - name: dynamo-operator
     rules:
       - alert: DynamoOperatorFailing

@@ -333,3 +333,63 @@ tests:
       - {series: 'dynamo_operator_reconciles_total{outcome="settled"}', values: '0+1x120'}
     alert_rule_test:
       - {eval_time: 2h, alertname: DynamoOperatorAbsent, exp_alerts: []}
+  - name: DynamoBackupOverdue
+    interval: 1m
+    input_series:
+      - series: 'dynamo_backup_overdue_timestamp_seconds{namespace="prod", cluster="shop", schedule="nightly"}'
+        values: '600x120'
+      - series: 'dynamo_backup_paused{namespace="prod", cluster="shop", schedule="nightly"}'
+        values: '0x120'
+      - series: 'dynamo_backup_overdue_timestamp_seconds{namespace="test", cluster="shop", schedule="nightly"}'
+        values: '86400x120'
+      - series: 'dynamo_backup_overdue_timestamp_seconds{namespace="dev", cluster="shop", schedule="nightly"}'
+        values: '600x120'
+      - series: 'dynamo_backup_paused{namespace="dev", cluster="shop", schedule="nightly"}'
+        values: '1x120'
+    alert_rule_test:
+      - {eval_time: 25m, alertname: DynamoBackupOverdue, exp_alerts: []}
+      - eval_time: 26m
+        alertname: DynamoBackupOverdue
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: critical}
+            exp_annotations:
+              summary: >-
+                prod/shop: schedule nightly has no recent backup
+              description: >-
+                Two scheduled times have passed without a complete backup. `kubectl describe dbs` says why.
+  - name: DynamoBackupFailed
+    interval: 1m
+    input_series:
+      - series: 'dynamo_backup_failed{namespace="prod", cluster="shop", schedule="nightly"}'
+        values: '1x120'
+      - series: 'dynamo_backup_failed{namespace="test", cluster="shop", schedule="nightly"}'
+        values: '0x120'
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DynamoBackupFailed, exp_alerts: []}
+      - eval_time: 5m
+        alertname: DynamoBackupFailed
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: schedule nightly reports a failed backup
+              description: >-
+                Earlier backups are untouched. The condition BackedUp of the schedule has the error.
+  - name: DynamoDrillFailed
+    interval: 1m
+    input_series:
+      - series: 'dynamo_backup_drill_failed{namespace="prod", cluster="shop", schedule="nightly"}'
+        values: '1x120'
+      - series: 'dynamo_backup_drill_failed{namespace="test", cluster="shop", schedule="nightly"}'
+        values: '0x120'
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DynamoDrillFailed, exp_alerts: []}
+      - eval_time: 5m
+        alertname: DynamoDrillFailed
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: schedule nightly failed its restore drill
+              description: >-
+                The backups may not be restorable. The condition DrillPassed of the schedule says why.

@@ -124,8 +124,42 @@ subjects:
     name: {{ $account }}
     namespace: {{ .Release.Namespace }}
 {{- end }}
+{{- range (.Values.drills).namespaces }}
+{{- if and $top.Values.namespaces (not (has . $top.Values.namespaces)) }}
+{{- fail (printf "drills.namespaces lists %s, which the operator does not manage: add it to namespaces" .) }}
+{{- end }}
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters.
+# A restore drill creates a temporary cluster and deletes it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-drills
+  namespace: {{ . | quote }}
+  labels:
+    {{- include "dynamo-operator.labels" $top | nindent 4 }}
+rules:
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamoclusters]
+    verbs: [create, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-drills
+  namespace: {{ . | quote }}
+  labels:
+    {{- include "dynamo-operator.labels" $top | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}-drills
+subjects:
+  - kind: ServiceAccount
+    name: {{ $account }}
+    namespace: {{ $top.Release.Namespace }}
+{{- end }}
+---
+# Users who may edit or view a namespace may do the same with its DynamoClusters and their backups.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -136,7 +170,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamoclusters, dynamoclusters/scale]
+    resources: [dynamoclusters, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -150,6 +184,6 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale]
+    resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [get, list, watch]
 {{- end }}

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Bucket, BucketSettings, Clients, DynamoClusterStatus, DynamoDb, Maintenance, PodOverrides, Replication, Storage,
     Tls, Zone,
+    backup::Bootstrap,
     quantity::{self, QuantityError},
     rules,
 };
@@ -33,6 +34,7 @@ use crate::{
     validation = rules::CLUSTER_NAME_OF_NODES,
     validation = rules::VOLUMES_DO_NOT_SHRINK,
     validation = rules::ZONE_VOLUMES_DO_NOT_SHRINK,
+    validation = rules::BOOTSTRAP_IS_FOR_NEW_CLUSTERS,
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -204,6 +206,10 @@ pub struct DynamoClusterSpec {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub buckets: Vec<Bucket>,
+    /// Fills a new cluster from a backup, once. Until that is done the cluster is not Available, and its Service leads
+    /// to no node. It has no effect on a cluster that reuses retained volumes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bootstrap: Option<Bootstrap>,
 }
 
 /// How durable a write is when it is acknowledged.
@@ -279,6 +285,7 @@ impl Default for DynamoClusterSpec {
             pod_template: PodOverrides::default(),
             config: BTreeMap::new(),
             buckets: vec![],
+            bootstrap: None,
         }
     }
 }

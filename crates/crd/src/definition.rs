@@ -7,7 +7,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
-use crate::{DynamoCluster, DynamoClusterSpec};
+use crate::{DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec};
 
 /// Integer formats that Kubernetes does not know and warns about. The schema's bounds already express them.
 const UNKNOWN_FORMATS: [&str; 9] = ["uint8", "uint16", "uint32", "uint64", "uint", "int8", "int16", "int", "double"];
@@ -44,6 +44,15 @@ pub fn definition_yaml_value() -> Value {
         }
     }
     sorted(document)
+}
+
+/// The definitions of `DynamoBackup` and `DynamoBackupSchedule`, as documents.
+pub fn backup_definitions() -> [Value; 2] {
+    [DynamoBackup::crd(), DynamoBackupSchedule::crd()].map(|definition| {
+        let mut document = serde_json::to_value(definition).expect("a definition can be written");
+        mend(&mut document["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+        sorted(document)
+    })
 }
 
 /// Removes the keywords that Kubernetes does not know or would misread, everywhere in a schema.
@@ -130,7 +139,8 @@ mod tests {
 
     /// Whether this is a part of ours, rather than a type of Kubernetes' own.
     fn is_ours(path: &str) -> bool {
-        const THEIRS: [&str; 12] = [
+        const THEIRS: [&str; 13] = [
+            ".spec.bootstrap.restoreFrom.job.resources.",
             ".spec.resources.",
             ".spec.podTemplate.affinity.",
             ".spec.podTemplate.topologySpreadConstraints[]",

@@ -3,12 +3,13 @@
 //! [`DynamoClusterSpec`] is the desired state, and [`DynamoClusterStatus`] the observed one. Write the comments of
 //! their fields for users: `kubectl explain dynamocluster` shows them. [`rules`] has the validation rules, and
 //! [`definition()`] returns the custom resource definition. [`names`] names the objects of a cluster, and [`quantity`]
-//! parses sizes.
+//! parses sizes. [`backup`] has the resources for backups.
 //!
 //! This crate has no Kubernetes client, so that the pure planner can use its types.
 
 #![forbid(unsafe_code)]
 
+pub mod backup;
 mod buckets;
 mod clients;
 mod cluster;
@@ -25,10 +26,11 @@ mod storage;
 mod tls;
 mod zones;
 
+pub use backup::{DynamoBackup, DynamoBackupSchedule};
 pub use buckets::{Bucket, BucketMode, BucketSettings};
 pub use clients::{Clients, ServiceType};
 pub use cluster::{Durability, DynamoCluster, DynamoClusterSpec, Slo};
-pub use definition::{definition, definition_yaml_value, sorted};
+pub use definition::{backup_definitions, definition, definition_yaml_value, sorted};
 pub use dynamodb::DynamoDb;
 pub use maintenance::{Maintenance, Replacement};
 pub use pods::PodOverrides;

@@ -93,6 +93,16 @@ pub fn client(cluster: &str, client: &str) -> String {
     format!("{cluster}-client-{client}")
 }
 
+/// The Job of a DynamoBackup.
+pub fn backup_job(backup: &str) -> String {
+    format!("{backup}-backup")
+}
+
+/// The Job that fills a new cluster from a backup.
+pub fn restore_job(cluster: &str) -> String {
+    format!("{cluster}-restore")
+}
+
 /// The ServiceAccount of the nodes.
 pub fn node_account(cluster: &str) -> String {
     format!("{cluster}-node")

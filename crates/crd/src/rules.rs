@@ -11,6 +11,8 @@
 
 use kube::core::{Reason, Rule};
 
+pub use crate::backup::rules::{BOOTSTRAP_IS_FOR_NEW_CLUSTERS, ONE_LOCATION};
+
 /// One rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Check {
@@ -34,15 +36,25 @@ impl From<Check> for Rule {
     }
 }
 
-const fn always(name: &'static str, field: &'static str, rule: &'static str, message: &'static str) -> Check {
+pub(crate) const fn always(
+    name: &'static str,
+    field: &'static str,
+    rule: &'static str,
+    message: &'static str,
+) -> Check {
     Check { name, rule, message, field, transition: false }
 }
 
-const fn on_change(name: &'static str, field: &'static str, rule: &'static str, message: &'static str) -> Check {
+pub(crate) const fn on_change(
+    name: &'static str,
+    field: &'static str,
+    rule: &'static str,
+    message: &'static str,
+) -> Check {
     Check { name, rule, message, field, transition: true }
 }
 
-/// All of them.
+/// All rules of `DynamoCluster`.
 pub const ALL: &[Check] = &[
     CLUSTER_NAME,
     CLUSTER_NAME_OF_NODES,
@@ -83,6 +95,8 @@ pub const ALL: &[Check] = &[
     CONTAINER_OF_OTHERS,
     VOLUMES_OF_OTHERS,
     ADVERTISED_NAMES_POD,
+    ONE_LOCATION,
+    BOOTSTRAP_IS_FOR_NEW_CLUSTERS,
 ];
 
 // At the root.

@@ -37,9 +37,9 @@ pub struct Tls {
     #[serde(default)]
     pub client_auth: ClientAuth,
     /// With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
-    /// rights, and each is optional: `read`, `client` (read and write), `admin` (also change the ring and create
-    /// buckets) and `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can
-    /// add and remove tokens without a restart.
+    /// rights, and each is optional: `read`, `client` (read and write), `list` (read and list keys), `backup` (also
+    /// export and back up), `restore` (also write and restore), `admin` (everything) and `metrics` (read metrics only).
+    /// A key may also name the tokens' owner, as in `client.shop`. You can add and remove tokens without a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tokens_secret_name: Option<String>,
@@ -72,6 +72,7 @@ pub struct TlsClient {
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// What it may do. `client` (the default): read and write. `admin`: make buckets and change the ring, too.
+    /// `backup`: read, list keys, export and back up. `restore`: that, and also write, import and restore.
     #[serde(default)]
     pub role: ClientRole,
 }
@@ -85,6 +86,22 @@ pub enum ClientRole {
     Client,
     /// Make buckets and change the ring, too.
     Admin,
+    /// Read, list keys, export and back up.
+    Backup,
+    /// Write, import and restore, too.
+    Restore,
+}
+
+impl ClientRole {
+    /// The role's name in certificates and token files.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Client => "client",
+            Self::Admin => "admin",
+            Self::Backup => "backup",
+            Self::Restore => "restore",
+        }
+    }
 }
 
 /// Where certificates come from.

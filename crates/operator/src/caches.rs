@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use dynamo_crd::{DynamoCluster, PodOverrides, names::LABEL_CLUSTER};
+use dynamo_crd::{DynamoBackup, DynamoBackupSchedule, DynamoCluster, PodOverrides, names::LABEL_CLUSTER};
 use futures_util::{StreamExt, pin_mut};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -102,6 +102,11 @@ impl<K: Kind> Cache<K> {
         scope.store.state_filter(|object: &K| object.meta().namespace.as_deref() == Some(namespace))
     }
 
+    /// All objects in the namespaces where they are known.
+    pub fn everywhere(&self) -> Vec<Arc<K>> {
+        self.scopes.iter().filter(|scope| scope.missing().is_none()).flat_map(|scope| scope.store.state()).collect()
+    }
+
     /// All objects by name, for a kind that is in no namespace. `None`: the operator can't see them.
     pub fn all(&self) -> Option<BTreeMap<String, Arc<K>>> {
         let [scope] = self.scopes.as_slice() else { return None };
@@ -133,6 +138,10 @@ impl<K: Kind> Scope<K> {
 pub struct Caches {
     /// The resources themselves.
     pub clusters: Cache<DynamoCluster>,
+    /// Backups. No cluster depends on this kind, which may not be installed yet.
+    pub backups: Cache<DynamoBackup>,
+    /// Schedules of backups. The same holds for them.
+    pub schedules: Cache<DynamoBackupSchedule>,
     /// StatefulSets: one for each zone.
     pub sets: Cache<StatefulSet>,
     /// The nodes' pods.
@@ -188,6 +197,8 @@ impl Caches {
         let sees_machines = settings.sees_machines();
         let machines = if sees_machines { watches.machines(&clusters) } else { Cache::none() };
         let caches = Caches {
+            backups: watches.keep("", true, |_| None),
+            schedules: watches.keep("", true, |_| None),
             sets: watches.parts(false),
             pods: watches.parts(true),
             claims: watches.parts(false),
@@ -398,7 +409,11 @@ impl<K: Kind> Watched<K> {
             | watcher::Error::WatchError(status) => Some(status),
             _ => None,
         };
-        tracing::warn!(%kind, %error, "a watch failed and is begun again");
+        if status.is_some_and(|status| status.is_not_found()) {
+            tracing::warn!(%kind, "the API server does not know this kind: install the definitions of this release");
+        } else {
+            tracing::warn!(%kind, %error, "a watch failed and is begun again");
+        }
         if let Some(status) = status.filter(|status| status.is_forbidden()) {
             let missing = Missing::Forbidden(status.message.clone());
             *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = Some(missing);

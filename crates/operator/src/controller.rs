@@ -24,6 +24,7 @@ use crate::{
     act::{self, ActError, Done, right_that_lacks},
     apply::{self, ApplyError},
     authority::{AuthorityError, SIGNER_KEY},
+    backups::{self, restore::Record},
     caches::{Missing, Queue, Watches},
     context::{Context, id_of},
     metrics::{self, Ended},
@@ -82,6 +83,7 @@ pub async fn run(context: Arc<Context>, mut watches: Watches) {
     };
     tokio::select! {
         () = kinds => {}
+        () = backups::run(&context).boxed() => {}
         () = context.serving.clone().run() => {}
         () = async { while outcomes.next().await.is_some() {} } => {}
     }
@@ -289,13 +291,15 @@ fn next_look(looked: &Looked) -> Duration {
         () if seen.observed.slot.current.is_some() || done.written > 0 => IN_SLOT,
         // Nodes do not report by themselves that they serve or are complete.
         () if done.certificates_load || !is_well(&seen.observed, plan) => WAITING / 2,
+        // The Job of a restore is not watched.
+        () if seen.restore == Record::Pending => WAITING / 2,
         () if waits || !plan.waits.is_empty() || !troubles.is_empty() => WAITING,
         () => SETTLED,
     }
 }
 
 /// Whether all nodes serve, the ring is settled, and every replica is complete.
-fn is_well(observed: &Observed, plan: &Plan) -> bool {
+pub(crate) fn is_well(observed: &Observed, plan: &Plan) -> bool {
     let good = |kind| ["Available", "RingSettled", "DataSafe"].contains(&kind);
     conditions(observed, plan).iter().all(|condition| condition.holds || !good(condition.kind))
 }

@@ -26,7 +26,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::status::STARTING;
+use crate::{caches::Kind, status::STARTING};
 
 /// How long a repeated event raises the count of the existing one.
 const SERIES: Duration = Duration::from_secs(600);
@@ -236,25 +236,27 @@ impl Recorder {
     }
 
     /// Sends events. A failure is only logged, and nothing waits for it.
-    pub async fn send(&self, cluster: &DynamoCluster, told: impl IntoIterator<Item = Told>) {
+    pub async fn send<K: Kind>(&self, object: &K, told: impl IntoIterator<Item = Told>) {
+        let is_cluster = K::kind(&()) == DynamoCluster::kind(&());
         for told in told {
             tracing::info!(
-                namespace = cluster.namespace(),
-                cluster = cluster.name_any(),
+                namespace = object.namespace(),
+                cluster = is_cluster.then(|| object.name_any()),
+                name = (!is_cluster).then(|| object.name_any()),
                 reason = told.reason,
                 "{}",
                 told.note
             );
-            if let Err(error) = self.send_one(cluster, &told).await {
+            if let Err(error) = self.send_one(object, &told).await {
                 tracing::warn!("an event was not sent: {error}");
             }
         }
     }
 
-    async fn send_one(&self, cluster: &DynamoCluster, told: &Told) -> Result<(), kube::Error> {
-        let namespace = cluster.namespace().unwrap_or_default();
+    async fn send_one(&self, object: &impl Kind, told: &Told) -> Result<(), kube::Error> {
+        let namespace = object.namespace().unwrap_or_default();
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
-        let (key, now) = ((cluster.uid().unwrap_or_default(), told.clone()), Timestamp::now());
+        let (key, now) = ((object.uid().unwrap_or_default(), told.clone()), Timestamp::now());
         let former = self.sent.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
         let recent = former.filter(|former| now.duration_since(former.at).unsigned_abs() < SERIES);
         let sent = match recent {
@@ -266,7 +268,7 @@ impl Recorder {
                 Sent { count, ..former }
             }
             None => {
-                let event = self.event(cluster, told, now);
+                let event = self.event(object, told, now);
                 events.create(&PostParams::default(), &event).await?;
                 Sent { name: event.name_any(), count: 1, at: now }
             }
@@ -279,18 +281,18 @@ impl Recorder {
         Ok(())
     }
 
-    fn event(&self, cluster: &DynamoCluster, told: &Told, now: Timestamp) -> Event {
+    fn event(&self, object: &impl Kind, told: &Told, now: Timestamp) -> Event {
         Event {
             action: Some(told.reason.clone()),
             event_time: Some(MicroTime(now)),
             metadata: ObjectMeta {
-                name: Some(format!("{}.{:x}", cluster.name_any(), now.as_nanosecond())),
-                namespace: cluster.namespace(),
+                name: Some(format!("{}.{:x}", object.name_any(), now.as_nanosecond())),
+                namespace: object.namespace(),
                 ..ObjectMeta::default()
             },
             note: Some(cut(&told.note, NOTE_MAX)),
             reason: Some(told.reason.clone()),
-            regarding: Some(cluster.object_ref(&())),
+            regarding: Some(object.object_ref(&())),
             reporting_controller: Some("dynamo-k8s.io/operator".to_owned()),
             reporting_instance: Some(cut(&self.instance, 128)),
             type_: Some(if told.warning { "Warning" } else { "Normal" }.to_owned()),

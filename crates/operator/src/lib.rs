@@ -7,6 +7,7 @@
 //! - `render`: what the objects of a cluster look like.
 //! - `apply`: objects that need no decision.
 //! - `authority`: certificates.
+//! - `backups`: backups, schedules, drills, and the restore into a new cluster.
 //! - `report`, `status`, `events`: what people see.
 //! - `controller`: the control loop.
 //! - `leader`: ensures that only one replica works.
@@ -17,6 +18,7 @@
 pub mod act;
 pub mod apply;
 pub mod authority;
+pub mod backups;
 pub mod buckets;
 pub mod caches;
 pub mod context;

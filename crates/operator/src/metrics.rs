@@ -65,6 +65,7 @@ fn describe() {
     describe_gauge!("dynamo_cluster_condition", "1 where the condition holds");
     describe_gauge!("dynamo_node_hints_held", "Hints that a node holds for others");
     describe_gauge!("dynamo_node_refilling_partitions", "Partitions that are incomplete on a node");
+    crate::backups::gauges::describe();
 }
 
 /// How a look at a cluster ended.
@@ -99,6 +100,10 @@ pub fn failed(kind: &'static str) {
 
 /// Sets the gauges of a cluster. Call it after each look.
 pub fn seen(cluster: &DynamoCluster, observed: &Observed, plan: &Plan) {
+    if crate::backups::is_drill(cluster) {
+        // A temporary cluster that starts and disappears must not fire the alerts of real ones.
+        return;
+    }
     let labels = [("namespace", cluster.namespace().unwrap_or_default()), ("cluster", cluster.name_any())];
     let reasons: BTreeSet<String> = plan.waits.iter().map(Why::name).collect();
     for reason in reasons {

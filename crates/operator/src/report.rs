@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_crd::{DynamoCluster, DynamoClusterStatus, quantity, status::DiskState};
 use dynamo_operator_planner::{Plan, PodId};
 use dynamo_wire::v1::{ViewChange, ViewNode};
+use futures_util::FutureExt;
 
 use crate::{
     act::{ActError, Done},
+    backups::restore::{self, Record, State},
     buckets,
     context::Context,
     events, metrics,
@@ -33,7 +35,10 @@ pub async fn looked(
     troubles.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
     let mut told: Vec<events::Told> = done.actions.iter().filter_map(events::of_action).collect();
     let mut there: Option<BTreeSet<String>> = None;
-    if seen.observed.ring.is_some() && !buckets::is_settled(cluster) {
+    let restore = restore::tend(context, cluster, seen, plan).boxed().await;
+    troubles.extend(restore.as_ref().and_then(State::trouble));
+    // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
+    if seen.observed.ring.is_some() && seen.restore != Record::Pending && !buckets::is_settled(cluster) {
         let nodes = context.rings.nodes(crate::context::id_of(cluster), seen.targets.clone(), seen.security.clone());
         if let Some(kept) = buckets::keep(cluster, &nodes.lines()).await {
             told.extend(kept.created.iter().map(|name| events::of_bucket(name)));
@@ -48,7 +53,7 @@ pub async fn looked(
     let mut pod_problems = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
     let (pods, claims) = (&seen.objects.pods, &seen.objects.claims);
     pod_problems.extend(status::pod_problems::pod_problems(pods, claims, classes.as_ref(), wall_s));
-    let status = status::status(&Told {
+    let mut status = status::status(&Told {
         cluster,
         operator: &context.settings.installation(),
         cluster_name: Some(&seen.name),
@@ -64,6 +69,7 @@ pub async fn looked(
         volume_bytes: volume_bytes(seen),
         wall_s,
     });
+    told.extend(restore.and_then(|restore| restore.report(cluster, &mut status, wall_s)));
     finish(context, cluster, &status, told).await
 }
 

@@ -37,7 +37,8 @@ pub struct DynamoClusterStatus {
     pub summary: String,
     /// `Available`: every key can be read and written. `Progressing`: something is being changed. `Degraded`: something
     /// needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
-    /// every key is on all its replicas, no hints wait and no disk is being filled.
+    /// every key is on all its replicas, no hints wait and no disk is being filled. `Restored`, only with
+    /// spec.bootstrap: the backup is restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
@@ -106,6 +107,9 @@ pub struct DynamoClusterStatus {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub buckets: Vec<String>,
+    /// The backup that spec.bootstrap restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<crate::backup::Summary>,
 }
 
 /// A zone.

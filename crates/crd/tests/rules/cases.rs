@@ -60,7 +60,21 @@ pub fn all() -> Vec<Case> {
     [names(), numbers(), zones(), volumes(), zone_volumes(), classes(), images(), tls(), buckets(), pods(), edits()]
         .into_iter()
         .flatten()
+        .chain(bootstrap())
         .collect()
+}
+
+fn bootstrap() -> Vec<Case> {
+    const NEW: Check = rules::BOOTSTRAP_IS_FOR_NEW_CLUSTERS;
+    let from = |source: Value| json!({ "bootstrap": { "restoreFrom": { "source": source } } });
+    let volume = |claim: &str| from(json!({ "volume": { "claimName": claim } }));
+    vec![
+        new("a restore", volume("a")).keeps(&[NEW, rules::ONE_LOCATION]),
+        new("a restore from nowhere", from(json!({}))).breaks(rules::ONE_LOCATION),
+        change("a corrected restore", volume("a"), volume("b")).keeps(&[NEW]),
+        change("a restore is removed", volume("a"), json!({})).keeps(&[NEW]),
+        change("a restore into an existing cluster", json!({}), volume("a")).breaks(NEW),
+    ]
 }
 
 fn names() -> Vec<Case> {

@@ -4,6 +4,7 @@
 //! existing objects.
 
 mod applied;
+mod backups;
 mod cases;
 mod evaluated;
 mod served;

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     authority::AuthorityError,
+    backups::restore,
     observe::{self, ANNOTATION_NAME, ANNOTATION_UID, ANNOTATION_VERSION, belongs},
     render,
 };
@@ -55,6 +56,9 @@ impl Writer<'_> {
         let annotations =
             [(ANNOTATION_NAME, self.seen.name.clone()), (ANNOTATION_VERSION, version), (ANNOTATION_UID, uid)];
         map.annotations_mut().extend(annotations.map(|(key, value)| (key.to_owned(), value)));
+        if self.cluster.spec.bootstrap.is_some() {
+            map.annotations_mut().insert(restore::ANNOTATION.to_owned(), restore::PENDING.to_owned());
+        }
         map
     }
 

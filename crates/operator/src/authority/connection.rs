@@ -144,7 +144,7 @@ impl Given<'_> {
     }
 
     /// A client's certificate and key. The present ones stay as long as they are good.
-    fn pair(&self, of: &TlsClient, has: &Data) -> Result<Option<(String, String)>, Unusable> {
+    pub(super) fn pair(&self, of: &TlsClient, has: &Data) -> Result<Option<(String, String)>, Unusable> {
         let leaf = client(self.called, of, self.cluster.spec.tls.certificate_days);
         let kept = has.get(CERTIFICATE).cloned().zip(has.get(KEY).cloned());
         let Some(signer) = self.signer else { return Ok(kept) };

@@ -34,14 +34,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use dynamo_crd::{DynamoCluster, TlsMode};
+use dynamo_crd::{DynamoCluster, TlsClient, TlsMode};
 use dynamo_operator_planner::certificates::{Authorities, Step};
 use kube::ResourceExt;
 
 pub use ca::Unusable;
 pub use connection::LABEL_CLIENT;
 pub use credentials::Credentials;
-pub use names::any_node;
+pub use names::{any_node, uri};
 pub use objects::{AuthorityError, Call, Watched};
 pub use requester::AUDIENCE;
 pub use serving::{Serving, wall_s};
@@ -246,6 +246,27 @@ impl Authority {
         let signer = seen.state.as_ref().and_then(State::signer).filter(|ca| ca.anchor.lifetime.until_s > wall_s);
         let objects = objects.going();
         connection::Given { cluster, called, trust: trust.as_deref(), signer, access_key, wall_s }.keep(&objects).await
+    }
+
+    /// The files `ca.crt`, `tls.crt` and `tls.key` for a client that the spec does not list, such as a backup's Job.
+    /// The certificate in `has` stays as long as it is good.
+    ///
+    /// # Errors
+    /// The API server refuses, or no authority signs.
+    pub async fn certify(
+        &self,
+        (cluster, called): (&DynamoCluster, &str),
+        client: &TlsClient,
+        has: &BTreeMap<String, String>,
+        wall_s: u64,
+    ) -> Result<BTreeMap<String, String>, AuthorityError> {
+        let unsigned = || Unusable("waiting until the cluster has a certificate authority that signs".to_owned());
+        let state = self.look(cluster).await?.state.ok_or_else(unsigned)?;
+        let signer = state.signer().filter(|ca| ca.anchor.lifetime.until_s > wall_s);
+        let given = connection::Given { cluster, called, trust: None, signer, access_key: None, wall_s };
+        let (certificate, key) = given.pair(client, has)?.ok_or_else(unsigned)?;
+        let files = [("ca.crt", state.bundle()), ("tls.crt", certificate), ("tls.key", key)];
+        Ok(files.map(|(name, text)| (name.to_owned(), text)).into())
     }
 
     /// Forgets a cluster that was deleted.

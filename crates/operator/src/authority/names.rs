@@ -1,7 +1,7 @@
 //! Whom a certificate identifies: the URI that nodes check, and the host names that clients check. All of it comes
 //! from what Kubernetes says of the pod, and nothing from the request.
 
-use dynamo_crd::{ClientRole, DynamoCluster, TlsClient, names};
+use dynamo_crd::{DynamoCluster, TlsClient, names};
 use kube::ResourceExt;
 
 use super::ca::Leaf;
@@ -35,11 +35,7 @@ pub(super) fn operator(called: &str) -> Leaf {
 
 /// What the certificate of a client in `spec.tls.clients` says.
 pub(super) fn client(called: &str, client: &TlsClient, days: u32) -> Leaf {
-    let role = match client.role {
-        ClientRole::Client => "client",
-        ClientRole::Admin => "admin",
-    };
-    let uri = Some(uri(called, role, &client.name));
+    let uri = Some(uri(called, client.role.as_str(), &client.name));
     Leaf { uri, common_name: client.name.clone(), hosts: vec![], seconds: u64::from(days) * DAY_S }
 }
 
@@ -61,7 +57,7 @@ fn host_of(address: &str) -> Option<String> {
 }
 
 /// The URI `dynamo:/CLUSTER/ROLE/NAME`, as in docs/operating/SECURITY.md.
-pub(super) fn uri(cluster: &str, role: &str, name: &str) -> String {
+pub fn uri(cluster: &str, role: &str, name: &str) -> String {
     format!("dynamo:/{}/{role}/{}", escape(cluster), escape(name))
 }
 

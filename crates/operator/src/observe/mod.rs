@@ -40,6 +40,7 @@ use kube::ResourceExt;
 
 use crate::{
     authority::{AuthorityError, Shown},
+    backups::restore::Record,
     caches::Missing,
     context::{ClusterId, Context, id_of},
     render::{Basis, Release, ZonePlace, retired},
@@ -74,6 +75,8 @@ pub struct Seen {
     pub release: Release,
     /// The founders. Empty if they are not recorded yet.
     pub founders: Founders,
+    /// What the founders' record says about a restore.
+    pub restore: Record,
     /// The templates that StatefulSets and pods were made from.
     pub templates: BTreeSet<String>,
     /// What the nodes answered about the ring, and which node answered.
@@ -139,7 +142,8 @@ impl Seen {
     /// What the cluster's objects are rendered from.
     pub fn basis<'a>(&'a self, cluster: &'a DynamoCluster, service_monitors: bool) -> Basis<'a> {
         let (zones, founders, release) = (&self.zones, &self.founders, &self.release);
-        Basis { cluster, name: &self.name, zones, founders, release, templates: &self.templates, service_monitors }
+        let (templates, restoring) = (&self.templates, self.restore == Record::Pending);
+        Basis { cluster, name: &self.name, zones, founders, release, templates, service_monitors, restoring }
     }
 
     /// A zone by its name, whether it is wanted or being left.
@@ -196,6 +200,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
             release: &release,
             templates: &templates,
             service_monitors: false,
+            restoring: false,
         };
         wanted::wanted(&basis)?
     };
@@ -208,6 +213,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
         name,
         release,
         founders,
+        restore: Record::of(context, cluster, objects.founders.as_deref().filter(|_| is_founded)),
         templates,
         ring,
         targets,

@@ -8,6 +8,7 @@
 mod accounts;
 mod budget;
 mod config;
+pub mod job;
 mod monitor;
 mod network;
 mod overrides;
@@ -111,6 +112,8 @@ pub struct Basis<'a> {
     pub templates: &'a BTreeSet<String>,
     /// Whether the API server knows the Prometheus operator's ServiceMonitor.
     pub service_monitors: bool,
+    /// Whether the cluster is closed to clients until a backup is restored.
+    pub restoring: bool,
 }
 
 /// A kind of object that needs no decision, and is deleted when it is not wanted any more.

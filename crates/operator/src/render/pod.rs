@@ -83,7 +83,7 @@ pub(super) fn pods(basis: &Basis<'_>, zone: &ZonePlace, own_labels: &BTreeMap<St
 
 /// A list or map, or `None` if it is empty. The API server does not store empty ones, so an empty one would count as
 /// a difference.
-fn some<C: IntoIterator + Default + PartialEq>(all: C) -> Option<C> {
+pub(super) fn some<C: IntoIterator + Default + PartialEq>(all: C) -> Option<C> {
     (all != C::default()).then_some(all)
 }
 
@@ -143,7 +143,7 @@ fn arguments(basis: &Basis<'_>) -> Vec<String> {
 }
 
 /// Escapes a text, so that Kubernetes replaces nothing in it.
-fn plain(text: &str) -> String {
+pub(super) fn plain(text: &str) -> String {
     text.replace('$', "$$")
 }
 
@@ -268,7 +268,7 @@ fn config_map(name: &str, of: String) -> Volume {
     Volume { name: name.to_owned(), config_map: Some(source), ..Volume::default() }
 }
 
-fn secret(name: &str, of: Option<String>) -> Volume {
+pub(super) fn secret(name: &str, of: Option<String>) -> Volume {
     let source =
         SecretVolumeSource { secret_name: of, default_mode: Some(SECRET_MODE), ..SecretVolumeSource::default() };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }

@@ -37,9 +37,11 @@ pub(super) fn clients(basis: &Basis<'_>) -> Service {
     let grpc = ServicePort { app_protocol: Some(protocol(basis).to_owned()), ..port("client", CLIENT_PORT) };
     // The target is a port's name. So while the API is turned on, only restarted pods get its requests.
     let dynamodb = basis.dynamodb_port().map(|number| port("dynamodb", number));
+    // No pod has this label. So clients do not see a half-filled cluster, and the Service keeps its address.
+    let closed = basis.restoring.then(|| ("dynamo-k8s.io/closed".to_owned(), "until-restored".to_owned()));
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(clients.service_type).to_owned()),
-        selector: Some(names::selector(&cluster)),
+        selector: Some(names::selector(&cluster).into_iter().chain(closed).collect()),
         ports: Some([grpc].into_iter().chain(dynamodb).collect()),
         ..ServiceSpec::default()
     });

@@ -64,6 +64,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         network_policies: _,
         service_monitor: _,
         buckets: _,
+        bootstrap: _,
     } = spec;
     let Tls { mode, secret_name, client_auth, tokens_secret_name, certificate_days: _, ca_days: _, clients: _ } = tls;
     let Maintenance {

@@ -147,6 +147,7 @@ pub fn status(told: &Told<'_>) -> DynamoClusterStatus {
         plan: Some(steps::plan(told)).filter(|plan| !plan.steps.is_empty()),
         tls: certificates::tls(told),
         buckets: buckets.unwrap_or(before.buckets),
+        restore: None,
         nodes,
     }
 }
@@ -188,7 +189,7 @@ pub async fn patch(
 }
 
 /// A time of the wall clock in Kubernetes' format.
-fn time(wall_s: u64) -> Time {
+pub(crate) fn time(wall_s: u64) -> Time {
     let second = i64::try_from(wall_s).unwrap_or(i64::MAX);
     Time(Timestamp::from_second(second).unwrap_or(Timestamp::MAX))
 }
@@ -198,7 +199,7 @@ fn number(count: usize) -> u32 {
 }
 
 /// Shortens a text to at most so many characters. The resource's schema refuses longer ones.
-fn cut(text: &str, most: usize) -> String {
+pub(crate) fn cut(text: &str, most: usize) -> String {
     if text.chars().count() <= most {
         return text.to_owned();
     }

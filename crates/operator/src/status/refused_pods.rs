@@ -53,7 +53,7 @@ fn told(late: &[PodId], events: &[Event]) -> Vec<Trouble> {
     causes.into_iter().map(trouble).collect()
 }
 
-fn last_seen(event: &Event) -> Option<i64> {
+pub(crate) fn last_seen(event: &Event) -> Option<i64> {
     let series = event.series.as_ref().map(|series| series.last_observed_time.0.as_second());
     let legacy = event.deprecated_last_timestamp.as_ref().map(|time| time.0.as_second());
     series.or(legacy).or_else(|| event.event_time.as_ref().map(|time| time.0.as_second()))

@@ -1,6 +1,7 @@
 //! Tests the operator with a real API server and the real controllers. The tests play the kubelets, and the nodes are
 //! the model from the planner's tests. If a program is missing, a test prints that and does nothing.
 
+mod backups;
 mod budget;
 mod certificates;
 mod deaths;

@@ -6,13 +6,16 @@ use serde_json::{Map, Value, json};
 
 const HEAD: &str = "{{- /* Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. */ -}}\n";
 
-/// The definition as a template of `charts/dynamo-operator`. Helm installs what is in a chart's `crds/` folder once,
+/// The definitions as a template of `charts/dynamo-operator`. Helm installs what is in a chart's `crds/` folder once,
 /// and never upgrades it. A template is upgraded, but also deleted with the release, together with all resources. So
 /// it is marked to be kept.
-pub fn definition_template(definition: &Value) -> String {
-    let mut definition = definition.clone();
-    definition["metadata"]["annotations"]["helm.sh/resource-policy"] = json!("keep");
-    let text = serde_yaml::to_string(&definition).expect("plain data can be written");
+pub fn definition_template(definitions: &[&Value]) -> String {
+    let kept = |definition: &&Value| {
+        let mut definition = Value::clone(definition);
+        definition["metadata"]["annotations"]["helm.sh/resource-policy"] = json!("keep");
+        serde_yaml::to_string(&definition).expect("plain data can be written")
+    };
+    let text = definitions.iter().map(kept).collect::<Vec<_>>().join("---\n");
     // Two braces would begin an expression of the template.
     let text = text.replace("{{", "{{ \"{{\" }}");
     format!("{HEAD}{{{{- if .Values.crds.install }}}}\n{text}{{{{- end }}}}\n")
@@ -89,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_definition_stays_when_its_chart_goes() {
-        let template = definition_template(&dynamo_crd::definition_yaml_value());
+        let template = definition_template(&[&dynamo_crd::definition_yaml_value()]);
         assert!(template.contains("helm.sh/resource-policy: keep"));
         assert!(template.contains(&format!("name: dynamoclusters.{GROUP}")));
         let body: Vec<&str> = template.lines().filter(|line| !line.starts_with("{{-")).collect();

@@ -26,11 +26,17 @@ impl Made {
 /// All generated files, except for the manifests, which need helm.
 pub fn all() -> Vec<Made> {
     let definition = dynamo_crd::definition_yaml_value();
+    let [backup, schedule] = dynamo_crd::backup_definitions();
+    let all = [&definition, &backup, &schedule];
+    let files = all.map(|definition| format!("{}.yaml", definition["metadata"]["name"].as_str().expect("a name")));
     vec![
         Made { path: "crds/dynamoclusters.dynamo-k8s.io.yaml", text: yaml(&definition) },
-        Made { path: "crds/kustomization.yaml", text: kustomization(&["dynamoclusters.dynamo-k8s.io.yaml"]) },
+        Made { path: "crds/dynamobackups.dynamo-k8s.io.yaml", text: yaml(&backup) },
+        Made { path: "crds/dynamobackupschedules.dynamo-k8s.io.yaml", text: yaml(&schedule) },
+        Made { path: "crds/kustomization.yaml", text: kustomization(&files) },
         Made { path: "docs/operating/DYNAMOCLUSTER.md", text: reference::page(&definition) },
-        Made { path: "charts/dynamo-operator/templates/crds.yaml", text: charts::definition_template(&definition) },
+        Made { path: "docs/operating/DYNAMOBACKUP.md", text: reference::backup_page(&[&backup, &schedule]) },
+        Made { path: "charts/dynamo-operator/templates/crds.yaml", text: charts::definition_template(&all) },
         Made { path: "charts/dynamo-cluster/values.schema.json", text: charts::cluster_values(&definition) },
     ]
 }
@@ -40,7 +46,7 @@ fn yaml(document: &Value) -> String {
 }
 
 /// The file for `kubectl apply -k`.
-fn kustomization(resources: &[&str]) -> String {
+fn kustomization(resources: &[String]) -> String {
     let document = serde_json::json!({
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",

@@ -1,5 +1,4 @@
-//! Generates `docs/operating/DYNAMOCLUSTER.md` from the custom resource definition: every key, and every value that is
-//! refused.
+//! Generates the reference pages from the custom resource definitions: every key, and every value that is refused.
 
 use std::fmt::Write;
 
@@ -16,8 +15,20 @@ default: `spec: {}` is three nodes over the existing zones. Complete examples ar
 [manifests/examples](../../manifests/examples).
 ";
 
+const BACKUP_HEAD: &str = "\
+<!-- Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. -->
+
+# DynamoBackup and DynamoBackupSchedule
+
+`dynamo-k8s.io/v1alpha1`, short `dbk` and `dbs`. Both need `cluster` and `destination`, and a schedule also needs
+`schedule`. [Backups in Kubernetes](tasks/BACKUP-SCHEDULES.md) shows how to use them.
+";
+
 /// Kubernetes' own types. The page names them, but does not list their keys.
-const KUBERNETES_TYPES: [&str; 12] = [
+const KUBERNETES_TYPES: [&str; 15] = [
+    "spec.bootstrap.restoreFrom.job.resources",
+    "spec.job.resources",
+    "spec.drill.resources",
     "spec.resources",
     "spec.podTemplate.affinity",
     "spec.podTemplate.topologySpreadConstraints[]",
@@ -32,18 +43,35 @@ const KUBERNETES_TYPES: [&str; 12] = [
     "status.conditions[]",
 ];
 
-/// The text of the page.
+/// The page of `DynamoCluster`.
 pub fn page(definition: &Value) -> String {
-    let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    let mut page = HEAD.to_owned();
-    for (title, part) in [("Desired state", "spec"), ("Observed state", "status")] {
-        write!(page, "\n## {title}: `{part}`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |\n").unwrap();
-        rows(part, part, &schema["properties"][part], &mut page);
+    let keys = table("Desired state", "spec", definition) + &table("Observed state", "status", definition);
+    format!("{HEAD}{keys}{}", refusals(rules::ALL))
+}
+
+/// The page of the resources for backups.
+pub fn backup_page(definitions: &[&Value]) -> String {
+    let mut page = BACKUP_HEAD.to_owned();
+    for definition in definitions {
+        let kind = definition["spec"]["names"]["kind"].as_str().expect("a kind");
+        page.extend(["spec", "status"].map(|part| table(kind, part, definition)));
     }
+    page + &refusals(dynamo_crd::backup::rules::ALL)
+}
+
+fn table(title: &str, part: &str, definition: &Value) -> String {
+    let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+    let mut table = format!("\n## {title}: `{part}`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |\n");
+    rows(part, part, &schema["properties"][part], &mut table);
+    table
+}
+
+fn refusals(checks: &[rules::Check]) -> String {
+    let mut page = String::new();
     page += "\n## What is refused\n\nThe API server checks these rules, beside types and bounds. A refused edit \
         changes nothing.\n\n";
     page += "| at | when | what it says |\n| --- | --- | --- |\n";
-    for check in rules::ALL {
+    for check in checks {
         let when = if check.transition { "changed" } else { "set" };
         let field = check.field.trim_start_matches(".spec").trim_start_matches('.');
         let at = if field.is_empty() { String::new() } else { format!("`{field}`") };

@@ -63,6 +63,7 @@ const OPERATOR_VALUES: &[(&str, &str)] = &[
     ("nodeImage.repository", r#""elsewhere/node""#),
     ("nodeImage.version", r#""9.9.9""#),
     ("namespaces", r#"["shop", "billing"]"#),
+    ("drills.namespaces", r#"["shop"]"#),
     ("crds.install", "false"),
     ("rbac.create", "false"),
     ("rbac.tokenReviews", "false"),
@@ -177,7 +178,7 @@ fn no_user_is_named_where_the_values_leave_it_out() {
 fn values_of_a_chart_that_did_not_have_these_leave_pods_as_they_were() {
     let Some(helm) = Helm::find("values_of_a_chart_that_did_not_have_these") else { return };
     let without = ["podSecurityContext=null", "containerSecurityContext=null", "topologySpreadConstraints=null"];
-    let without = [&without[..], &["metrics.prometheusRule=null", "metrics.dashboards=null"]].concat();
+    let without = [&without[..], &["metrics.prometheusRule=null", "metrics.dashboards=null", "drills=null"]].concat();
     assert_eq!(helm.template(OPERATOR, &without).unwrap(), helm.template(OPERATOR, &[]).unwrap());
 }
 
@@ -252,11 +253,23 @@ fn the_definition_is_installed_with_the_release_and_stays_without_it() {
     let Some(helm) = Helm::find("the_definition_is_installed_with_the_release_and_stays_without_it") else { return };
     let all = helm.template(OPERATOR, &[]).unwrap();
     let definitions = of_kind(&all, "CustomResourceDefinition");
-    let [definition] = definitions.as_slice() else { panic!("{definitions:?}") };
-    assert_eq!(definition["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
-    let mut installed = (*definition).clone();
-    installed["metadata"].as_object_mut().unwrap().remove("annotations");
-    assert_eq!(installed, dynamo_crd::definition_yaml_value(), "helm changed it");
+    let mut made = [&[dynamo_crd::definition_yaml_value()][..], &dynamo_crd::backup_definitions()].concat();
+    for definition in &mut made {
+        definition["metadata"]["annotations"] = json!({"helm.sh/resource-policy": "keep"});
+    }
+    assert_eq!(definitions, made.iter().collect::<Vec<_>>(), "helm changed them");
+}
+
+#[test]
+fn drills_may_create_and_delete_clusters_only_in_their_namespaces() {
+    let Some(helm) = Helm::find("drills_may_create_and_delete_clusters_only_in_their_namespaces") else { return };
+    let (without, drills) = (helm.template(OPERATOR, &[]).unwrap(), r#"drills.namespaces=["shop"]"#);
+    let mut added = helm.template(OPERATOR, &[drills]).unwrap();
+    added.retain(|object| !without.contains(object));
+    assert!(added.len() == 2 && added.iter().all(|object| object["metadata"]["namespace"] == "shop"), "{added:?}");
+    let rule = json!({"apiGroups": ["dynamo-k8s.io"], "resources": ["dynamoclusters"], "verbs": ["create", "delete"]});
+    assert_eq!(of_kind(&added, "Role")[0]["rules"], json!([rule]));
+    assert!(helm.template(OPERATOR, &[drills, r#"namespaces=["billing"]"#]).unwrap_err().contains("does not manage"));
 }
 
 #[test]

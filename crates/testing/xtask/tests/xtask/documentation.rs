@@ -106,8 +106,11 @@ fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     for source in ["events.rs", "report.rs", "buckets.rs", "controller.rs", "act/failure.rs"] {
         names.extend(reasons(&format!("crates/operator/src/{source}")));
     }
-    // The status of a condition, and a reason that is never reported.
-    let unsaid = ["True", "NotHeardYet"];
+    for source in ["mod", "calendar", "credentials", "drill", "jobs", "restore", "schedule", "single"] {
+        names.extend(reasons(&format!("crates/operator/src/backups/{source}.rs")));
+    }
+    // The states of conditions and pods, and a reason that is never reported.
+    let unsaid = ["True", "False", "Unknown", "Succeeded", "NotHeardYet"];
     let missing: Vec<_> =
         names.iter().filter(|name| !unsaid.contains(&name.as_str()) && !page.contains(&format!("`{name}`"))).collect();
     assert!(missing.is_empty(), "docs/operating/SIGNALS.md does not say what {missing:?} mean");

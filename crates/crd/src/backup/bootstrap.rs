@@ -1,0 +1,36 @@
+//! The first data of a new cluster.
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{JobSettings, Location};
+
+/// The first data of a new cluster.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Bootstrap {
+    /// The backup to restore. An edit restarts an unfinished restore, and has no effect after it.
+    pub restore_from: RestoreFrom,
+}
+
+/// A backup to restore.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreFrom {
+    /// Where the backup is: the `destination` of the DynamoBackup or schedule that wrote it.
+    pub source: Location,
+    /// The backup's id, from status.result.id of a DynamoBackup or from `dynamo backup list`. Default: the newest
+    /// that has all its parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 100), regex(pattern = "^[A-Za-z0-9._-]+$"))]
+    pub backup: Option<String>,
+    /// Whether the Job compares the cluster with the backup before the cluster opens.
+    #[serde(default)]
+    pub verify: bool,
+    /// Whether DynamoDB tables are restored without their TTL setting, so that expired items stay.
+    #[serde(default)]
+    pub disable_ttl: bool,
+    /// The settings of the Job.
+    #[serde(default)]
+    pub job: JobSettings,
+}

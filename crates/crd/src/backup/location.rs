@@ -1,0 +1,76 @@
+//! Where backups are stored.
+
+use std::fmt;
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use super::rules;
+
+/// A place for the backups of one cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = rules::ONE_LOCATION)]
+pub struct Location {
+    /// A path in a bucket of S3 or of a compatible store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Location>,
+    /// A folder on a volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeLocation>,
+}
+
+/// A path in an S3 bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct S3Location {
+    /// The bucket and the path, such as `s3://backups/shop`. The bucket must exist.
+    #[schemars(length(max = 512), regex(pattern = "^s3://[A-Za-z0-9._-]+(/[^?#]*)?$"))]
+    pub url: String,
+    /// The address of a store other than AWS, such as `https://s3.example.com:9000`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512), regex(pattern = "^https?://[^@ ]+$"))]
+    pub endpoint: Option<String>,
+    /// The bucket's region, such as eu-west-1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub region: Option<String>,
+    /// A Secret in this namespace with the keys `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally
+    /// `AWS_SESSION_TOKEN`. A running Job reads changes of the Secret.
+    #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
+    pub credentials_secret_name: String,
+    /// A Secret in this namespace whose `ca.crt` has the authority of the store's certificate. Default: the public
+    /// authorities.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
+    pub ca_secret_name: Option<String>,
+}
+
+/// A folder on a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeLocation {
+    /// A PersistentVolumeClaim in this namespace. You create it, and the operator never deletes it.
+    #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
+    pub claim_name: String,
+    /// A relative path on the volume, such as prod/shop. Default: the volume's root.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256), regex(pattern = "^([A-Za-z0-9_][A-Za-z0-9_.-]*/?)+$"))]
+    pub path: Option<String>,
+}
+
+/// The place without its credentials. Two locations of a namespace with the same text are the same place. Clusters
+/// store this text, so it must not change.
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(s3) = &self.s3 {
+            f.write_str(s3.url.trim_end_matches('/'))?;
+            s3.endpoint.iter().try_for_each(|endpoint| write!(f, " at {}", endpoint.trim_end_matches('/')))?;
+        }
+        if let Some(volume) = &self.volume {
+            write!(f, "volume {}", volume.claim_name)?;
+            volume.path.iter().try_for_each(|path| write!(f, "/{}", path.trim_end_matches('/')))?;
+        }
+        Ok(())
+    }
+}

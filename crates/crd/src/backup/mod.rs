@@ -1,0 +1,33 @@
+//! The custom resources `DynamoBackup` and `DynamoBackupSchedule`, and `spec.bootstrap` of a cluster.
+
+mod bootstrap;
+mod job;
+mod location;
+pub mod rules;
+mod schedule;
+mod single;
+
+pub use bootstrap::{Bootstrap, RestoreFrom};
+pub use job::{JobSettings, Summary};
+pub use location::{Location, S3Location, VolumeLocation};
+pub use schedule::{Drill, DrillResult, DynamoBackupSchedule, DynamoBackupScheduleSpec, DynamoBackupScheduleStatus};
+pub use single::{Coverage, DynamoBackup, DynamoBackupSpec, DynamoBackupStatus, Phase, Retention};
+
+/// The label that names the schedule of a DynamoBackup or of a drill's cluster.
+pub const LABEL_SCHEDULE: &str = "dynamo-k8s.io/schedule";
+
+/// The types of conditions. Scripts compare them, so they are never renamed.
+pub mod condition {
+    /// Of a backup: it is whole and can be restored.
+    pub const COMPLETE: &str = "Complete";
+    /// Of a backup: it has ended without success.
+    pub const FAILED: &str = "Failed";
+    /// Of a schedule: it starts backups.
+    pub const READY: &str = "Ready";
+    /// Of a schedule: the last backup that ended is complete.
+    pub const BACKED_UP: &str = "BackedUp";
+    /// Of a schedule: the last drill restored and verified a backup.
+    pub const DRILL_PASSED: &str = "DrillPassed";
+    /// Of a cluster with `spec.bootstrap`: the backup is restored.
+    pub const RESTORED: &str = "Restored";
+}

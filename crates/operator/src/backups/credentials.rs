@@ -1,0 +1,148 @@
+//! The Secret with which a Job reaches its cluster: a profile, the nodes' authorities, and a certificate or token of
+//! the role `backup` or `restore`. A Job never gets the credentials of a node or of an administrator.
+//!
+//! The Secret exists only while the Job works. It follows the cluster's authority, so a long Job survives a rotation.
+
+use std::collections::BTreeMap;
+
+use dynamo_crd::{DynamoCluster, TlsClient, TlsMode, names};
+use k8s_openapi::{
+    ByteString,
+    api::{batch::v1::Job, core::v1::Secret},
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
+use kube::{Resource, ResourceExt, api::PostParams};
+use serde_json::json;
+
+use super::{api, delete, is_owned_by, name_is_taken, trouble, unless_stale};
+use crate::{
+    context::{Context, id_of},
+    render::{
+        CLIENT_PORT,
+        job::{LABEL_JOB, PROFILE, Task, secret_name},
+    },
+    status::Trouble,
+};
+
+type Data = BTreeMap<String, String>;
+
+/// How many nodes the profile names. The Job learns the others from the ring.
+const ENDPOINTS: usize = 8;
+
+/// Writes the Job's Secret if it differs.
+pub(super) async fn keep(context: &Context, task: &Task<'_>, job: &Job) -> Result<(), Trouble> {
+    let (secrets, name) = (api::<Secret>(context, job), secret_name(&task.name));
+    let found = secrets.get_opt(&name).await?;
+    if found.as_ref().is_some_and(|found| found.labels().get(LABEL_JOB) != Some(&task.name)) {
+        return Err(name_is_taken::<Secret>(&name));
+    }
+    let has = found.as_ref().filter(|found| is_owned_by(*found, job)).map(texts).unwrap_or_default();
+    let wanted = wanted(context, task, &has).await?;
+    if wanted == has {
+        return Ok(());
+    }
+    let secret = Secret {
+        metadata: ObjectMeta {
+            name: Some(name.clone()),
+            labels: Some(task.labels()),
+            owner_references: Some(job.owner_ref(&()).into_iter().collect()),
+            resource_version: found.as_ref().and_then(ResourceExt::resource_version),
+            ..ObjectMeta::default()
+        },
+        data: Some(wanted.into_iter().map(|(key, text)| (key, ByteString(text.into_bytes()))).collect()),
+        ..Secret::default()
+    };
+    let written = match found {
+        Some(_) => secrets.replace(&name, &PostParams::default(), &secret).await,
+        None => secrets.create(&PostParams::default(), &secret).await,
+    };
+    unless_stale(written).map(drop)
+}
+
+/// Deletes the Secret of a Job that has ended.
+pub(super) async fn remove(context: &Context, job: &Job) -> Result<(), Trouble> {
+    match api::<Secret>(context, job).get_opt(&secret_name(&job.name_any())).await? {
+        Some(secret) if is_owned_by(&secret, job) => delete(context, &secret).await,
+        _ => Ok(()),
+    }
+}
+
+/// What the Secret should contain. A certificate in `has` stays as long as it is good.
+pub(super) async fn wanted(context: &Context, task: &Task<'_>, has: &Data) -> Result<Data, Trouble> {
+    let mut data = match task.cluster.spec.tls.mode {
+        TlsMode::Plaintext => Data::new(),
+        TlsMode::Secret => of_user(context, task).await?,
+        TlsMode::OperatorCA => {
+            let client = TlsClient { name: task.name.clone(), role: task.role };
+            let signed = context.authority.certify((task.cluster, &task.called), &client, has, context.clock.now_s());
+            signed.await.map_err(|error| trouble("Certificates", error.to_string()))?
+        }
+    };
+    data.insert(PROFILE.to_owned(), profile(task.cluster, &data));
+    Ok(data)
+}
+
+/// The profile names nodes, because the clients' Service leads nowhere during a restore.
+fn profile(cluster: &DynamoCluster, files: &Data) -> String {
+    let (namespace, name) = id_of(cluster);
+    let mut nodes: Vec<&String> = cluster.status.iter().flat_map(|all| &all.nodes).map(|node| &node.name).collect();
+    // The lowest numbers of all zones: a StatefulSet keeps them longest.
+    nodes.sort_by_key(|pod| pod.rsplit('-').next().and_then(|number| number.parse::<u32>().ok()));
+    let address = |pod: &String| format!("{}:{CLIENT_PORT}", names::host(&name, &namespace, pod));
+    let endpoints: Vec<String> = nodes.into_iter().take(ENDPOINTS).map(address).collect();
+    let mut profile = json!({"endpoint": endpoints.join(",")});
+    for (flag, file) in [("tls_ca", "ca.crt"), ("tls_cert", "tls.crt"), ("tls_key", "tls.key"), ("token_file", "token")]
+    {
+        if files.contains_key(file) {
+            profile[flag] = json!(file);
+        }
+    }
+    profile.to_string()
+}
+
+/// The credentials for a cluster whose certificates the user manages.
+async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, Trouble> {
+    let (cluster, tls, role) = (task.cluster, &task.cluster.spec.tls, task.role.as_str());
+    let mut data = entries(context, cluster, tls.secret_name.as_deref().unwrap_or_default(), &["ca.crt"]).await?;
+    if let Some(name) = &task.settings.certificate_secret_name {
+        data.extend(entries(context, cluster, name, &["tls.crt", "tls.key"]).await?);
+    } else if let Some(name) = &tls.tokens_secret_name {
+        let tokens = entries(context, cluster, name, &[role]).await?;
+        let mut lines = tokens[role].trim_start_matches('\u{feff}').lines().map(str::trim);
+        let token = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+        let missing = || trouble("SecretIncomplete", format!("the key {role} of Secret {name} has no token: add one"));
+        data.insert("token".to_owned(), token.ok_or_else(missing)?.to_owned());
+    } else {
+        let message = format!(
+            "with tls.mode Secret the operator can't sign for the Job: name a Secret with a certificate for the URI {} \
+             in job.certificateSecretName",
+            crate::authority::uri(&task.called, role, "job")
+        );
+        return Err(trouble("NoCredentials", message));
+    }
+    Ok(data)
+}
+
+/// These entries of a user's Secret.
+pub(super) async fn entries(
+    context: &Context,
+    cluster: &DynamoCluster,
+    name: &str,
+    keys: &[&str],
+) -> Result<Data, Trouble> {
+    let Some(secret) = api::<Secret>(context, cluster).get_opt(name).await? else {
+        let message = format!("Secret {name} does not exist: create it with {}", keys.join(" and "));
+        return Err(trouble("SecretNotFound", message));
+    };
+    let mut data = texts(&secret);
+    data.retain(|key, text| keys.contains(&key.as_str()) && !text.trim().is_empty());
+    match keys.iter().find(|key| !data.contains_key(**key)) {
+        Some(key) => Err(trouble("SecretIncomplete", format!("Secret {name} lacks the key {key}: add it"))),
+        None => Ok(data),
+    }
+}
+
+fn texts(secret: &Secret) -> Data {
+    let entries = secret.data.iter().flatten();
+    entries.map(|(key, bytes)| (key.clone(), String::from_utf8_lossy(&bytes.0).into_owned())).collect()
+}

@@ -1,0 +1,215 @@
+//! The restore drill of a schedule. It creates a temporary DynamoCluster with `spec.bootstrap`, records how the restore
+//! ended, and deletes the cluster. So a drill takes the same path as the recovery from a disaster.
+//!
+//! The operator remembers nothing: the cluster's name has the schedule's uid and the scheduled time.
+
+use dynamo_crd::{
+    ClientAuth, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec, DynamoDb, PodOverrides, Reclaim, ReclaimPolicy,
+    Replication, Storage, Tls, TlsMode, Zone,
+    backup::{
+        Bootstrap, Drill, DrillResult, DynamoBackupScheduleStatus as Status, JobSettings, RestoreFrom,
+        condition::{DRILL_PASSED, RESTORED},
+    },
+};
+use dynamo_operator_planner::{
+    backups::{self, DrillStep, DrillView},
+    quantity,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Resource, ResourceExt, api::PostParams};
+
+use super::{
+    api,
+    calendar::Calendar,
+    cluster_of, created_s, delete, is_owned_by, name_is_taken, restore, schedule, seconds, short_uid,
+    status::{self, Conditions},
+    trouble, unless_stale,
+};
+use crate::{
+    context::{Context, id_of},
+    status::{Trouble, time},
+};
+
+/// The reason of the condition after a failed drill.
+pub(super) const FAILED: &str = "Failed";
+
+/// Whether a cluster belongs to a drill.
+pub(crate) fn is_drill(cluster: &DynamoCluster) -> bool {
+    cluster.owner_references().iter().any(|owner| owner.kind == DynamoBackupSchedule::kind(&()))
+}
+
+fn name(schedule: &DynamoBackupSchedule, scheduled_s: u64) -> String {
+    format!("drill-{}-{scheduled_s:x}", short_uid(schedule))
+}
+
+/// The scheduled time of the drill that created this cluster. Owner and name must both fit, because a user's copy of a
+/// drill's cluster has the owner, too.
+fn scheduled_s(cluster: &DynamoCluster, schedule: &DynamoBackupSchedule) -> Option<u64> {
+    let found = cluster.name_any();
+    let scheduled_s = u64::from_str_radix(found.rsplit('-').next()?, 16).ok()?;
+    (is_owned_by(cluster, schedule) && found == name(schedule, scheduled_s)).then_some(scheduled_s)
+}
+
+pub(super) async fn tend(
+    context: &Context,
+    schedule: &DynamoBackupSchedule,
+    status: &mut Status,
+) -> Result<(), Trouble> {
+    let namespace = schedule.namespace().unwrap_or_default();
+    let clusters = context.caches.clusters.within(&namespace).into_iter();
+    let own = clusters.filter_map(|cluster| Some((scheduled_s(&cluster, schedule)?, cluster)));
+    let oldest = own.min_by_key(|(scheduled_s, _)| *scheduled_s);
+    status.drill_cluster = oldest.as_ref().map(|(_, cluster)| cluster.name_any());
+    let done = match oldest {
+        Some((scheduled_s, cluster)) => follow(context, schedule, (scheduled_s, &cluster), status).await,
+        None => start(context, schedule, status).await,
+    };
+    done.map_err(|why| match why.reason.as_str() {
+        "Forbidden" => trouble(
+            "DrillForbidden",
+            format!(
+                "the operator may not create and delete DynamoClusters here: add {namespace} to the value \
+                 drills.namespaces of its chart"
+            ),
+        ),
+        _ => why,
+    })
+}
+
+async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut Status) -> Result<(), Trouble> {
+    let Some(drill) = &schedule.spec.drill else { return Ok(()) };
+    let calendar = Calendar::new(&drill.schedule, &schedule.spec.time_zone)?;
+    let last = status.last_drill.as_ref().map(|last| &last.scheduled_at);
+    let due = schedule::due(schedule, &calendar, last, context.clock.now_s()).filter(|_| status.last_backup.is_some());
+    let Ok(source) = cluster_of(context, schedule, &schedule.spec.cluster) else { return Ok(()) };
+    // A dry run after each edit shows a missing right or a refused cluster now, and not next Sunday.
+    let is_checked = status::find(&status.conditions, DRILL_PASSED).is_some_and(|found| {
+        found.observed_generation == schedule.metadata.generation && (found.status != "False" || found.reason == FAILED)
+    });
+    if due.is_none() && is_checked {
+        return Ok(());
+    }
+    let name = name(schedule, due.unwrap_or_default());
+    let found = context.caches.clusters.get(&schedule.namespace().unwrap_or_default(), &name);
+    if found.is_some_and(|found| !is_owned_by(&*found, schedule)) {
+        return Err(name_is_taken::<DynamoCluster>(&name));
+    }
+    let metadata = schedule::child(schedule, name.clone());
+    // Without an id, the restore would pass over a damaged backup and take an older one.
+    let backup = status.last_backup.as_ref().and_then(|last| last.id.clone());
+    let cluster = DynamoCluster { metadata, spec: spec(schedule, drill, &source, backup), status: None };
+    let params = PostParams { dry_run: due.is_none(), ..PostParams::default() };
+    unless_stale(api(context, schedule).create(&params, &cluster).await)?;
+    status.drill_cluster = due.map(|_| name);
+    Ok(())
+}
+
+async fn follow(
+    context: &Context,
+    schedule: &DynamoBackupSchedule,
+    (scheduled_s, cluster): (u64, &DynamoCluster),
+    status: &mut Status,
+) -> Result<(), Trouble> {
+    let (state, now_s) = (cluster.status.clone().unwrap_or_default(), context.clock.now_s());
+    let restored = status::find(&state.conditions, RESTORED);
+    let ended = restored.filter(|restored| restored.status == "True" || restored.reason == restore::FAILED);
+    let view = DrillView {
+        scheduled_s,
+        deadline_s: schedule.spec.drill.as_ref().map(|drill| created_s(cluster) + u64::from(drill.timeout_seconds)),
+        restored: ended.map(|ended| ended.status == "True"),
+    };
+    let step = backups::drill(view, status.last_drill.as_ref().map(|last| seconds(&last.scheduled_at)), now_s);
+    let message = match step {
+        DrillStep::Wait => return Ok(()),
+        DrillStep::Remove => return remove(context, cluster).await,
+        DrillStep::Pass => status::sentence(&state.restore.clone().unwrap_or_default(), "was restored and verified"),
+        DrillStep::Fail => ended.map(|ended| ended.message.clone()).unwrap_or_default(),
+        DrillStep::TimeOut => format!("the drill did not finish within drill.timeoutSeconds: {}", state.summary),
+    };
+    let (passed, scheduled_at, finished_at) = (step == DrillStep::Pass, time(scheduled_s), time(now_s));
+    if passed {
+        status.last_passed_drill_time = Some(finished_at.clone());
+    }
+    status.last_drill = Some(DrillResult { passed, message, scheduled_at, finished_at, restore: state.restore });
+    Ok(())
+}
+
+/// Deletes a drill's cluster. Its claims go with it, except for new ones that it does not own yet.
+async fn remove(context: &Context, cluster: &DynamoCluster) -> Result<(), Trouble> {
+    let (namespace, name) = id_of(cluster);
+    for claim in context.caches.claims.of(&namespace, &name).into_values() {
+        if claim.owner_references().is_empty() {
+            delete(context, &*claim).await?;
+        }
+    }
+    delete(context, cluster).await
+}
+
+/// A small cluster with the image and the configuration of the backed-up one.
+fn spec(
+    schedule: &DynamoBackupSchedule,
+    drill: &Drill,
+    source: &DynamoCluster,
+    backup: Option<String>,
+) -> DynamoClusterSpec {
+    let like = source.spec.clone();
+    let image = source.status.as_ref().and_then(|status| status.image.clone()).or(like.image);
+    let restore_from = RestoreFrom {
+        source: schedule.spec.destination.clone(),
+        backup,
+        verify: true,
+        // Items that expire during the drill would look like a loss.
+        disable_ttl: true,
+        job: JobSettings { timeout_seconds: drill.timeout_seconds, ..schedule.spec.job.clone() },
+    };
+    // The cluster holds real data, and only its Job gets a certificate. A user's certificates name another cluster.
+    let secured = Tls { client_auth: ClientAuth::Certificate, ..Tls::default() };
+    DynamoClusterSpec {
+        replicas: drill.replicas,
+        zones: vec![Zone { node_label_value: Some(String::new()), ..Zone::named("a") }],
+        replication: Replication { n: 1, ..Replication::default() },
+        storage: storage(drill, &source.spec),
+        version: like.version.filter(|_| image.is_none()),
+        image,
+        resources: drill.resources.clone().or(like.resources),
+        tls: if like.tls.mode == TlsMode::Plaintext { like.tls } else { secured },
+        dynamodb: like.dynamodb.map(|api| DynamoDb { keys_secret_name: None, certificate_secret_name: None, ..api }),
+        network_policies: like.network_policies,
+        // With the user's labels, the user's Services could lead to these pods.
+        pod_template: PodOverrides { labels: Default::default(), ..like.pod_template },
+        config: like.config,
+        bootstrap: Some(Bootstrap { restore_from }),
+        ..DynamoClusterSpec::default()
+    }
+}
+
+fn storage(drill: &Drill, like: &DynamoClusterSpec) -> Storage {
+    let any = Zone::named("a");
+    let largest = like.zones.iter().max_by_key(|zone| like.volume_bytes(zone).ok()).unwrap_or(&any);
+    let volumes = like.replicas.div_ceil(u32::from(like.replication.n) * drill.replicas);
+    let enough = like.volume_bytes(largest).unwrap_or_default().saturating_mul(volumes.into());
+    Storage {
+        size: drill.storage_size.clone().unwrap_or_else(|| quantity(enough)),
+        storage_class_name: drill.storage_class_name.as_deref().or(like.storage_class(largest)).map(str::to_owned),
+        reclaim: Reclaim { on_delete: ReclaimPolicy::Delete, on_scale_down: ReclaimPolicy::Delete },
+    }
+}
+
+/// The condition `DrillPassed`. `None`: the schedule has no drills.
+pub(super) fn condition(
+    schedule: &DynamoBackupSchedule,
+    status: &Status,
+    tended: &Result<(), Trouble>,
+    conditions: &Conditions<'_>,
+) -> Option<Condition> {
+    if let Err(why) = tended {
+        return Some(conditions.failing(DRILL_PASSED, why));
+    }
+    schedule.spec.drill.as_ref()?;
+    let (holds, reason, message) = match (&status.last_drill, &status.drill_cluster) {
+        (Some(last), _) => (Some(last.passed), if last.passed { "Passed" } else { FAILED }, last.message.as_str()),
+        (None, Some(_)) => (None, "Running", "the first drill runs"),
+        (None, None) => (None, "NoDrillYet", "no drill has run yet"),
+    };
+    Some(conditions.make(DRILL_PASSED, holds, reason, message))
+}

@@ -1,0 +1,111 @@
+//! Starts and follows the Job of a backup or a restore. Jobs are read from the API server, never from a cache.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use k8s_openapi::api::{
+    batch::v1::Job,
+    core::v1::{PersistentVolumeClaim, Pod},
+    events::v1::Event,
+};
+use kube::{
+    ResourceExt,
+    api::{ListParams, PostParams},
+};
+
+use super::{
+    api, created_s, credentials, is_owned_by, name_is_taken,
+    progress::{self, Progress},
+    trouble,
+};
+use crate::{
+    caches::Kind,
+    context::Context,
+    render::job::{LABEL_JOB, Task},
+    status::{Trouble, refused_pods::last_seen},
+};
+
+/// How long a pod may take to start before the status says what hinders it.
+const START_S: u64 = 20;
+
+/// The Job of this owner, if it exists.
+pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Result<Option<Job>, Trouble> {
+    match api::<Job>(context, owner).get_opt(name).await? {
+        Some(job) if !is_owned_by(&job, owner) => Err(name_is_taken::<Job>(name)),
+        found => Ok(found),
+    }
+}
+
+/// Creates the Job, once all that it needs exists.
+pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress, Trouble> {
+    if task.image.rsplit_once(':').is_some_and(|(_, tag)| tag.starts_with("0.1.")) {
+        return Err(trouble("NodesTooOld", "release 0.1 has no backups: set the cluster's version to 0.2.0 or later"));
+    }
+    check_location(context, task).await?;
+    credentials::wanted(context, task, &BTreeMap::new()).await?;
+    if let Some(waiting) = earlier_pod(context, task.cluster, &task.name).await? {
+        return Ok(waiting);
+    }
+    let job = api::<Job>(context, task.cluster).create(&PostParams::default(), &task.job()).await?;
+    credentials::keep(context, task, &job).await?;
+    Ok(progress::starting(&task.name))
+}
+
+/// The wait for a pod of a deleted Job, which may still be writing.
+async fn earlier_pod(context: &Context, beside: &impl Kind, job: &str) -> Result<Option<Progress>, Trouble> {
+    let phase = |pod: &Pod| pod.status.as_ref()?.phase.clone();
+    let pods = pods(context, beside, job).await?;
+    let pod = pods.iter().find(|pod| !matches!(phase(pod).as_deref(), Some("Succeeded" | "Failed")));
+    let message = pod.map(|pod| format!("waiting for pod {} of an earlier Job to end", pod.name_any()));
+    Ok(message.map(|message| Progress::Waiting(trouble("Queued", message))))
+}
+
+async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Trouble> {
+    if let Some(s3) = &task.location.s3 {
+        let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+        credentials::entries(context, task.cluster, &s3.credentials_secret_name, &keys).await?;
+        if let Some(name) = &s3.ca_secret_name {
+            credentials::entries(context, task.cluster, name, &["ca.crt"]).await?;
+        }
+    }
+    if let Some(volume) = &task.location.volume
+        && api::<PersistentVolumeClaim>(context, task.cluster).get_opt(&volume.claim_name).await?.is_none()
+    {
+        let message = format!("PersistentVolumeClaim {} does not exist: create it", volume.claim_name);
+        return Err(trouble("ClaimNotFound", message));
+    }
+    Ok(())
+}
+
+/// Reads how far a Job is, and deletes its credentials once it has ended.
+pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Trouble> {
+    let mut pods = pods(context, job, &job.name_any()).await?;
+    pods.retain(|pod| is_owned_by(pod, job));
+    pods.sort_by_key(|pod| Reverse(pod.creation_timestamp()));
+    if progress::has_ended(job) {
+        credentials::remove(context, job).await?;
+    }
+    let progress = progress::of(job, &pods);
+    let is_late = context.clock.now_s() >= pods.first().map_or(created_s(job), created_s) + START_S;
+    if is_late
+        && matches!(progress, Progress::Waiting(_))
+        && let Some(why) = hindrance(context, job, pods.first()).await?
+    {
+        return Err(trouble("PodNotStarted", format!("the pod of Job {} does not start: {why}", job.name_any())));
+    }
+    Ok(progress)
+}
+
+/// Why a Job has no running pod. Only events tell of a refused pod, and of a volume that can't be mounted.
+async fn hindrance(context: &Context, job: &Job, pod: Option<&Pod>) -> Result<Option<String>, Trouble> {
+    if let Some(why) = pod.and_then(progress::hindrance) {
+        return Ok(Some(why));
+    }
+    let uid = pod.map_or(job.uid(), ResourceExt::uid).unwrap_or_default();
+    let warnings = ListParams::default().fields(&format!("type=Warning,regarding.uid={uid}"));
+    let events = api::<Event>(context, job).list(&warnings).await?;
+    Ok(events.items.into_iter().max_by_key(last_seen).and_then(|event| event.note))
+}
+
+async fn pods(context: &Context, beside: &impl Kind, job: &str) -> Result<Vec<Pod>, Trouble> {
+    Ok(api::<Pod>(context, beside).list(&ListParams::default().labels(&format!("{LABEL_JOB}={job}"))).await?.items)
+}

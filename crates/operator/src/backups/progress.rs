@@ -1,0 +1,126 @@
+//! Reads the state of a Job from the Job and its pods. The result of `dynamo backup` is its pod's termination message.
+
+use dynamo_crd::backup::Summary;
+use k8s_openapi::{
+    api::{
+        batch::v1::{Job, JobCondition},
+        core::v1::{ContainerState, ContainerStateTerminated, Pod},
+    },
+    apimachinery::pkg::apis::meta::v1::Time,
+};
+use kube::ResourceExt;
+use serde::Deserialize;
+
+use super::{seconds, trouble};
+use crate::{
+    render::job::CONTAINER,
+    status::{Trouble, time},
+};
+
+/// How far a backup or a restore is.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Progress {
+    /// It waits for something that passes by itself.
+    Waiting(Trouble),
+    /// A pod runs, or the next attempt is about to start. The text says which.
+    Running(String),
+    Succeeded(Summary),
+    Failed(Trouble),
+}
+
+/// What `--report` writes.
+#[derive(Debug, Default, Deserialize)]
+struct Report {
+    backup: Option<String>,
+    started: Option<Time>,
+    finished: Option<Time>,
+    keys: Option<u64>,
+    bytes: Option<u64>,
+    stored_bytes: Option<u64>,
+    written_bytes: Option<u64>,
+    pruned: Option<u64>,
+    warning: Option<String>,
+    error: Option<String>,
+}
+
+/// The state of a Job. `pods` are its pods, the newest first.
+pub(super) fn of(job: &Job, pods: &[Pod]) -> Progress {
+    let name = job.name_any();
+    let ends = || pods.iter().filter_map(|pod| state(pod)?.terminated.as_ref());
+    if holds(job, "Complete").is_some() {
+        return Progress::Succeeded(summary(
+            job,
+            ends().find(|end| end.exit_code == 0).map(report).unwrap_or_default(),
+        ));
+    }
+    let error = ends().find(|end| end.exit_code != 0).map(error);
+    if let Some(failed) = holds(job, "Failed") {
+        return Progress::Failed(if failed.reason.as_deref() == Some("DeadlineExceeded") {
+            trouble("TimedOut", format!("Job {name} did not finish within job.timeoutSeconds"))
+        } else {
+            trouble("JobFailed", format!("Job {name} failed: {}", error.or(failed.message.clone()).unwrap_or_default()))
+        });
+    }
+    if pods.first().and_then(state).is_none_or(|state| state.waiting.is_some()) {
+        return starting(&name);
+    }
+    Progress::Running(match error {
+        Some(error) => format!("an attempt of Job {name} failed: {error}"),
+        None => format!("Job {name} runs: kubectl logs job/{name} shows its progress"),
+    })
+}
+
+pub(super) fn starting(job: &str) -> Progress {
+    Progress::Waiting(trouble("Starting", format!("waiting for the pod of Job {job} to start")))
+}
+
+pub(super) fn has_ended(job: &Job) -> bool {
+    holds(job, "Complete").or(holds(job, "Failed")).is_some()
+}
+
+/// What the kubelet or the scheduler says about a pod that has not started.
+pub(super) fn hindrance(pod: &Pod) -> Option<String> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let unscheduled = conditions.find(|condition| condition.type_ == "PodScheduled" && condition.status == "False");
+    unscheduled.map_or_else(|| state(pod)?.waiting.as_ref()?.message.clone(), |condition| condition.message.clone())
+}
+
+fn holds<'a>(job: &'a Job, kind: &str) -> Option<&'a JobCondition> {
+    job.status.as_ref()?.conditions.iter().flatten().find(|found| found.type_ == kind && found.status == "True")
+}
+
+fn state(pod: &Pod) -> Option<&ContainerState> {
+    let mut containers = pod.status.as_ref()?.container_statuses.iter().flatten();
+    containers.find(|container| container.name == CONTAINER)?.state.as_ref()
+}
+
+fn report(end: &ContainerStateTerminated) -> Report {
+    serde_json::from_str(end.message.as_deref().unwrap_or_default()).unwrap_or_default()
+}
+
+/// Why a container failed. Without a report, the kubelet puts the end of the log into the message.
+fn error(end: &ContainerStateTerminated) -> String {
+    if end.reason.as_deref() == Some("OOMKilled") {
+        return "it ran out of memory: raise the limit in job.resources".to_owned();
+    }
+    let log = end.message.as_deref().unwrap_or("no message").trim();
+    let tail = &log[log.floor_char_boundary(log.len().saturating_sub(400))..];
+    report(end).error.unwrap_or_else(|| format!("exit code {}: {tail}", end.exit_code))
+}
+
+fn summary(job: &Job, report: Report) -> Summary {
+    let status = job.status.clone().unwrap_or_default();
+    // Kubernetes stores whole seconds. With a fraction, the status would differ from the stored one at each pass.
+    let whole = |at: Time| time(seconds(&at));
+    Summary {
+        id: report.backup,
+        started_at: report.started.or(status.start_time).map(whole),
+        finished_at: report.finished.or(status.completion_time).map(whole),
+        keys: report.keys,
+        bytes: report.bytes,
+        stored_bytes: report.stored_bytes,
+        written_bytes: report.written_bytes,
+        pruned: report.pruned,
+        warning: report.warning,
+    }
+}

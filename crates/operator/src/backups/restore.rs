@@ -1,0 +1,247 @@
+//! Fills a new cluster from a backup (`spec.bootstrap`), exactly once.
+//!
+//! The record of the restore is an annotation of the founders' ConfigMap. That object is created only if the cluster
+//! has no volumes, and it stays as long as they do. The annotation is `pending` from the start, and the result replaces
+//! it. A restore runs only while it is `pending`, and for that time the clients' Service leads to no node.
+
+use dynamo_crd::{
+    DynamoCluster, DynamoClusterStatus,
+    backup::{Summary, condition::RESTORED},
+    names,
+    status::ConditionKind,
+};
+use dynamo_operator_planner::{
+    Plan,
+    backups::{self, RestoreJob, RestoreStep},
+};
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::ConfigMap},
+    apimachinery::pkg::apis::meta::v1::Condition,
+};
+use kube::{ResourceExt, api::PostParams};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    api, credentials, delete, is_drill, jobs, patiently,
+    progress::{self, Progress},
+    status::{self, Conditions},
+    trouble, unless_stale,
+};
+use crate::{
+    context::{Context, id_of},
+    events::Told,
+    observe::Seen,
+    render::job::Task,
+    status::{STARTING, Trouble, cut},
+};
+
+/// The founders' annotation with the record.
+pub const ANNOTATION: &str = "dynamo-k8s.io/restore";
+/// Its value until the restore is done.
+pub const PENDING: &str = "pending";
+
+pub(super) const FAILED: &str = "RestoreFailed";
+const RESTORING: &str = "Restoring";
+const SKIPPED: &str = "RestoreSkipped";
+
+/// What is recorded about a cluster's restore.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Record {
+    /// The cluster was not founded for a restore.
+    None,
+    /// The cluster is closed until it is restored.
+    Pending,
+    /// The cluster was restored.
+    Done(Box<Done>),
+}
+
+/// A finished restore.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Done {
+    /// The place that the backup came from.
+    pub source: String,
+    /// What the Job reported.
+    pub result: Summary,
+}
+
+impl Record {
+    /// Reads the record. One that can't be read allows no restore.
+    pub fn of(context: &Context, cluster: &DynamoCluster, founders: Option<&ConfigMap>) -> Record {
+        let Some(founders) = founders else { return Record::None };
+        match founders.annotations().get(ANNOTATION).map(String::as_str) {
+            Some(PENDING) if !is_old_copy(context, cluster, founders) => Record::Pending,
+            text => text.and_then(|text| serde_json::from_str(text).ok()).map_or(Record::None, Record::Done),
+        }
+    }
+}
+
+/// Whether a user has put the ConfigMap back into an open cluster. The original is older than all claims.
+fn is_old_copy(context: &Context, cluster: &DynamoCluster, founders: &ConfigMap) -> bool {
+    let (namespace, name) = id_of(cluster);
+    let mut claims = context.caches.claims.of(&namespace, &name).into_values();
+    restored(cluster).is_some_and(|restored| !is_closed(restored))
+        && claims.any(|claim| claim.creation_timestamp() < founders.creation_timestamp())
+}
+
+fn restored(cluster: &DynamoCluster) -> Option<&Condition> {
+    status::find(&cluster.status.as_ref()?.conditions, RESTORED)
+}
+
+fn is_closed(restored: &Condition) -> bool {
+    restored.status != "True" && restored.reason != SKIPPED
+}
+
+/// How far the restore is, for the status.
+#[derive(Debug)]
+pub enum State {
+    /// It is under way.
+    Restoring(String),
+    /// It needs a person.
+    Blocked(Trouble),
+    /// It is done.
+    Restored(Summary),
+    /// The spec asks for a restore, but the cluster is not new.
+    Skipped,
+}
+
+/// Takes the restore's next step. `None`: the cluster has nothing to do with a restore, or is not founded.
+pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<State> {
+    seen.observed.founders.as_ref()?;
+    match &seen.restore {
+        Record::Done(done) => Some(State::Restored(done.result.clone())),
+        Record::None if !restored(cluster).is_some_and(is_closed) => {
+            cluster.spec.bootstrap.is_some().then_some(State::Skipped)
+        }
+        _ => Some(patiently(advance(context, cluster, seen, plan)).await.unwrap_or_else(State::Blocked)),
+    }
+}
+
+async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, Trouble> {
+    let (name, basis) = (cluster.name_any(), seen.basis(cluster, false));
+    let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &basis));
+    let job = jobs::find(context, cluster, &names::restore_job(&name)).await?;
+    let view = match (&job, &task) {
+        (None, _) => RestoreJob::Missing,
+        (Some(job), Some(task)) if task.is_run_by(job) => RestoreJob::Current,
+        (Some(_), _) => RestoreJob::Outdated,
+    };
+    let obstacle = obstacle(cluster, seen, plan);
+    match (backups::restore(seen.restore == Record::Pending, task.is_some(), view, obstacle.is_none()), job, task) {
+        (RestoreStep::Skip, ..) => Ok(State::Skipped),
+        (RestoreStep::Incomplete, ..) => Err(incomplete(&name)),
+        (RestoreStep::Start, _, Some(task)) => start(context, seen, &task).await,
+        (RestoreStep::Follow, Some(job), Some(task)) => follow(context, seen, &task, &job).await,
+        (RestoreStep::Stop, Some(job), _) => {
+            delete(context, &job).await?;
+            Ok(State::Restoring(format!("stopping Job {}, because the restore was edited", job.name_any())))
+        }
+        _ => Ok(State::Restoring(obstacle.unwrap_or_default().to_owned())),
+    }
+}
+
+/// Why the Job may not start yet.
+fn obstacle(cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<&'static str> {
+    if cluster.spec.maintenance.pause || cluster.spec.maintenance.plan_only {
+        return Some("the restore does not start while maintenance.pause or planOnly is set");
+    }
+    // The Job's profile takes the nodes from the status.
+    let has_nodes = cluster.status.as_ref().is_some_and(|status| !status.nodes.is_empty());
+    let serves = has_nodes && crate::controller::is_well(&seen.observed, plan);
+    (!serves).then_some("the restore starts when all nodes serve")
+}
+
+fn incomplete(cluster: &str) -> Trouble {
+    let message = format!(
+        "spec.bootstrap was removed before the restore was done: put it back, or open the half-filled cluster with \
+         kubectl annotate configmap {} {ANNOTATION}-",
+        names::founders(cluster)
+    );
+    trouble("RestoreIncomplete", message)
+}
+
+async fn start(context: &Context, seen: &Seen, task: &Task<'_>) -> Result<State, Trouble> {
+    // The cache may still say `pending` after the cluster has opened.
+    let fresh = api::<ConfigMap>(context, task.cluster).get(&names::founders(&task.cluster.name_any())).await?;
+    if seen.objects.founders.as_ref().is_none_or(|cached| cached.resource_version() != fresh.resource_version()) {
+        return Ok(State::Restoring("the record of the restore has changed".to_owned()));
+    }
+    Ok(state_of(task, jobs::start(context, task).await?))
+}
+
+async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> Result<State, Trouble> {
+    if !progress::has_ended(job) {
+        credentials::keep(context, task, job).await?;
+    }
+    let progress = jobs::follow(context, job).await?;
+    if let (Progress::Succeeded(result), Some(founders)) = (&progress, &seen.objects.founders) {
+        let done = Done { source: task.location.to_string(), result: result.clone() };
+        let mut founders = ConfigMap::clone(founders);
+        let text = serde_json::to_string(&done).expect("plain data can be written");
+        founders.annotations_mut().insert(ANNOTATION.to_owned(), text);
+        unless_stale(api(context, job).replace(&founders.name_any(), &PostParams::default(), &founders).await)?;
+    }
+    Ok(state_of(task, progress))
+}
+
+fn state_of(task: &Task<'_>, progress: Progress) -> State {
+    match progress {
+        Progress::Waiting(Trouble { message, .. }) | Progress::Running(message) => State::Restoring(message),
+        // The next look finds the record. It opens the Service before it reports the cluster as available.
+        Progress::Succeeded(_) => State::Restoring("the data is restored, and the cluster opens".to_owned()),
+        Progress::Failed(why) if is_drill(task.cluster) => State::Blocked(trouble(FAILED, why.message)),
+        Progress::Failed(why) => {
+            let advice = "The cluster stays closed. To try again, correct spec.bootstrap or delete the Job";
+            State::Blocked(trouble(FAILED, format!("{}. {advice}", why.message.trim_end_matches('.'))))
+        }
+    }
+}
+
+impl State {
+    /// The problem that makes the cluster `Degraded`.
+    pub fn trouble(&self) -> Option<Trouble> {
+        if let State::Blocked(why) = self { Some(why.clone()) } else { None }
+    }
+
+    /// Adds the restore to a cluster's status. Returns the event, if there is news.
+    pub fn report(self, cluster: &DynamoCluster, status: &mut DynamoClusterStatus, now_s: u64) -> Option<Told> {
+        let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };
+        let warning =
+            matches!(self, State::Blocked(_) | State::Skipped | State::Restored(Summary { warning: Some(_), .. }));
+        let restored = match self {
+            State::Restoring(message) => conditions.make(RESTORED, Some(false), RESTORING, &message),
+            State::Blocked(why) => conditions.failing(RESTORED, &why),
+            State::Skipped => {
+                let message = "spec.bootstrap is ignored, because the cluster's volumes are already in use";
+                conditions.make(RESTORED, Some(false), SKIPPED, message)
+            }
+            State::Restored(result) => {
+                let message = status::sentence(status.restore.insert(result), "was restored");
+                conditions.make(RESTORED, Some(true), "Restored", &message)
+            }
+        };
+        if is_closed(&restored) {
+            close(status, &restored, &conditions);
+        }
+        let told = Told { warning, reason: restored.reason.clone(), note: restored.message.clone() };
+        let is_news = conditions.is_news(&restored);
+        status.conditions.push(restored);
+        is_news.then_some(told)
+    }
+}
+
+/// Reports a cluster as unavailable although its nodes serve.
+fn close(status: &mut DynamoClusterStatus, restored: &Condition, conditions: &Conditions<'_>) {
+    for condition in &mut status.conditions {
+        let is = |kind: ConditionKind| condition.type_ == kind.as_str();
+        let holds = match () {
+            () if is(ConditionKind::Available) && condition.reason != STARTING => false,
+            () if is(ConditionKind::Progressing) && restored.reason == RESTORING => true,
+            () => continue,
+        };
+        *condition = conditions.make(&condition.type_, Some(holds), &restored.reason, &restored.message);
+    }
+    if status.reason.as_deref() == Some("settled") {
+        (status.reason, status.summary) = (Some(restored.reason.clone()), cut(&restored.message, 256));
+    }
+}

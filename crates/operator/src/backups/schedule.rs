@@ -1,0 +1,173 @@
+//! Reconciles one DynamoBackupSchedule: creates the backup that is due, deletes old backup objects, and reports.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use dynamo_crd::{
+    DynamoBackup, DynamoBackupSchedule,
+    backup::{DynamoBackupScheduleStatus as Status, LABEL_SCHEDULE, Phase, condition},
+};
+use dynamo_operator_planner::backups::{self, Run, Timing};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
+use kube::{Resource, ResourceExt, api::PostParams};
+
+use super::{
+    api,
+    calendar::Calendar,
+    cluster_of, created_s, delete, drill, is_owned_by, seconds, single,
+    status::{self, Conditions},
+    trouble, unless_stale,
+};
+use crate::{
+    caches::Missing,
+    context::Context,
+    events::Told,
+    status::{Trouble, time},
+};
+
+pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<(), Trouble> {
+    let known = match context.caches.backups.is_known(&schedule.namespace().unwrap_or_default()) {
+        Err(Missing::Unheard(_)) => return Ok(()),
+        known => known.map_err(|missing| trouble("Forbidden", missing.to_string())),
+    };
+    let (before, backups) = (schedule.status.clone().unwrap_or_default(), backups_of(context, schedule));
+    let mut status = Status { next_schedule_time: None, ..before.clone() };
+    let results = before.last_backup.iter().chain(backups.iter().rev().filter_map(|backup| backup.result()));
+    status.last_backup = results.max_by_key(|result| result.started_at.clone()).cloned();
+    let ran = match known {
+        Ok(()) => run(context, schedule, &backups, &mut status).await,
+        unknown => unknown,
+    };
+    let drilled = drill::tend(context, schedule, &mut status).await;
+    let (generation, now_s) = (schedule.metadata.generation, context.clock.now_s());
+    let conditions = Conditions { before: &before.conditions, generation, now_s };
+    status.conditions = vec![ready(schedule, &ran, &backups, &conditions), backed_up(&backups, &conditions)];
+    status.conditions.extend(drill::condition(schedule, &status, &drilled, &conditions));
+    if status != before && status::write(context, schedule, &status).await? {
+        context.recorder.send(schedule, events(&before, &status, &conditions)).await;
+    }
+    ran.and(drilled)
+}
+
+/// The backups with the schedule's label, the newest first. Users may add their own.
+fn backups_of(context: &Context, schedule: &DynamoBackupSchedule) -> Vec<Arc<DynamoBackup>> {
+    let mut backups = context.caches.backups.within(&schedule.namespace().unwrap_or_default());
+    backups.retain(|backup| {
+        backup.labels().get(LABEL_SCHEDULE) == schedule.metadata.name.as_ref()
+            && backup.spec.cluster == schedule.spec.cluster
+    });
+    backups.sort_by_key(|backup| Reverse((backup.creation_timestamp(), backup.name_any())));
+    backups
+}
+
+async fn run(
+    context: &Context,
+    schedule: &DynamoBackupSchedule,
+    backups: &[Arc<DynamoBackup>],
+    status: &mut Status,
+) -> Result<(), Trouble> {
+    let (spec, now_s) = (&schedule.spec, context.clock.now_s());
+    let calendar = Calendar::new(&spec.schedule, &spec.time_zone)?;
+    status.next_schedule_time = calendar.after(now_s).filter(|_| !spec.pause).map(time);
+    let own: Vec<&DynamoBackup> = backups.iter().map(Arc::as_ref).filter(|one| is_owned_by(*one, schedule)).collect();
+    let runs: Vec<Run> = own.iter().map(|backup| run_of(backup, schedule)).collect();
+    let due = due(schedule, &calendar, status.last_schedule_time.as_ref(), now_s);
+    let plan = backups::schedule(due, &runs, spec.history_limit as usize);
+    for at in plan.delete {
+        delete(context, own[at]).await?;
+        if runs[at] == Run::Outdated {
+            // Its time is due again.
+            status.last_schedule_time = None;
+        }
+    }
+    cluster_of(context, schedule, &spec.cluster)?;
+    if let Some(due_s) = plan.start {
+        // The name has the scheduled time, so a repeated attempt creates no second backup.
+        let name = format!("{}-{}", schedule.name_any(), time(due_s).0.strftime("%Y%m%d-%H%M%S"));
+        let backup = DynamoBackup { metadata: child(schedule, name), spec: spec.backup(), status: None };
+        unless_stale(api(context, schedule).create(&PostParams::default(), &backup).await)?;
+        status.last_schedule_time = Some(time(due_s));
+    }
+    Ok(())
+}
+
+/// The scheduled time that needs a backup or a drill now.
+pub(super) fn due(
+    schedule: &DynamoBackupSchedule,
+    calendar: &Calendar,
+    last: Option<&Time>,
+    now_s: u64,
+) -> Option<u64> {
+    let timing = Timing {
+        created_s: created_s(schedule),
+        immediate: schedule.spec.immediate,
+        latest_s: calendar.latest(now_s),
+        last_run_s: last.map(seconds),
+    };
+    timing.due().filter(|_| !schedule.spec.pause)
+}
+
+/// The metadata of an object that is deleted with the schedule.
+pub(super) fn child(schedule: &DynamoBackupSchedule, name: String) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(name),
+        labels: Some([(LABEL_SCHEDULE.to_owned(), schedule.name_any())].into()),
+        owner_references: Some(schedule.controller_owner_ref(&()).into_iter().collect()),
+        ..ObjectMeta::default()
+    }
+}
+
+fn run_of(backup: &DynamoBackup, schedule: &DynamoBackupSchedule) -> Run {
+    match backup.phase() {
+        Phase::Pending if backup.spec != schedule.spec.backup() => Run::Outdated,
+        Phase::Pending | Phase::Running => Run::Active,
+        Phase::Completed => Run::Completed,
+        Phase::Failed => Run::Failed,
+    }
+}
+
+fn ready(
+    schedule: &DynamoBackupSchedule,
+    ran: &Result<(), Trouble>,
+    backups: &[Arc<DynamoBackup>],
+    conditions: &Conditions<'_>,
+) -> Condition {
+    let paused = schedule.spec.pause.then(|| trouble("Paused", "spec.pause is true: no backup and no drill starts"));
+    let mut pending = backups.iter().filter(|one| one.phase() == Phase::Pending && is_owned_by(&***one, schedule));
+    let blocked = pending.find_map(|backup| {
+        let why = backup.progress().filter(|why| !single::PASSING.contains(&why.reason.as_str()))?;
+        Some(trouble(&why.reason, format!("DynamoBackup {} can't start: {}", backup.name_any(), why.message)))
+    });
+    match paused.or(ran.clone().err()).or(blocked) {
+        Some(why) => conditions.failing(condition::READY, &why),
+        None => conditions.make(condition::READY, Some(true), "Scheduled", "backups start as scheduled"),
+    }
+}
+
+fn backed_up(backups: &[Arc<DynamoBackup>], conditions: &Conditions<'_>) -> Condition {
+    let kind = condition::BACKED_UP;
+    let last = backups.iter().find(|backup| backup.phase().is_final()).and_then(|backup| backup.progress());
+    match last.or(status::find(conditions.before, kind)).filter(|last| last.status != "Unknown") {
+        Some(last) => conditions.make(kind, Some(last.status == "True"), &last.reason, &last.message),
+        None => conditions.make(kind, None, "NoBackupYet", "no backup has ended yet"),
+    }
+}
+
+fn events(before: &Status, after: &Status, conditions: &Conditions<'_>) -> Vec<Told> {
+    let mut told = Vec::new();
+    let mut tell = |warning, reason: &str, note: String| told.push(Told { warning, reason: reason.to_owned(), note });
+    if let Some(due) = after.last_schedule_time.as_ref().filter(|due| Some(*due) != before.last_schedule_time.as_ref())
+    {
+        tell(false, "BackupCreated", format!("created the backup that was due at {}", due.0));
+    }
+    if let Some(name) = after.drill_cluster.as_ref().filter(|_| after.drill_cluster != before.drill_cluster) {
+        tell(false, "DrillStarted", format!("restoring the newest backup into DynamoCluster {name}"));
+    }
+    if let Some(drill) = after.last_drill.as_ref().filter(|_| after.last_drill != before.last_drill) {
+        tell(!drill.passed, if drill.passed { "DrillPassed" } else { "DrillFailed" }, drill.message.clone());
+    }
+    let is_problem = |found: &&Condition| found.status == "False" && found.reason != drill::FAILED;
+    for problem in after.conditions.iter().filter(is_problem).filter(|found| conditions.is_news(found)) {
+        tell(problem.reason != "Paused", &problem.reason, problem.message.clone());
+    }
+    told
+}

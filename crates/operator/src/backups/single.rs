@@ -1,0 +1,130 @@
+//! Reconciles one DynamoBackup: waits until it can start, runs its Job, and reports the result.
+
+use dynamo_crd::{
+    DynamoBackup, DynamoCluster,
+    backup::{DynamoBackupStatus, Phase, condition},
+    names,
+    status::ConditionKind,
+};
+use k8s_openapi::api::batch::v1::Job;
+use kube::{ResourceExt, api::ListParams};
+
+use super::{
+    api, cluster_of, credentials, delete, jobs,
+    progress::{self, Progress},
+    restore::Record,
+    short_uid,
+    status::{self, Conditions},
+    trouble,
+};
+use crate::{
+    context::{Context, id_of},
+    events::Told,
+    observe::ANNOTATION_NAME,
+    render::job::{ANNOTATION_LOCATION, LABEL_COMPONENT, Task},
+    status::{STARTING, Trouble},
+};
+
+/// The reasons of waits that need no person.
+pub(super) const PASSING: [&str; 3] = ["Starting", "Queued", "ClusterNotReady"];
+
+pub(super) async fn tend(context: &Context, backup: &DynamoBackup) -> Result<(), Trouble> {
+    let progress = advance(context, backup).await;
+    let before = backup.status.clone().unwrap_or_default();
+    let (generation, now_s) = (backup.metadata.generation, context.clock.now_s());
+    let conditions = Conditions { before: &before.conditions, generation, now_s };
+    let status = status_of(backup, &progress, &conditions);
+    let complete = &status.conditions[0];
+    if status != before && status::write(context, backup, &status).await? && conditions.is_news(complete) {
+        let warns = status.result.as_ref().is_some_and(|result| result.warning.is_some());
+        let warning = warns || progress.is_err() || status.phase == Phase::Failed;
+        let told = Told { warning, reason: complete.reason.clone(), note: complete.message.clone() };
+        context.recorder.send(backup, [told]).await;
+    }
+    progress.map(drop)
+}
+
+/// The backup's id in the destination. A Job that is repeated resumes it, and a new object of the same name does not.
+fn id(backup: &DynamoBackup) -> String {
+    format!("{}-{}", backup.name_any(), short_uid(backup))
+}
+
+async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, Trouble> {
+    let cluster = cluster_of(context, backup, &backup.spec.cluster);
+    let Some(job) = jobs::find(context, backup, &names::backup_job(&backup.name_any())).await? else {
+        return start(context, backup, &*cluster?).await;
+    };
+    if !progress::has_ended(&job) {
+        // The Job must not go on with an empty successor of its cluster.
+        let is_same = |cluster: &&DynamoCluster| {
+            let called = cluster.status.as_ref().and_then(|status| status.cluster_name.as_ref());
+            called.is_none_or(|called| job.annotations().get(ANNOTATION_NAME) == Some(called))
+        };
+        let Some(cluster) = cluster.as_deref().ok().filter(is_same) else {
+            delete(context, &job).await?;
+            let message = "the cluster was deleted during the backup; earlier backups are untouched";
+            return Ok(Progress::Failed(trouble("ClusterDeleted", message)));
+        };
+        if let Some(task) = task(context, backup, cluster) {
+            credentials::keep(context, &task, &job).await?;
+        }
+    }
+    jobs::follow(context, &job).await
+}
+
+async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster) -> Result<Progress, Trouble> {
+    let Some(task) = task(context, backup, cluster) else {
+        let message = format!("waiting until cluster {} has started and has its data", backup.spec.cluster);
+        return Ok(Progress::Waiting(trouble("ClusterNotReady", message)));
+    };
+    let (place, all) = (task.location.to_string(), ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup")));
+    let writes_there =
+        |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&place);
+    if let Some(other) = api::<Job>(context, backup).list(&all).await?.into_iter().find(writes_there) {
+        let message = format!("waiting for Job {}, which writes to the same destination", other.name_any());
+        return Ok(Progress::Waiting(trouble("Queued", message)));
+    }
+    jobs::start(context, &task).await
+}
+
+/// The work for the Job. `None`: the cluster has not started, or is still being restored.
+fn task<'a>(context: &Context, backup: &'a DynamoBackup, cluster: &'a DynamoCluster) -> Option<Task<'a>> {
+    let ((namespace, name), status) = (id_of(cluster), cluster.status.as_ref()?);
+    let called = status.cluster_name.as_ref()?;
+    // The founders' record of an earlier cluster says nothing about this one.
+    let founders = context.caches.config_maps.get(&namespace, &names::founders(&name));
+    let founders = founders.filter(|founders| founders.annotations().get(ANNOTATION_NAME) == Some(called));
+    let record = Record::of(context, cluster, founders.as_deref());
+    let is_starting = status.ring.is_none() || status.condition(ConditionKind::Available)?.reason == STARTING;
+    if is_starting || record == Record::Pending {
+        return None;
+    }
+    // Only a cluster with the destination's data may continue its backups. An empty one would displace them.
+    let continues = matches!(record, Record::Done(done) if done.source == backup.spec.destination.to_string());
+    Some(Task::backup(backup, &id(backup), (cluster, called), status.image.as_ref()?, continues))
+}
+
+fn status_of(
+    backup: &DynamoBackup,
+    progress: &Result<Progress, Trouble>,
+    conditions: &Conditions<'_>,
+) -> DynamoBackupStatus {
+    let mut result = None;
+    let (phase, Trouble { reason, message }) = match progress {
+        Err(why) | Ok(Progress::Waiting(why)) => (backup.phase(), why.clone()),
+        Ok(Progress::Running(message)) => (Phase::Running, trouble("Running", message)),
+        Ok(Progress::Failed(why)) if why.message.contains("--new-cluster") => {
+            let advice = "In Kubernetes, create one DynamoBackup with newCluster: true for that";
+            (Phase::Failed, trouble(&why.reason, format!("{}. {advice}", why.message)))
+        }
+        Ok(Progress::Failed(why)) => (Phase::Failed, why.clone()),
+        Ok(Progress::Succeeded(summary)) => {
+            let summary = result.insert(summary.clone());
+            summary.id = Some(id(backup));
+            (Phase::Completed, trouble("Completed", status::sentence(summary, "is complete")))
+        }
+    };
+    let conditions = [(condition::COMPLETE, Phase::Completed), (condition::FAILED, Phase::Failed)]
+        .map(|(kind, when)| conditions.make(kind, Some(phase == when), &reason, &message));
+    DynamoBackupStatus { phase, conditions: conditions.into(), result }
+}

@@ -1,0 +1,292 @@
+//! The Jobs that run `dynamo backup` from the nodes' image.
+//!
+//! Their pods meet the Pod Security standard `restricted`, and have no token for the API server. They lack the label of
+//! the cluster and the component `node`. So no Service, disruption budget or cache takes them for nodes, and they reach
+//! only the ports that every client reaches.
+
+use std::collections::BTreeMap;
+
+use dynamo_crd::{
+    ClientRole, DynamoBackup, DynamoCluster, PodOverrides,
+    backup::{Coverage, JobSettings, Location, RestoreFrom},
+    names,
+};
+use k8s_openapi::{
+    api::{
+        batch::v1::{
+            Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement,
+            PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule,
+        },
+        core::v1::{
+            Affinity, Container, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Volume,
+            VolumeMount,
+        },
+    },
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
+use kube::{Resource, ResourceExt};
+
+use super::{
+    Basis, overrides,
+    pod::{plain, secret, some},
+};
+use crate::observe::ANNOTATION_NAME;
+
+/// The name of the container.
+pub const CONTAINER: &str = "dynamo";
+/// The label with the Job's name, on its pods and its Secret.
+pub const LABEL_JOB: &str = "dynamo-k8s.io/job";
+/// The label that is `backup` or `restore`.
+pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
+/// The annotation with the place of the backups.
+pub const ANNOTATION_LOCATION: &str = "dynamo-k8s.io/location";
+/// The annotation with the `restoreFrom` that the Job was made from.
+const ANNOTATION_REQUEST: &str = "dynamo-k8s.io/restore-from";
+/// The entry of the Job's Secret that `--profile` reads.
+pub const PROFILE: &str = "profile.json";
+
+const CLIENT_DIR: &str = "/etc/dynamo/client";
+const S3_KEYS_DIR: &str = "/etc/dynamo/s3";
+const S3_CA_DIR: &str = "/etc/dynamo/s3-ca";
+const VOLUME_DIR: &str = "/backups";
+/// How often a failed attempt is repeated. Each attempt waits through short outages, and resumes the one before.
+const RETRIES: i32 = 4;
+/// How long a finished Job and its log stay.
+const KEPT_S: i32 = 86_400;
+
+/// The Secret with which a Job reaches its cluster.
+pub fn secret_name(job: &str) -> String {
+    format!("{job}-credentials")
+}
+
+/// What a Job does.
+#[derive(Debug)]
+pub struct Task<'a> {
+    /// The Job's name.
+    pub name: String,
+    /// The cluster that it reads or fills.
+    pub cluster: &'a DynamoCluster,
+    /// The nodes' name for their cluster.
+    pub called: String,
+    /// The nodes' image.
+    pub image: String,
+    /// Its rights in the cluster.
+    pub role: ClientRole,
+    /// Where the backups are.
+    pub location: &'a Location,
+    /// The user's settings.
+    pub settings: &'a JobSettings,
+    owner: Option<OwnerReference>,
+    request: Option<&'a RestoreFrom>,
+    /// The words after `dynamo backup`, without the flags that all Jobs have.
+    words: Vec<String>,
+}
+
+fn flags<T: std::fmt::Display>(flag: &str, values: impl IntoIterator<Item = T>) -> Vec<String> {
+    values.into_iter().map(|value| format!("--{flag}={value}")).collect()
+}
+
+fn switches(all: &[(&str, bool)]) -> Vec<String> {
+    all.iter().filter(|(_, on)| *on).map(|(flag, _)| format!("--{flag}")).collect()
+}
+
+fn url(location: &Location) -> String {
+    let path = location.volume.as_ref().and_then(|volume| volume.path.as_deref()).unwrap_or_default();
+    location.s3.as_ref().map_or_else(|| format!("file://{VOLUME_DIR}/{path}"), |s3| s3.url.clone())
+}
+
+impl<'a> Task<'a> {
+    /// Writes a backup. `continues`: the cluster was restored from the destination.
+    pub fn backup(
+        backup: &'a DynamoBackup,
+        id: &str,
+        (cluster, called): (&'a DynamoCluster, &str),
+        image: &str,
+        continues: bool,
+    ) -> Self {
+        let (spec, retention) = (&backup.spec, backup.spec.retention.clone().unwrap_or_default());
+        let words = [
+            vec!["create".to_owned(), format!("--to={}", url(&spec.destination)), format!("--id={id}")],
+            flags("bucket", &spec.buckets),
+            flags("table", &spec.tables),
+            flags("keep-last", retention.keep_last),
+            flags("keep-within", retention.keep_within),
+            switches(&[
+                ("full", spec.full),
+                ("all-nodes", spec.coverage == Coverage::AllNodes),
+                ("best-effort", spec.coverage == Coverage::BestEffort),
+                ("new-cluster", spec.new_cluster || continues),
+            ]),
+        ];
+        Task {
+            name: names::backup_job(&backup.name_any()),
+            cluster,
+            called: called.to_owned(),
+            image: image.to_owned(),
+            role: ClientRole::Backup,
+            location: &spec.destination,
+            settings: &spec.job,
+            owner: backup.controller_owner_ref(&()),
+            request: None,
+            words: words.concat(),
+        }
+    }
+
+    /// Fills a new cluster. An earlier attempt may have written a part of another backup, so the backup wins, and keys
+    /// that it lacks are deleted.
+    pub fn restore(from: &'a RestoreFrom, basis: &Basis<'a>) -> Self {
+        let words = [
+            vec!["restore".to_owned(), format!("--from={}", url(&from.source)), "--winner=backup".to_owned()],
+            flags("backup", &from.backup),
+            switches(&[("delete-new", true), ("yes", true), ("verify", from.verify), ("no-ttl", from.disable_ttl)]),
+        ];
+        Task {
+            name: names::restore_job(&basis.resource()),
+            cluster: basis.cluster,
+            called: basis.name.to_owned(),
+            image: super::image(basis),
+            role: ClientRole::Restore,
+            location: &from.source,
+            settings: &from.job,
+            owner: Some(super::owner(basis.cluster)),
+            request: Some(from),
+            words: words.concat(),
+        }
+    }
+
+    /// Whether a restore's Job was made from the present spec. An operator that renders differently restarts no Job.
+    pub fn is_run_by(&self, job: &Job) -> bool {
+        let made_from = job.annotations().get(ANNOTATION_REQUEST).and_then(|text| serde_json::from_str(text).ok());
+        self.request == made_from.as_ref()
+    }
+
+    /// The labels of the Job, its pods and its Secret.
+    pub fn labels(&self) -> BTreeMap<String, String> {
+        let mut labels = names::labels(&self.cluster.name_any());
+        labels.remove(names::LABEL_CLUSTER);
+        labels.insert(LABEL_COMPONENT.to_owned(), self.role.as_str().to_owned());
+        labels.insert(LABEL_JOB.to_owned(), self.name.clone());
+        labels
+    }
+
+    /// The Job.
+    pub fn job(&self) -> Job {
+        let request = self.request.map(|from| serde_json::to_string(from).expect("plain data can be written"));
+        let annotations = [(ANNOTATION_LOCATION, self.location.to_string()), (ANNOTATION_NAME, self.called.clone())];
+        let annotations = annotations.into_iter().chain(request.map(|text| (ANNOTATION_REQUEST, text)));
+        let labelled = ObjectMeta { labels: Some(self.labels()), ..ObjectMeta::default() };
+        Job {
+            metadata: ObjectMeta {
+                name: Some(self.name.clone()),
+                annotations: Some(annotations.map(|(key, text)| (key.to_owned(), text)).collect()),
+                owner_references: self.owner.clone().map(|owner| vec![owner]),
+                ..labelled.clone()
+            },
+            spec: Some(JobSpec {
+                active_deadline_seconds: Some(self.settings.timeout_seconds.into()),
+                backoff_limit: Some(RETRIES),
+                pod_failure_policy: Some(failure_policy()),
+                // A repeated backup takes over its own lock, so the pod before it must have ended.
+                pod_replacement_policy: Some("Failed".to_owned()),
+                ttl_seconds_after_finished: Some(KEPT_S),
+                template: PodTemplateSpec {
+                    metadata: Some(ObjectMeta { annotations: some(self.settings.annotations.clone()), ..labelled }),
+                    spec: Some(self.pod()),
+                },
+                ..JobSpec::default()
+            }),
+            status: None,
+        }
+    }
+
+    fn pod(&self) -> PodSpec {
+        let (nodes, folders) = (&self.cluster.spec.pod_template, self.folders());
+        // A restore writes to a volume, too: its lock keeps a prune from removing the backup.
+        let mount = |(path, volume): &(&str, Volume)| VolumeMount {
+            name: volume.name.clone(),
+            mount_path: (*path).to_owned(),
+            read_only: Some(volume.secret.is_some()),
+            ..VolumeMount::default()
+        };
+        let container = Container {
+            name: CONTAINER.to_owned(),
+            image: Some(self.image.clone()),
+            command: Some(vec!["dynamo".to_owned(), "backup".to_owned()]),
+            args: Some(self.arguments()),
+            resources: self.settings.resources.clone(),
+            volume_mounts: Some(folders.iter().map(mount).collect()),
+            termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
+            security_context: Some(overrides::container_security(&PodOverrides::default())),
+            ..Container::default()
+        };
+        let node_affinity = nodes.affinity.as_ref().and_then(|affinity| affinity.node_affinity.clone());
+        PodSpec {
+            containers: vec![container],
+            volumes: Some(folders.into_iter().map(|(_, volume)| volume).collect()),
+            restart_policy: Some("Never".to_owned()),
+            automount_service_account_token: Some(false),
+            enable_service_links: Some(false),
+            security_context: Some(overrides::pod_security(nodes)),
+            node_selector: some(nodes.node_selector.clone()),
+            affinity: Some(Affinity { node_affinity, ..Affinity::default() }),
+            tolerations: some(nodes.tolerations.clone()),
+            image_pull_secrets: some(nodes.image_pull_secrets.clone()),
+            ..PodSpec::default()
+        }
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        let mut words = self.words.clone();
+        words.extend([format!("--profile={CLIENT_DIR}/{PROFILE}"), "--report=/dev/termination-log".to_owned()]);
+        // Addresses for clients outside may not work inside.
+        words.extend(switches(&[("via-endpoint", self.cluster.spec.clients.advertise.is_some())]));
+        if let Some(s3) = &self.location.s3 {
+            words.push(format!("--s3-credentials={S3_KEYS_DIR}"));
+            words.extend(flags("s3-endpoint", &s3.endpoint));
+            words.extend(flags("s3-region", &s3.region));
+            words.extend(s3.ca_secret_name.as_ref().map(|_| format!("--s3-ca={S3_CA_DIR}/ca.crt")));
+        }
+        words.iter().map(|word| plain(word)).collect()
+    }
+
+    /// The mounted folders. Secrets are files and not variables, so that a running Job sees their changes.
+    fn folders(&self) -> Vec<(&'static str, Volume)> {
+        let mut folders = vec![(CLIENT_DIR, secret("client", Some(secret_name(&self.name))))];
+        if let Some(s3) = &self.location.s3 {
+            folders.push((S3_KEYS_DIR, secret("s3", Some(s3.credentials_secret_name.clone()))));
+            if s3.ca_secret_name.is_some() {
+                // The Secret may also hold the store's private key.
+                let only = KeyToPath { key: "ca.crt".to_owned(), path: "ca.crt".to_owned(), mode: None };
+                let mut volume = secret("s3-ca", s3.ca_secret_name.clone());
+                volume.secret.get_or_insert_default().items = Some(vec![only]);
+                folders.push((S3_CA_DIR, volume));
+            }
+        }
+        if let Some(volume) = &self.location.volume {
+            let claim = PersistentVolumeClaimVolumeSource { claim_name: volume.claim_name.clone(), read_only: None };
+            let name = "backups".to_owned();
+            folders.push((VOLUME_DIR, Volume { name, persistent_volume_claim: Some(claim), ..Volume::default() }));
+        }
+        folders
+    }
+}
+
+/// An eviction does not count as an attempt. Damage (exit code 1) and a refusal (2) end the Job at once.
+fn failure_policy() -> PodFailurePolicy {
+    let evicted =
+        PodFailurePolicyOnPodConditionsPattern { type_: "DisruptionTarget".to_owned(), status: "True".to_owned() };
+    let hopeless = PodFailurePolicyOnExitCodesRequirement {
+        container_name: Some(CONTAINER.to_owned()),
+        operator: "In".to_owned(),
+        values: vec![1, 2],
+    };
+    let rules = vec![
+        PodFailurePolicyRule {
+            action: "Ignore".to_owned(),
+            on_exit_codes: None,
+            on_pod_conditions: Some(vec![evicted]),
+        },
+        PodFailurePolicyRule { action: "FailJob".to_owned(), on_exit_codes: Some(hopeless), on_pod_conditions: None },
+    ];
+    PodFailurePolicy { rules }
+}

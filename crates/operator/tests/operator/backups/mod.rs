@@ -1,0 +1,113 @@
+//! Tests backups, schedules, drills and restores. The real Job controller creates pods, and the tests end them.
+
+mod calendar;
+mod restores;
+mod schedules;
+mod single;
+
+use std::fmt::Debug;
+
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::core::v1::{Pod, Secret},
+};
+use kube::{
+    Resource, ResourceExt,
+    api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use crate::support::{World, patient, plane::from};
+
+trait Object:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Serialize
+{
+}
+
+impl<K> Object for K where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Serialize
+{
+}
+
+fn s3(path: &str) -> Value {
+    let url = format!("s3://backups/{path}");
+    json!({"s3": {"url": url, "endpoint": "http://127.0.0.1:9", "credentialsSecretName": "keys"}})
+}
+
+fn has_argument(pod: &Pod, argument: &str) -> bool {
+    pod.spec.as_ref().unwrap().containers[0].args.iter().flatten().any(|found| found == argument)
+}
+
+impl World {
+    async fn add<K: Object>(&self, name: &str, spec: Value) -> K {
+        self.api()
+            .create(&PostParams::default(), &from(json!({"metadata": {"name": name}, "spec": spec})))
+            .await
+            .unwrap()
+    }
+
+    async fn add_secret(&self, name: &str, data: Value) {
+        let secret: Secret = from(json!({"metadata": {"name": name}, "stringData": data}));
+        self.api().create(&PostParams::default(), &secret).await.unwrap();
+    }
+
+    async fn add_keys(&self) {
+        self.add_secret("keys", json!({"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"})).await;
+    }
+
+    async fn change<K: Object>(&self, name: &str, patch: Value) {
+        self.api::<K>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
+    }
+
+    async fn has<K: Object>(&self, name: &str) -> bool {
+        self.api::<K>().get_opt(name).await.unwrap().is_some()
+    }
+
+    async fn discard<K: Object>(&self, name: &str) {
+        self.api::<K>().delete(name, &DeleteParams::background()).await.unwrap();
+    }
+
+    /// Waits until a condition has this reason, and returns its message.
+    async fn reports<K: Object>(&self, name: &str, kind: &str, reason: &str) -> String {
+        let mut found = Value::Null;
+        patient(&format!("{kind} of {name} is {reason}"), async || {
+            let object = json!(self.api::<K>().get(name).await.unwrap());
+            let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
+            found = conditions.find(|condition| condition["type"] == kind).cloned().unwrap_or_default();
+            found["reason"] == reason
+        })
+        .await;
+        found["message"].as_str().unwrap().to_owned()
+    }
+
+    /// Waits for a new pod of a Job whose name begins like this.
+    async fn job_pod(&self, prefix: &str) -> Pod {
+        let (pending, mut found) = (ListParams::default().labels("job-name").fields("status.phase=Pending"), None);
+        patient(&format!("a pod of {prefix}"), async || {
+            let mut pods = self.api::<Pod>().list(&pending).await.unwrap().into_iter();
+            found = pods.find(|pod| pod.name_any().starts_with(prefix) && pod.metadata.deletion_timestamp.is_none());
+            found.is_some()
+        })
+        .await;
+        found.unwrap()
+    }
+
+    async fn set_state(&self, pod: &Pod, phase: &str, state: Value) {
+        let container =
+            json!({"name": "dynamo", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state});
+        let patch = Patch::Merge(json!({"status": {"phase": phase, "containerStatuses": [container]}}));
+        self.api::<Pod>().patch_status(&pod.name_any(), &PatchParams::default(), &patch).await.unwrap();
+    }
+
+    async fn succeed(&self, pod: &Pod) {
+        let report = json!({"backup": "b1", "started": "2026-01-01T00:00:00.25Z", "finished": "2026-01-01T00:01:00Z",
+            "keys": 60_000, "bytes": 5000, "stored_bytes": 700, "written_bytes": 70, "pruned": 0});
+        self.set_state(pod, "Succeeded", json!({"terminated": {"exitCode": 0, "message": report.to_string()}})).await;
+    }
+
+    async fn fail(&self, pod: &Pod, error: &str) {
+        let report = json!({"error": error}).to_string();
+        self.set_state(pod, "Failed", json!({"terminated": {"exitCode": 2, "message": report}})).await;
+    }
+}

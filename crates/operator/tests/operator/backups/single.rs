@@ -1,0 +1,103 @@
+//! Tests single backups: their Jobs, their credentials, and their status.
+
+use dynamo_crd::{DynamoBackup, DynamoCluster, names};
+use dynamo_operator::authority::uri;
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::Namespace},
+    apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
+};
+use kube::Api;
+
+use super::*;
+
+impl World {
+    /// The files that the Job of this backup gets.
+    async fn credentials(&self, backup: &str) -> Value {
+        let name = format!("{backup}-backup-credentials");
+        patient("the Job has credentials", async || self.has::<Secret>(&name).await).await;
+        let data = self.api::<Secret>().get(&name).await.unwrap().data.unwrap();
+        data.into_iter().map(|(key, bytes)| (key, String::from_utf8(bytes.0).unwrap())).collect()
+    }
+
+    async fn backup_reports(&self, name: &str, reason: &str) -> String {
+        self.reports::<DynamoBackup>(name, "Complete", reason).await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_says_what_it_waits_for_and_runs_with_credentials_of_its_own() {
+    let Some(world) = World::secured("single backups").await else { return };
+    let restricted =
+        Patch::Merge(json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}));
+    Api::<Namespace>::all(world.plane.admin()).patch("shop", &PatchParams::default(), &restricted).await.unwrap();
+    let _operator = world.operator().await;
+    let spec = json!({"cluster": "c", "destination": s3("c"), "retention": {"keepLast": 2}});
+    world.add::<DynamoBackup>("first", spec.clone()).await;
+    world.backup_reports("first", "ClusterNotFound").await;
+    world.create(3, json!({"tls": {"mode": "OperatorCA"}})).await;
+    assert!(world.backup_reports("first", "SecretNotFound").await.contains("Secret keys"));
+    world.add_keys().await;
+
+    let pod = world.job_pod("first").await;
+    assert!(has_argument(&pod, "--keep-last=2") && !has_argument(&pod, "--new-cluster"));
+    assert_eq!(pod.spec.as_ref().unwrap().automount_service_account_token, Some(false));
+    let nodes = world.api::<Pod>().list(&ListParams::default().labels(&names::selector_text("c"))).await.unwrap();
+    assert_eq!((nodes.items.len(), world.pods().await.len()), (3, 3), "the Job's pod counts as a node");
+    let files = world.credentials("first").await;
+    let (_, certificate) = x509_parser::pem::parse_x509_pem(files["tls.crt"].as_str().unwrap().as_bytes()).unwrap();
+    let called = world.resource().await.status.unwrap().cluster_name.unwrap();
+    assert!(String::from_utf8_lossy(&certificate.contents).contains(&uri(&called, "backup", "first-backup")));
+
+    world.add::<DynamoBackup>("second", spec).await;
+    world.backup_reports("second", "Queued").await;
+    world.set_state(&pod, "Pending", json!({"waiting": {"reason": "ErrImagePull", "message": "no such image"}})).await;
+    assert!(world.backup_reports("first", "PodNotStarted").await.contains("no such image"));
+    world.succeed(&pod).await;
+    assert!(world.backup_reports("first", "Completed").await.contains("keys: 60000"));
+    assert!(!world.has::<Secret>("first-backup-credentials").await);
+    world.fail(&world.job_pod("second").await, "the bucket is full").await;
+    assert!(world.backup_reports("second", "JobFailed").await.contains("the bucket is full"));
+
+    takes_the_user_s_credentials_and_never_the_nodes(&world, files).await;
+    world.discard::<DynamoCluster>("c").await;
+    world.backup_reports("token", "ClusterDeleted").await;
+    assert!(!world.has::<Job>("token-backup").await);
+}
+
+async fn takes_the_user_s_credentials_and_never_the_nodes(world: &World, files: Value) {
+    world.add_secret("nodes", files).await;
+    world.add_secret("tokens", json!({"admin": "not-for-jobs", "backup": "\u{feff}# nightly\n\none\r\ntwo\n"})).await;
+    world.add_secret("own", json!({"tls.crt": "certificate", "tls.key": "key"})).await;
+    world.edit(json!({"tls": {"mode": "Secret", "secretName": "nodes"}, "maintenance": {"pause": true}})).await;
+    patient("the operator has seen the edit", async || {
+        let cluster = world.resource().await;
+        cluster.status.unwrap().observed_generation == cluster.metadata.generation
+    })
+    .await;
+    world.add::<DynamoBackup>("token", json!({"cluster": "c", "destination": s3("token")})).await;
+    world.backup_reports("token", "NoCredentials").await;
+    world.edit(json!({"tls": {"clientAuth": "Token", "tokensSecretName": "tokens"}})).await;
+    let files = world.credentials("token").await;
+    assert_eq!((&files["token"], &files["tls.key"]), (&json!("one"), &Value::Null));
+    let job = json!({"certificateSecretName": "own"});
+    world.add::<DynamoBackup>("pair", json!({"cluster": "c", "destination": s3("pair"), "job": job})).await;
+    assert_eq!(world.credentials("pair").await["tls.key"], "key");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clusters_are_tended_before_the_definitions_of_backups_are_installed() {
+    let Some(world) = World::start("without the definitions").await else { return };
+    let definitions = Api::<CustomResourceDefinition>::all(world.plane.admin());
+    let new = dynamo_crd::backup_definitions().map(from::<CustomResourceDefinition>);
+    for name in new.iter().map(ResourceExt::name_any) {
+        definitions.delete(&name, &DeleteParams::default()).await.unwrap();
+        patient("the definition is gone", async || definitions.get_opt(&name).await.unwrap().is_none()).await;
+    }
+    let _operator = world.operator().await;
+    world.create(3, json!({})).await;
+    world.settles_at(3).await;
+    definitions.create(&PostParams::default(), &new[0]).await.unwrap();
+    patient("backups are served", async || world.api::<DynamoBackup>().list(&Default::default()).await.is_ok()).await;
+    world.add::<DynamoBackup>("b", json!({"cluster": "c", "destination": {"volume": {"claimName": "nfs"}}})).await;
+    world.backup_reports("b", "ClaimNotFound").await;
+}

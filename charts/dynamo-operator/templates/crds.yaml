@@ -107,7 +107,7 @@ spec:
                       backup:
                         description: |-
                           The backup's id, from status.result.id of a DynamoBackup or from `dynamo backup list`. Default: the newest
-                          that has all its parts.
+                          that is not partial.
                         maxLength: 100
                         pattern: ^[A-Za-z0-9._-]+$
                         type: string

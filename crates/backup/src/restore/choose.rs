@@ -1,12 +1,13 @@
-//! Chooses the backup to restore, and says why if it is not simply the newest.
+//! Chooses the backup to restore: the newest one that is not partial.
+//!
+//! Damage never makes it fall back to an older one, because a script would then lose the writes in between unnoticed.
 
 use crate::{
-    Repository, RestoreOptions, State, Summary,
-    catalog::{Entry, state_of},
+    Repository, RestoreOptions, Summary,
+    catalog::Entry,
     dataset::enumerate,
     error::{Result, refuse},
-    format::{Flaw, manifest::Manifest},
-    parts::Inventory,
+    format::manifest::Manifest,
 };
 
 pub(super) struct Choice<'a> {
@@ -19,48 +20,39 @@ pub(super) struct Choice<'a> {
 pub(super) async fn choose<'a>(
     repository: &Repository,
     entries: &'a [Entry],
-    inventory: &Inventory,
     options: &RestoreOptions,
 ) -> Result<Choice<'a>> {
-    let (mut candidates, mut warnings) = (Vec::new(), Vec::new());
-    for entry in entries {
-        match &entry.summary {
-            Ok(summary) if options.selection.missing_in(&summary.labels()).is_none() => candidates.push(entry),
-            Ok(_) => {}
-            Err(flaw @ Flaw::Newer(_)) => return Err(repository.unusable(&entry.object, *flaw, "")),
-            Err(flaw) => warnings.push(format!("the backup {} may be newer, but its manifest {flaw}", entry.id)),
-        }
-    }
-    let mut passed_over = Vec::new();
-    for &entry in &candidates {
-        let manifest = repository.read_manifest(&entry.object).await?;
-        let state = manifest.as_ref().map_or(State::Unreadable, |manifest| state_of(manifest, inventory).0);
-        match manifest {
-            Ok(manifest) if state == State::Good || (options.skip_damaged && !manifest.summary.partial) => {
-                warnings.extend(passed_over.into_iter().take(3));
-                warnings.extend(surprises(&manifest.summary, entries, options));
-                return Ok(Choice { entry, manifest, warnings });
-            }
-            _ => passed_over.push(format!("the newer backup {} is {state}, so it is not used", entry.id)),
-        }
-    }
-    last_resort(repository, candidates.first().copied().unwrap_or(&entries[0]), options).await
-}
-
-/// Takes a backup that is not good. The comparison refuses it later if the restore needs a damaged part.
-async fn last_resort<'a>(repository: &Repository, entry: &'a Entry, options: &RestoreOptions) -> Result<Choice<'a>> {
     let advice = "nothing was restored; choose another backup with --backup";
+    let mut candidates = Vec::new();
+    for entry in entries {
+        // A backup without a readable summary may be the newest.
+        let summary = entry.summary.as_ref().map_err(|flaw| repository.unusable(&entry.object, *flaw, advice))?;
+        if options.selection.missing_in(&summary.labels()).is_none() {
+            candidates.push((entry, summary.partial));
+        }
+    }
+    let (newer, rest) = candidates.split_at(candidates.iter().position(|(_, partial)| !partial).unwrap_or(0));
+    let entry = rest.first().map_or(&entries[0], |(entry, _)| *entry);
     let manifest = repository.read_manifest(&entry.object).await?;
     let manifest = manifest.map_err(|flaw| repository.unusable(&entry.object, flaw, advice))?;
-    let (id, labels) = (&entry.id, manifest.summary.labels());
+    let unused = newer.iter().map(|(entry, _)| format!("the newer backup {} is partial, so it is not used", entry.id));
+    let mut warnings = Vec::from_iter(unused.take(3));
+    warnings.extend(check(&manifest.summary, options)?);
+    warnings.extend(surprises(&manifest.summary, entries, options));
+    Ok(Choice { entry, manifest, warnings })
+}
+
+/// Refuses a backup that does not fit the options, and warns of a partial one that the user has named.
+fn check(backup: &Summary, options: &RestoreOptions) -> Result<Option<String>> {
+    let (id, labels) = (&backup.id, backup.labels());
     if let Some(missing) = options.selection.missing_in(&labels) {
         refuse!(NoSuchBackup, "the backup {id} has no {missing}: nothing was restored; it has {}", enumerate(&labels));
     }
     let partial = format!("the backup {id} is partial, so it may lack acknowledged writes");
-    if manifest.summary.partial && options.backup.is_none() {
+    if backup.partial && options.backup.is_none() {
         refuse!(Incomplete, "{partial}, and there is no good one: nothing was restored; accept it with --backup {id}");
     }
-    Ok(Choice { entry, warnings: Vec::from_iter(manifest.summary.partial.then_some(partial)), manifest })
+    Ok(backup.partial.then_some(partial))
 }
 
 /// Why the newest backup may not be the one that the user expects.

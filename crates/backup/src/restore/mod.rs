@@ -44,8 +44,7 @@ impl Repository {
     /// Chooses a backup, compares it with the cluster, and checks that it fits. Writes nothing to the cluster.
     pub async fn plan_restore(&self, cluster: &dyn Cluster, options: &RestoreOptions) -> Result<Restore> {
         let entries = self.find(options.backup.as_deref()).await?;
-        let inventory = self.inventory().await?;
-        let Choice { entry, manifest, mut warnings } = choose(self, &entries, &inventory, options).await?;
+        let Choice { entry, manifest, mut warnings } = choose(self, &entries, options).await?;
         let description = describe(cluster, Coverage::Unspecified).await?;
         let targets = Target::all(&manifest.summary, &description, options, &mut warnings)?;
         let backup = manifest.summary.clone();

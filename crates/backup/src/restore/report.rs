@@ -8,7 +8,7 @@ use crate::{Label, Selection, Summary};
 /// What to restore.
 #[derive(Debug, Clone, Default)]
 pub struct RestoreOptions {
-    /// The backup's ID. By default the newest good backup that has the selected datasets.
+    /// The backup's ID. By default the newest backup that has the selected datasets, and is not partial.
     pub backup: Option<String>,
     /// The datasets.
     pub selection: Selection,
@@ -16,7 +16,7 @@ pub struct RestoreOptions {
     pub rename: Option<String>,
     /// Creates DynamoDB tables with expiry switched off.
     pub no_ttl: bool,
-    /// Leaves out the keys of damaged parts. Then a damaged backup can be the default, too.
+    /// Leaves out the keys of damaged parts.
     pub skip_damaged: bool,
     /// The target's nodes. If this is empty, their disk space is not checked.
     pub nodes: Vec<NodeStatus>,

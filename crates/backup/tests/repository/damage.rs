@@ -71,7 +71,21 @@ async fn a_damaged_manifest_stops_prune_but_not_the_next_backup() {
         assert!(matches!(place.repository().prune(&keep_last(1)).await, Err(Error::Damaged(_))));
         assert_eq!(place.names("").await, before);
         assert_eq!(place.states().await, [State::Unreadable, State::Good, State::Good]);
-        assert_eq!(place.restore(&RestoreOptions::default()).await.unwrap(), cluster.content());
+        assert_eq!(place.content("d").await, cluster.content());
+    }
+}
+
+#[tokio::test]
+async fn a_restore_does_not_fall_back_to_an_older_backup_by_itself() {
+    let (place, cluster) = incremental().await;
+    let old = place.names("").await;
+    cluster.fill("carts", 0..1, "third");
+    place.back_up(&cluster, "c").await;
+    for ending in ["values", "manifest"] {
+        let new = place.names("").await.into_iter().find(|name| name.ends_with(ending) && !old.contains(name));
+        let place = harmed(&place, &new.unwrap(), 2).await;
+        assert!(matches!(place.restore(&RestoreOptions::default()).await, Err(Error::Damaged(_))));
+        assert_eq!(place.content("b").await.len(), 70);
     }
 }
 

@@ -95,7 +95,7 @@ async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut 
         return Err(name_is_taken::<DynamoCluster>(&name));
     }
     let metadata = schedule::child(schedule, name.clone());
-    // Without an id, the restore would pass over a damaged backup and take an older one.
+    // Without an id, the restore could take another backup in the destination.
     let backup = status.last_backup.as_ref().and_then(|last| last.id.clone());
     let cluster = DynamoCluster { metadata, spec: spec(schedule, drill, &source, backup), status: None };
     let params = PostParams { dry_run: due.is_none(), ..PostParams::default() };

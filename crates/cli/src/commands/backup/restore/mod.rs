@@ -41,7 +41,7 @@ pub struct Command {
     /// The location: s3://BUCKET/PATH, file:///PATH or a folder
     #[arg(long, value_name = "URL")]
     from: String,
-    /// Which backup [default: the newest good one]
+    /// Which backup [default: the newest that is not partial]
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
     #[command(flatten)]

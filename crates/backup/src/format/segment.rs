@@ -1,4 +1,4 @@
-//! A segment is a range of the key space. Its layers say which records of which parts are in this range.
+//! A segment is a range of the key space. Its layers name the parts, and their records in this range.
 
 use std::ops::Range;
 

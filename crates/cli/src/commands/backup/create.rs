@@ -1,4 +1,4 @@
-//! `dynamo backup create`: writes a backup, and then prunes if it is told to.
+//! `dynamo backup create`: writes a backup, and then prunes if a flag asks for that.
 
 use clap::Args;
 use dynamo_backup::{CreateOptions, Created, Repository};

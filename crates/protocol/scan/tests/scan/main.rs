@@ -45,7 +45,7 @@ fn record_key(bucket: &str, key: &str) -> RecordKey {
     RecordKey::new(PARTITION, bucket.as_bytes(), key.as_bytes(), None).unwrap()
 }
 
-/// The state after one writer's writes, each of which replaces the one before. An empty value is a delete.
+/// The state after one writer's writes. Each replaces the one before. An empty value is a delete.
 fn state(writer: u128, values: &[&'static str]) -> Bytes {
     let mut set = SiblingSet::new();
     for (counter, value) in (1..).zip(values) {

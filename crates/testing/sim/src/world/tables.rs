@@ -69,7 +69,7 @@ impl World {
         Some(Violation::new("settle", None, "a request to the table is open after its deadline".into()))
     }
 
-    /// The first partition whose homes have different items, or of which another node has some.
+    /// The first partition whose homes have different items, or that has items at another node.
     pub(super) fn table_difference(&self) -> Option<Violation> {
         self.kernel.shape.plan.table.as_ref()?;
         let newest = self.kernel.newest();

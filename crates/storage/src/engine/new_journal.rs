@@ -115,7 +115,8 @@ mod tests {
         if key % 2 == 1 {
             wait_until(|| journal::newest(folder).unwrap() != before);
             let newest = journal::newest(folder).unwrap().unwrap();
-            assert_eq!(newest.metadata().unwrap().len(), 64 << 20);
+            // fjall creates the file first, and sets its length afterwards.
+            wait_until(|| newest.metadata().unwrap().len() == 64 << 20);
         }
         std::process::exit(ENDED);
     }

@@ -39,7 +39,8 @@ Examples:
 
 Exit codes:
   0  done, or found
-  1  not found; a load, import or verify with failures; a damaged backup; a node that must not be switched off yet
+  1  not found; a load, import or verify with failures; a damaged backup;
+     a node that must not be switched off yet
   2  wrong usage: flags, a bad key, context or bucket
   3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now
   4  the condition of a put or delete did not hold";

@@ -30,7 +30,7 @@ mod tables;
 pub use buckets::{BucketScan, Step};
 pub use message::{Answer, Entry, Found, Question, Range, Wanted};
 pub use page::Limits;
-pub use replica::{Disk, Reading, Served, serve};
+pub use replica::{Reading, Served, serve};
 pub use restore::{Restore, RestoreStep, Stored};
 pub use survey::Surveys;
 pub use tables::TableScan;

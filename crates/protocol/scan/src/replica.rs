@@ -3,40 +3,12 @@
 use bytes::Bytes;
 use dynamo_request::Surroundings;
 use dynamo_ring::Partition;
-use dynamo_storage::{Completion, Core, Hinted, Outcome, RangeRead, Read, RecordKey, ScanEntry, Store, StoreError};
+use dynamo_storage::{Hinted, Outcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
 
 use crate::{Answer, Entry, Found, Question, Range, Wanted};
 
 /// A node reads about this much for one question at most, whatever the question asks for.
 const READ_BYTES_MAX: usize = 2 << 20;
-
-/// What a store knows without waiting for its disk.
-pub trait Disk {
-    /// The root of the partition's hash tree. 0 if the partition has no records.
-    fn root(&self, partition: Partition) -> u64;
-    /// The lowest epoch that the store accepts for the partition.
-    fn fence(&self, partition: Partition) -> u64;
-}
-
-impl Disk for Core {
-    fn root(&self, partition: Partition) -> u64 {
-        self.with_tree(partition, |tree| tree.root())
-    }
-
-    fn fence(&self, partition: Partition) -> u64 {
-        Core::fence(self, partition)
-    }
-}
-
-impl<C: Completion> Disk for Store<C> {
-    fn root(&self, partition: Partition) -> u64 {
-        self.with_tree(partition, |tree| tree.root())
-    }
-
-    fn fence(&self, partition: Partition) -> u64 {
-        Store::fence(self, partition)
-    }
-}
 
 /// What the driver does with a question.
 #[derive(Debug)]
@@ -56,7 +28,7 @@ pub struct Reading {
 }
 
 /// Begins to answer a question.
-pub fn serve(question: Question, node: &impl Surroundings, disk: &impl Disk) -> Served {
+pub fn serve(question: Question, node: &impl Surroundings, disk: &impl PartitionFacts) -> Served {
     let (ring, partition) = (node.ring(), Partition(question.partition));
     if question.epoch != ring.epoch() {
         return Served::Answer(Answer::OtherEpoch(ring.epoch()));
@@ -93,7 +65,7 @@ pub fn serve(question: Question, node: &impl Surroundings, disk: &impl Disk) -> 
 }
 
 /// Whether the node has all that the question expects of it. Behind a fence, other homes may take newer writes.
-fn is_complete(question: &Question, node: &impl Surroundings, disk: &impl Disk) -> bool {
+fn is_complete(question: &Question, node: &impl Surroundings, disk: &impl PartitionFacts) -> bool {
     let partition = Partition(question.partition);
     let as_holder = matches!(question.wanted, Wanted::Survey | Wanted::Held(_));
     !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= question.epoch
@@ -107,7 +79,7 @@ impl Reading {
         self,
         result: Result<Outcome, StoreError>,
         node: &impl Surroundings,
-        disk: &impl Disk,
+        disk: &impl PartitionFacts,
     ) -> (Answer, Vec<RecordKey>) {
         let (entries, cut) = match (result, &self.question.wanted) {
             _ if node.ring().epoch() != self.question.epoch => {
@@ -155,7 +127,7 @@ fn selects(range: &Range, key: &RecordKey) -> bool {
     range.buckets.binary_search(&parts.bucket).is_ok() && parts.key.starts_with(&range.prefix)
 }
 
-fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl Disk) -> Answer {
+fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl PartitionFacts) -> Answer {
     let has_records = |partition| !node.ring().is_home(partition, node.me()) && disk.root(partition) != 0;
     let held = node.ring().partitions().iter().filter(|one| hinted.held.contains(one) || has_records(*one));
     Answer::Holds(held.map(|partition| partition.0).collect())

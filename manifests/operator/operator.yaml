@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   podSelector:
@@ -39,7 +39,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 ---
 # To verify the tokens of nodes. This right exists only cluster-wide.
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 rules:
   - apiGroups: [authentication.k8s.io]
@@ -64,7 +64,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 rules:
   - apiGroups: [dynamo-k8s.io]
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -153,7 +153,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -170,7 +170,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -188,7 +188,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -208,7 +208,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 rules:
   - apiGroups: [coordination.k8s.io]
@@ -226,7 +226,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -245,7 +245,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   selector:
@@ -270,7 +270,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   replicas: 1
@@ -283,7 +283,7 @@ spec:
       labels:
         app.kubernetes.io/name: dynamo-operator
         app.kubernetes.io/instance: dynamo-operator
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: kustomize
     spec:
       serviceAccountName: dynamo-operator
@@ -296,7 +296,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "dynamo-k8s/operator:0.2.0"
+          image: "dynamo-k8s/operator:0.3.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: DYNAMO_OPERATOR_NAMESPACE
@@ -306,7 +306,7 @@ spec:
             - name: DYNAMO_OPERATOR_IMAGE_REPOSITORY
               value: "dynamo-k8s/node"
             - name: DYNAMO_OPERATOR_NODE_VERSION
-              value: "0.2.0"
+              value: "0.3.0"
             - name: DYNAMO_OPERATOR_SIGNER_URL
               value: https://dynamo-operator.dynamo-system.svc:9443/sign
             - name: DYNAMO_OPERATOR_LEASE_NAME

@@ -40,6 +40,11 @@ impl Cluster {
     /// As [`Cluster::start`], with another command than the plain program. `launcher` makes it for the cluster's
     /// folder, and the flags are added at its end.
     pub fn start_prepared(nodes: usize, extra: &[&str], launcher: impl Fn(&Path) -> Command) -> Self {
+        Self::start_at(nodes, extra, |dir, _| launcher(dir))
+    }
+
+    /// As [`Cluster::start_prepared`]. `launcher` also gets the first node's port.
+    pub fn start_at(nodes: usize, extra: &[&str], launcher: impl Fn(&Path, u16) -> Command) -> Self {
         // Other processes use ports, too. If a port is taken, the node says so, and the next one is tried.
         for _ in 0..20u16 {
             let port = ten_ports();
@@ -56,10 +61,10 @@ impl Cluster {
         port: u16,
         nodes: usize,
         extra: &[&str],
-        launcher: &impl Fn(&Path) -> Command,
+        launcher: &impl Fn(&Path, u16) -> Command,
     ) -> Option<Self> {
         let log = File::create(dir.path().join("supervisor.log")).unwrap();
-        let mut supervisor = launcher(&dir.path().join("c"))
+        let mut supervisor = launcher(&dir.path().join("c"), port)
             .args(["local", "--nodes", &nodes.to_string(), "--port", &port.to_string()])
             .arg("--dir")
             .arg(dir.path().join("c"))

@@ -57,7 +57,8 @@ impl Nodes {
         Self::start_with(founders, &json!({}))
     }
 
-    /// As [`Nodes::start`], with other settings: whole sections, in which `$NODE` stands for the node's name.
+    /// As [`Nodes::start`], with other settings: whole sections, in which `$NODE` stands for the node's name, and
+    /// `$DYNAMODB` for [`Nodes::dynamodb_address`].
     pub fn start_with(founders: usize, settings: &Value) -> Self {
         Self::start_for(founders, settings, None)
     }
@@ -390,6 +391,11 @@ impl Nodes {
         self.with(name, |node| address(node.port + 2000))
     }
 
+    /// An address at which a node can serve the DynamoDB API.
+    pub fn dynamodb_address(&self, name: &str) -> String {
+        self.with(name, |node| dynamodb_address(node.port))
+    }
+
     /// Runs a command that must succeed, and returns its output.
     pub fn ok(&self, args: &[&str]) -> String {
         let output = self.run(args);
@@ -444,7 +450,8 @@ impl Nodes {
             "log": { "level": "info" },
             "tls": { "mode": "plaintext" },
         });
-        let sections: Value = serde_json::from_str(&self.settings.to_string().replace("$NODE", name)).unwrap();
+        let sections = self.settings.to_string().replace("$NODE", name);
+        let sections: Value = sections.replace("$DYNAMODB", &dynamodb_address(node.port)).parse().unwrap();
         document.as_object_mut().unwrap().extend(sections.as_object().unwrap().clone());
         document
     }
@@ -529,6 +536,11 @@ pub fn zone(number: usize) -> String {
 
 fn address(port: u16) -> String {
     format!("127.0.0.1:{port}")
+}
+
+/// The client port on another address of loopback, so that the API needs no block of ports.
+fn dynamodb_address(port: u16) -> String {
+    format!("127.0.0.2:{port}")
 }
 
 /// Free client ports, whose peer and HTTP ports are free, too. Another process may still take one before a node does.

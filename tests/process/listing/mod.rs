@@ -3,7 +3,6 @@
 mod bucket_deletion;
 mod faults;
 mod keys;
-mod upgrade;
 
 use std::{
     fs::File,

@@ -1,4 +1,5 @@
-//! Compares this build with the release: commands, outputs, configuration keys and metrics.
+//! Compares this build with the last release, and with the recordings of 0.1.0: commands, outputs, configuration keys
+//! and metrics.
 
 use std::{
     collections::BTreeSet,
@@ -6,10 +7,11 @@ use std::{
     process::{Command, Output},
 };
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::released;
-use crate::{cluster::DYNAMO, http, nodes::Nodes};
+use super::{fixture, fixture_text, released};
+use crate::{cluster::DYNAMO, http, nodes::Nodes, tables};
 
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
@@ -52,6 +54,24 @@ fn every_command_and_flag_of_the_release_is_there() {
 }
 
 #[test]
+fn every_command_flag_and_configuration_key_of_0_1_0_is_there() {
+    let recorded = fixture_text("flags.txt");
+    assert!(recorded.lines().count() > 20, "{recorded}");
+    for (command, before) in recorded.lines().map(|line| line.split_once(':').unwrap()) {
+        let words: Vec<String> = command.split(' ').skip(1).map(str::to_owned).collect();
+        let now = flags(&help(Path::new(DYNAMO), &words));
+        let gone: Vec<&str> = before.split_whitespace().filter(|flag| !now.contains(*flag)).collect();
+        assert!(gone.is_empty(), "{command}: {gone:?} are gone");
+    }
+    check_configuration(&fixture("node.yaml"));
+}
+
+fn check_configuration(file: &Path) {
+    let checked = Command::new(DYNAMO).args(["node", "--check", "--config"]).arg(file).output().unwrap();
+    assert!(checked.status.success(), "{}\n{}", text(&checked), std::fs::read_to_string(file).unwrap());
+}
+
+#[test]
 fn every_configuration_key_of_the_release_is_known() {
     let Some(old) = released("configuration keys") else { return };
     let nodes = Nodes::start_as(&old, 1, &json!({}), None);
@@ -61,8 +81,7 @@ fn every_configuration_key_of_the_release_is_known() {
     // Secrets are printed as `(hidden)`, which is not a valid secret.
     let printed_keys = String::from_utf8_lossy(&printed.stdout).replace("(hidden)", "0123456789abcdef0123456789abcdef");
     std::fs::write(&file, printed_keys).unwrap();
-    let checked = Command::new(DYNAMO).args(["node", "--check", "--config"]).arg(file.path()).output().unwrap();
-    assert!(checked.status.success(), "{}\n{}", text(&checked), text(&printed));
+    check_configuration(file.path());
 }
 
 /// Finds what an answer of the release has, and one of this build lacks. A program may need it.
@@ -87,31 +106,67 @@ fn missing(old: &Value, new: &Value, at: &str, found: &mut Vec<String>) {
     }
 }
 
-/// The commands for a cluster, in this order, with their exit codes.
-const ASKED: &[(&[&str], i32)] = &[
-    (&["put", "k", "v"], 0),
-    (&["put", "k", "v", "-w", "9"], 2),
-    (&["get", "k"], 0),
-    (&["get", "k", "-o", "json"], 0),
-    (&["get", "nothing"], 1),
-    (&["get", "k", "-r", "2", "--via-endpoint"], 0),
-    (&["put", "k", "w", "--context", "damaged"], 2),
-    (&["put", "-o", "json", "--", "-k", "-v"], 0),
-    (&["delete", "k", "-o", "json"], 0),
-    (&["bucket", "create", "b", "--mode", "last-write-wins", "-r", "1", "-w", "2", "--strict"], 0),
-    (&["bucket", "create", "b"], 2),
-    (&["bucket", "describe", "b", "-o", "json"], 0),
-    (&["bucket", "describe", "none"], 2),
-    (&["bucket", "list", "-o", "json"], 0),
-    (&["cart", "add", "alice", "book"], 0),
-    (&["cart", "show", "alice", "-o", "json"], 0),
-    (&["status", "-o", "json"], 0),
-    (&["ring", "-o", "json"], 0),
-    (&["ring", "status", "-o", "json"], 0),
-    (&["ring", "plan", "--leave", "node-4", "-o", "json"], 0),
-    (&["node", "receipt", "node-4", "-o", "json"], 1),
-    (&["verify", "/dev/null", "--key-field", "id", "-o", "json"], 0),
+/// A command line, and how it has ended.
+#[derive(Deserialize)]
+struct Transcript {
+    args: Vec<String>,
+    code: i32,
+    /// Standard output: its JSON, or else its text.
+    output: Value,
+}
+
+impl Transcript {
+    /// `$DIR` in an argument stands for `dir`.
+    fn of(nodes: &Nodes, program: &Path, dir: &Path, args: &[String], code: i32) -> Self {
+        let placed: Vec<String> = args.iter().map(|arg| arg.replace("$DIR", dir.to_str().unwrap())).collect();
+        let ended = nodes.run_program(program, None, &placed.iter().map(String::as_str).collect::<Vec<_>>());
+        assert_eq!(ended.status.code(), Some(code), "{args:?}: {}", text(&ended));
+        let printed = String::from_utf8(ended.stdout).unwrap();
+        Self { args: args.to_vec(), code, output: printed.parse().unwrap_or_else(|_| printed.into()) }
+    }
+
+    fn has_all_of(&self, earlier: &Self) {
+        let (args, old, new) = (&self.args, &earlier.output, &self.output);
+        let mut lacks = Vec::new();
+        missing(old, new, "", &mut lacks);
+        assert!(lacks.is_empty(), "{args:?}: {lacks:?} of {old}: {new}");
+        // Scripts read these texts. Others have contexts and addresses, or are for people.
+        if ["get", "list"].contains(&args[0].as_str()) && !old.is_object() {
+            assert_eq!(old, new, "{args:?}");
+        }
+    }
+}
+
+/// The commands that came after 0.1.0, with their exit codes. They follow those of `commands.json`.
+const LATER: &[(&str, i32)] = &[
+    ("put n 1 --bucket t --if-absent -o json", 0),
+    ("put n 2 --bucket t --if-absent -o json", 4),
+    ("put n --bucket t --add 2 -o json", 0),
+    ("get n --bucket t", 0),
+    ("get n --bucket t -o json", 0),
+    ("bucket describe t -o json", 0),
+    ("list --bucket t", 0),
+    ("list --bucket t -o json", 0),
+    ("export --bucket t $DIR/t.jsonl -o json", 0),
+    ("import $DIR/t.jsonl --bucket imported -o json", 0),
+    ("backup create --to $DIR/backups -o json", 0),
+    ("backup list $DIR/backups -o json", 0),
+    ("backup verify $DIR/backups -o json", 0),
+    ("backup restore --from $DIR/backups --bucket t --as restored -o json", 0),
+    ("backup prune $DIR/backups --keep-last 1 -o json", 0),
+    ("delete --prefix n --bucket imported --yes -o json", 0),
+    ("bucket delete imported --yes -o json", 0),
 ];
+
+/// Runs the recorded commands, and then the later ones.
+fn transcripts(nodes: &Nodes, program: &Path, recorded: &[Transcript]) -> Vec<Transcript> {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |args: &[String], code| Transcript::of(nodes, program, dir.path(), args, code);
+    let mut all: Vec<Transcript> = recorded.iter().map(|its| run(&its.args, its.code)).collect();
+    tables::create(nodes);
+    all.extend(LATER.iter().map(|(line, code)| run(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), *code)));
+    all
+}
 
 /// The names of a node's metrics.
 fn metrics(nodes: &Nodes) -> BTreeSet<String> {
@@ -121,34 +176,26 @@ fn metrics(nodes: &Nodes) -> BTreeSet<String> {
 }
 
 #[test]
-fn commands_and_nodes_of_the_release_and_of_this_build_understand_each_other() {
-    let Some(old) = released("commands against nodes") else { return };
-    let new = Path::new(DYNAMO);
-    // The release with itself gives the expected answers.
-    let pairs = [(&*old, &*old), (new, &*old), (&*old, new), (new, new)];
-    let mut right: Vec<Value> = Vec::new();
-    let mut old_metrics = BTreeSet::new();
-    for (of_nodes, command) in pairs {
+fn commands_and_nodes_of_the_releases_and_of_this_build_understand_each_other() {
+    let recorded: Vec<Transcript> = serde_json::from_str(&fixture_text("commands.json")).unwrap();
+    let mut old_metrics: BTreeSet<String> = fixture_text("metrics.txt").lines().map(str::to_owned).collect();
+    assert!(recorded.len() > 20 && old_metrics.len() > 20, "the fixtures are not whole");
+    let (old, new) = (released("commands against nodes"), Path::new(DYNAMO));
+    // The release with itself comes first, and gives the expected answers.
+    let with_release = old.as_deref().into_iter().flat_map(|old| [(old, old), (new, old), (old, new)]);
+    let mut of_release = Vec::new();
+    for (of_nodes, command) in with_release.chain([(new, new)]) {
         let nodes = Nodes::start_as(of_nodes, 4, &json!({}), None);
-        for (number, (args, code)) in ASKED.iter().enumerate() {
-            let output = nodes.run_program(command, None, args);
-            assert_eq!(output.status.code(), Some(*code), "{args:?}: {}", text(&output));
-            let said = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            match right.get(number) {
-                None => right.push(said),
-                Some(right) => {
-                    let mut lacks = Vec::new();
-                    missing(right, &said, "", &mut lacks);
-                    assert!(lacks.is_empty(), "{args:?}: {lacks:?} of {right}: {said}");
-                }
-            }
+        let said = transcripts(&nodes, command, &recorded);
+        for earlier in [&recorded, &of_release] {
+            said.iter().zip(earlier).for_each(|(said, earlier)| said.has_all_of(earlier));
         }
-        if old_metrics.is_empty() {
-            old_metrics = metrics(&nodes);
-            assert!(old_metrics.len() > 20, "{old_metrics:?}");
+        if of_nodes != new && command != new {
+            of_release = said;
+            old_metrics.extend(metrics(&nodes));
         } else if of_nodes == new {
-            let all_there = || old_metrics.difference(&metrics(&nodes)).next().is_none();
-            nodes.until("all metrics of the release are there", all_there);
+            let all_there = || old_metrics.is_subset(&metrics(&nodes));
+            nodes.until("all metrics of the releases are there", all_there);
         }
     }
 }

@@ -1,20 +1,36 @@
-//! Checks that what was released keeps working (docs/using/COMPATIBILITY.md). Nodes of release 0.1.0 run beside nodes
-//! of this build. This build is used with the release's data, configuration, command lines and clients.
+//! Checks that what was released keeps working (docs/using/COMPATIBILITY.md).
 //!
-//! `.ci/released` builds the release. If it is missing, these tests print that they did not run. With
-//! `DYNAMO_REQUIRE_RELEASED=1`, that is a failure.
+//! The last release runs for real: its nodes beside those of this build, and this build with its data, backups,
+//! configuration, command lines and clients. `.ci/released` builds it. If it is missing, those tests print that they
+//! did not run. With `DYNAMO_REQUIRE_RELEASED=1`, that is a failure.
+//!
+//! Release 0.1.0 is not built. `fixtures/0.1.0` has what it stored, sent and printed, and [`stand_in`] plays its nodes.
 
 mod commands;
+mod features;
+mod load;
+mod replay;
+mod sample;
+mod stand_in;
 mod stored;
 mod strangers;
 mod upgrade;
 
-use std::{env, path::PathBuf};
+use std::{env, fs, path::PathBuf};
 
-/// The commit that was released as 0.1.0.
-const COMMIT: &str = "46fdd7f";
+/// The commit of the last release, 0.2.0. `.ci/released` has it, too.
+const COMMIT: &str = "d1245dd";
 
-/// The released `dynamo`. If it was not built, prints a message and returns None.
+/// A file that `fixtures/make.py` has made with release 0.1.0.
+fn fixture(name: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/process/released/fixtures/0.1.0").join(name)
+}
+
+fn fixture_text(name: &str) -> String {
+    fs::read_to_string(fixture(name)).unwrap()
+}
+
+/// The `dynamo` of the last release. If it was not built, prints a message and returns None.
 pub fn released(test: &str) -> Option<PathBuf> {
     let folder = folder();
     let program = folder.join("dynamo");

@@ -2,69 +2,80 @@
 
 use std::{fs, path::Path, process::Command};
 
-use super::released;
+use super::{
+    fixture, released, replay,
+    sample::{self, Api, Caller},
+};
 use crate::cluster::{Cluster, DYNAMO};
 
-/// A command of a program for a local cluster, with the owner's profile if there is one.
-fn command(program: &Path, cluster: &Cluster, args: &[&str]) -> Command {
-    let mut command = Command::new(program);
-    command.args(args).env("DYNAMO_ENDPOINT", cluster.endpoints().join(","));
-    let profile = cluster.dir().join("profile.json");
-    if profile.exists() {
-        command.env("DYNAMO_PROFILE", profile);
-    }
-    command
+/// The first port of the clusters in the fixtures.
+const RECORDED_PORT: u16 = 3410;
+
+fn caller<'a>(program: &'a Path, cluster: &Cluster) -> Caller<'a> {
+    Caller { program, endpoints: cluster.endpoints(), dir: cluster.dir() }
 }
 
-/// Runs such a command, and returns its output.
-fn run(program: &Path, cluster: &Cluster, args: &[&str]) -> String {
-    let output = command(program, cluster, args).output().unwrap();
-    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
+fn api(cluster: &Cluster) -> Api {
+    let nodes = cluster.described()["nodes"].as_array().unwrap().clone();
+    let urls = nodes.iter().map(|node| node["dynamodb"].as_str().expect("each node has the API").to_owned()).collect();
+    Api { urls, trust: Some(cluster.dir().join("tls/ca.pem")).filter(|file| file.exists()) }
 }
 
-fn opens_whole(old: &Path, flags: &[&str]) {
-    let flags = [&["--zones", "3"], flags].concat();
-    let mut cluster = Cluster::start_prepared(3, &flags, |_| Command::new(old));
-    let dir = cluster.dir();
+/// Writes what `fill` of `fixtures/make.py` writes, and saves the answers that [`check_buckets`] needs.
+fn write_buckets(old: &Caller) {
     // Changes the ring, so that the nodes have a ring configuration of their own, and the folder has an added node.
-    run(old, &cluster, &["local", "add-node", "--dir", dir.to_str().unwrap()]);
-    run(old, &cluster, &["bucket", "create", "last", "--mode", "last-write-wins", "-r", "1", "-w", "3"]);
-    let buckets = run(old, &cluster, &["bucket", "list", "-o", "json"]);
+    old.ok("local add-node --dir .");
+    old.ok("bucket create last --mode last-write-wins -r 1 -w 3");
+    fs::write(old.dir.join("bucket.json"), old.ok("bucket describe last -o json")).unwrap();
     for number in 0..20 {
-        run(old, &cluster, &["put", &format!("key-{number}"), &format!("value-{number}"), "-w", "3"]);
+        old.ok(&format!("put key-{number} value-{number} -w 3"));
     }
-    let context = run(old, &cluster, &["put", "read", "before", "-w", "3"]);
-    run(old, &cluster, &["put", "siblings", "one", "-w", "3"]);
-    run(old, &cluster, &["put", "siblings", "two", "-w", "3"]);
-    let context_of_deleted = run(old, &cluster, &["put", "deleted", "gone", "-w", "3"]);
-    run(old, &cluster, &["delete", "deleted", "--context", &context_of_deleted, "-w", "3"]);
-    run(old, &cluster, &["put", "k", "first", "--bucket", "last"]);
-    run(old, &cluster, &["put", "k", "last", "--bucket", "last"]);
-    let settings = fs::read_to_string(dir.join("cluster.yaml")).unwrap();
+    fs::write(old.dir.join("context.txt"), old.ok("put read before -w 3")).unwrap();
+    old.ok("put siblings one -w 3");
+    old.ok("put siblings two -w 3");
+    let context_of_deleted = old.ok("put deleted gone -w 3");
+    old.ok(&format!("delete deleted --context {context_of_deleted} -w 3"));
+    old.ok("put k first --bucket last");
+    old.ok("put k last --bucket last");
+}
 
-    let new = Path::new(DYNAMO);
-    cluster.crash_and_start_as(new);
-    assert_eq!(fs::read_to_string(dir.join("cluster.yaml")).unwrap(), settings);
-    assert_eq!(run(new, &cluster, &["bucket", "list", "-o", "json"]), buckets);
+fn check_buckets(cluster: &Cluster) {
+    let new = caller(Path::new(DYNAMO), cluster);
+    let saved = |name| fs::read_to_string(cluster.dir().join(name)).unwrap();
+    assert_eq!(new.ok("bucket describe last -o json"), saved("bucket.json"));
     for number in 0..20 {
-        assert_eq!(run(new, &cluster, &["get", &format!("key-{number}"), "-r", "3"]), format!("value-{number}"));
+        assert_eq!(new.ok(&format!("get key-{number} -r 3")), format!("value-{number}"));
     }
-    let siblings = run(new, &cluster, &["get", "siblings", "-r", "3"]);
-    assert!(siblings.contains("one") && siblings.contains("two"), "{siblings}");
-    assert_eq!(run(new, &cluster, &["get", "k", "--bucket", "last"]), "last");
-    let deleted = command(new, &cluster, &["get", "deleted", "-r", "3"]).output().unwrap();
+    assert_eq!(new.values("siblings -r 3"), ["one", "two"]);
+    assert_eq!(new.ok("get k --bucket last"), "last");
+    let deleted = new.run("get deleted -r 3");
     assert_eq!(deleted.status.code(), Some(1), "{deleted:?}");
     // A context from the release still covers the same versions.
-    run(new, &cluster, &["put", "read", "after", "--context", &context, "-w", "3"]);
-    assert_eq!(run(new, &cluster, &["get", "read", "-r", "3"]), "after");
-    // Each node has gained the DynamoDB API.
-    assert!(cluster.described()["nodes"].as_array().unwrap().iter().all(|node| node["dynamodb"].is_string()));
+    new.ok(&format!("put read after --context {} -w 3", saved("context.txt")));
+    assert_eq!(new.ok("get read -r 3"), "after");
     // The disks keep their incarnations. None is taken for a new disk or an old copy.
-    for node in cluster.described()["nodes"].as_array().unwrap() {
+    let nodes = cluster.described()["nodes"].as_array().unwrap().clone();
+    assert_eq!(nodes.len(), 4);
+    for node in nodes {
         let log = fs::read_to_string(Path::new(node["dir"].as_str().unwrap()).join("log")).unwrap();
         assert!(!log.contains("goes on as a new disk"), "{log}");
     }
+}
+
+fn opens_whole(old: &Path, flags: &[&str]) {
+    let flags = [&["--zones", "3", "--partitions", "16"], flags].concat();
+    let mut cluster = Cluster::start_prepared(3, &flags, |_| Command::new(old));
+    write_buckets(&caller(old, &cluster));
+    sample::write(&caller(old, &cluster), &api(&cluster));
+    let buckets = caller(old, &cluster).ok("bucket list -o json");
+    let settings = fs::read_to_string(cluster.dir().join("cluster.yaml")).unwrap();
+
+    let new = Path::new(DYNAMO);
+    cluster.crash_and_start_as(new);
+    assert_eq!(fs::read_to_string(cluster.dir().join("cluster.yaml")).unwrap(), settings);
+    assert_eq!(caller(new, &cluster).ok("bucket list -o json"), buckets);
+    check_buckets(&cluster);
+    sample::check(&caller(new, &cluster), &api(&cluster));
 }
 
 #[test]
@@ -77,4 +88,37 @@ fn the_folder_of_a_local_cluster_opens_whole_after_a_crash() {
 fn the_folder_of_a_local_cluster_with_tls_opens_whole_after_a_crash() {
     let Some(old) = released("the folder of a local cluster with TLS") else { return };
     opens_whole(&old, &["--tls"]);
+}
+
+/// Starts this build on a folder that 0.1.0 has left after a kill -9. Only its ports change, to free ones.
+fn open_fixture(archive: &str) -> Cluster {
+    let cluster = Cluster::start_at(3, &[], |dir, port| {
+        fs::create_dir(dir).unwrap();
+        assert!(Command::new("tar").arg("-xzf").arg(fixture(archive)).arg("-C").arg(dir).status().unwrap().success());
+        let mut settings = fs::read_to_string(dir.join("cluster.yaml")).unwrap();
+        // The first node, and the added one.
+        for node in [0, 3] {
+            settings =
+                settings.replace(&format!("port: {}\n", RECORDED_PORT + node), &format!("port: {}\n", port + node));
+        }
+        fs::write(dir.join("cluster.yaml"), &settings).unwrap();
+        fs::write(dir.join("settings.before"), settings).unwrap();
+        Command::new(DYNAMO)
+    });
+    let [before, now] = ["settings.before", "cluster.yaml"].map(|name| fs::read(cluster.dir().join(name)).unwrap());
+    assert_eq!(before, now, "the settings were rewritten");
+    assert_eq!(api(&cluster).call(0, "ListTables", &serde_json::json!({}))["TableNames"], serde_json::json!([]));
+    check_buckets(&cluster);
+    cluster
+}
+
+#[test]
+fn a_folder_of_0_1_0_opens_whole_and_the_requests_of_its_clients_get_their_answers() {
+    let cluster = open_fixture("plain.tar.gz");
+    replay::all(&cluster.dir().join("requests.json"), &cluster.endpoint);
+}
+
+#[test]
+fn a_folder_of_0_1_0_with_tls_opens_whole() {
+    open_fixture("tls.tar.gz");
 }

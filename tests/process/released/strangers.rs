@@ -1,18 +1,15 @@
-//! A client's addresses lead to the wrong cluster, which runs the released version. Those nodes do not refuse the
-//! client, so the client has to notice.
+//! A client's addresses lead to the wrong cluster, which runs an earlier release. Nodes of 0.1.0 do not refuse the
+//! client, so the client has to notice. `crates/client/tests/fake_cluster/ring.rs` tests that for sessions.
 
-use std::{
-    io,
-    net::{Shutdown, TcpListener, TcpStream},
-    path::Path,
-    thread,
-    time::Duration,
-};
+use std::{net::TcpStream, thread, time::Duration};
 
 use dynamo_client::{Client, Code, Config, Put, Routing};
 use dynamo_wire::v1::Bucket;
 
-use super::released;
+use super::{
+    released,
+    stand_in::{self, carry, listen},
+};
 use crate::{nodes::Nodes, strangers::nothing_is_written_to_another_cluster};
 
 #[test]
@@ -23,8 +20,7 @@ fn a_client_notices_another_cluster_whose_nodes_are_of_the_release() {
 
 /// An address whose connections lead to these nodes, one after the other. All further ones lead to the last node.
 fn leads_to(nodes: &[String]) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
+    let (listener, address) = listen();
     let (first, last) = (nodes.to_vec(), nodes.last().unwrap().clone());
     thread::spawn(move || {
         for node in first.into_iter().chain(std::iter::repeat(last)) {
@@ -38,32 +34,19 @@ fn leads_to(nodes: &[String]) -> String {
     address
 }
 
-fn carry(mut from: TcpStream, mut to: TcpStream) {
-    let _ = io::copy(&mut from, &mut to);
-    let _ = to.shutdown(Shutdown::Write);
-}
-
-/// Two clusters: one of this build, and one whose nodes are of the release.
-fn two_clusters(old: &Path) -> (Nodes, Nodes) {
+#[test]
+fn a_new_connection_to_a_node_of_0_1_0_writes_nothing_if_that_belongs_to_another_cluster() {
     let ours = Nodes::start(3);
     let mut theirs = Nodes::put_down_only(3);
     theirs.replace_with("theirs");
-    theirs.names().iter().for_each(|name| theirs.set_program(name, old));
     theirs.start_all();
-    (ours, theirs)
-}
-
-#[test]
-fn a_new_connection_to_a_node_of_the_release_writes_nothing_if_that_belongs_to_another_cluster() {
-    let Some(old) = released("a connection to another cluster, of the release") else { return };
-    let (ours, theirs) = two_clusters(&old);
-    let (here, there) = (ours.endpoint("node-1"), theirs.endpoint("node-1"));
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (here, there) = (ours.endpoint("node-1"), stand_in::before(&runtime, &theirs.endpoint("node-1")));
 
     // The ring and the session come from our cluster. A large value has its own connection, and so has each admin
     // call.
     let address = leads_to(&[here.clone(), here.clone(), there.clone()]);
     let config = Config { routing: Routing::Server, timeout: Duration::from_secs(3), ..Config::new(vec![address]) };
-    let runtime = tokio::runtime::Runtime::new().unwrap();
     let client = runtime.block_on(Client::connect(config)).unwrap();
     runtime.block_on(client.put(Put::new("default", "small", "v"))).unwrap();
     let large = runtime.block_on(client.put(Put::new("default", "large", vec![0; 1 << 20]))).unwrap_err();

@@ -1,20 +1,18 @@
-//! Requests that make no sense, too many calls at once, and nodes of an earlier release.
-
-use std::{path::Path, time::Duration};
+//! Requests that make no sense, and too many calls at once.
 
 use bytes::Bytes;
 use dynamo_client::{Code, Records, Stored};
 use dynamo_wire::{
     CLUSTER_METADATA, KNOWN_MAX, NODE_METADATA, TARGET_METADATA,
     v1::{
-        Bucket, Coverage, Dataset, DynamoDbTable, ListKeysRequest, Record, ScanMessage, ScanRequest,
+        Bucket, Dataset, DynamoDbTable, ListKeysRequest, Record, ScanMessage, ScanRequest,
         records_client::RecordsClient, scan_peer_client::ScanPeerClient,
     },
 };
 use serde_json::json;
 
 use super::{bucket, connect, connect_to, endpoint, first_page, impatient, record, refused, rest_of};
-use crate::{cluster::DYNAMO, nodes::Nodes, released::released};
+use crate::nodes::Nodes;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rubbish_is_refused_with_a_reason_and_the_node_goes_on() {
@@ -118,32 +116,4 @@ async fn too_many_listings(nodes: &Nodes) {
     client.records().scan(first_page(&bucket("default"))).await.unwrap();
     drop(paused);
     client.records().list_keys("", Bytes::new()).next().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn old_and_new_nodes_name_the_nodes_to_upgrade_and_no_client_waits_for_that() {
-    let Some(old) = released("scans in an upgrade") else { return };
-    let nodes = Nodes::start_as(&old, 3, &json!({}), None);
-    nodes.ok(&["put", "k", "v"]);
-    upgrade(&nodes, "node-1");
-    for asked in ["node-1", "node-2"] {
-        let client = connect_to(&nodes, asked).await;
-        let records = client.records().on_wait(|error| panic!("the client waits: {error}"));
-        let (default, says) = (bucket("default"), "upgrade node-2, node-3 first");
-        while client.status().await.unwrap().nodes.iter().any(|node| node.state != "up") {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        refused(records.describe(Coverage::BestEffort).await, Code::InvalidArgument, says);
-        refused(records.scan(first_page(&default)).await, Code::InvalidArgument, says);
-        refused(records.list_keys("", Bytes::new()).next().await, Code::InvalidArgument, says);
-        refused(records.store(&default, vec![record("l", &["v"])], false).await, Code::InvalidArgument, says);
-    }
-    ["node-2", "node-3"].iter().for_each(|name| upgrade(&nodes, name));
-    nodes.until("the keys of the old release are listed", || nodes.run(&["list"]).stdout == b"k\n");
-}
-
-fn upgrade(nodes: &Nodes, name: &str) {
-    assert!(nodes.terminate(name).0.success());
-    nodes.set_program(name, Path::new(DYNAMO));
-    nodes.restart(name);
 }

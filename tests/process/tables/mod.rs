@@ -1,21 +1,20 @@
-//! Buckets of the mode `table` (docs/using/TABLES.md): commands, failures under load, refusals, and upgrades.
+//! Buckets of the mode `table` (docs/using/TABLES.md): commands, failures under load, and refusals.
 
 mod commands;
-mod counters;
+pub mod counters;
 mod failures;
 mod refusals;
-mod upgrade;
 
 use std::process::Output;
 
 use crate::{http, nodes::Nodes};
 
 /// The table of each test.
-const TABLE: &str = "t";
+pub const TABLE: &str = "t";
 const CREATE: &[&str] = &["bucket", "create", TABLE, "--mode", "table"];
 
 /// Creates the table. On a busy machine a node may seem to be down, and then the first table is refused.
-fn create(nodes: &Nodes) {
+pub fn create(nodes: &Nodes) {
     nodes.until("the table is created", || nodes.run(CREATE).status.success());
     until_caught_up(nodes);
 }

@@ -2,23 +2,55 @@
 
 use std::{fs, path::PathBuf};
 
-use dynamo_crd::{DynamoCluster, DynamoClusterStatus, definition, definition_yaml_value, names, rules};
+use dynamo_crd::{
+    DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterStatus, backup_definitions, definition,
+    definition_yaml_value, names, rules,
+};
 use dynamo_test_apiserver::{ControlPlane, Controllers};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
-    Api,
-    api::{Patch, PatchParams, PostParams},
+    Api, Client,
+    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
 
 use crate::server::{self, apply, told};
 
-/// The clusters that older versions stored.
-fn stored() -> Vec<DynamoCluster> {
+/// The objects that older versions stored.
+fn stored() -> Vec<Value> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/stored");
-    let files = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
-    let clusters = files.map(|file| serde_yaml::from_str(&fs::read_to_string(file).unwrap()).unwrap());
-    clusters.collect()
+    let texts = fs::read_dir(folder).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
+    let objects = |text: String| Vec::from_iter(text.split("\n---\n").map(|one| serde_yaml::from_str(one).unwrap()));
+    texts.flat_map(objects).collect()
+}
+
+/// Whether `now` has each key of `old`, with the same value.
+fn has_all(now: &Value, old: &Value) -> bool {
+    match (now, old) {
+        (_, Value::Object(old)) => old.iter().all(|(key, old)| has_all(&now[key], old)),
+        (Value::Array(now), Value::Array(old)) => {
+            now.len() == old.len() && now.iter().zip(old).all(|(now, old)| has_all(now, old))
+        }
+        _ => now == old,
+    }
+}
+
+/// Stores an object as it is written. Our types would drop a key that they no longer know, and hide the loss.
+async fn is_kept_whole(client: Client, name: &str, old: &Value) {
+    let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, old["kind"].as_str().unwrap());
+    let api = Api::<DynamicObject>::namespaced_with(client, "default", &ApiResource::from_gvk(&kind));
+    server::until("the kind is served", async || api.list(&Default::default()).await.is_ok()).await;
+    let mut old = old.clone();
+    old["metadata"]["name"] = json!(name);
+    api.patch(name, &server::person(), &Patch::Apply(&old)).await.expect("the spec is taken");
+    let status = Patch::Merge(json!({ "status": old["status"] }));
+    let now = json!(api.patch_status(name, &PatchParams::default(), &status).await.expect("the status is taken"));
+    assert!(has_all(&now, &old), "{old:#} has become {now:#}");
+    match kind.kind.as_str() {
+        "DynamoBackup" => drop(serde_json::from_value::<DynamoBackup>(now).unwrap()),
+        "DynamoBackupSchedule" => drop(serde_json::from_value::<DynamoBackupSchedule>(now).unwrap()),
+        _ => drop(serde_json::from_value::<DynamoCluster>(now).unwrap()),
+    }
 }
 
 async fn merge(clusters: &Api<DynamoCluster>, name: &str, change: &Value) -> Result<DynamoCluster, String> {
@@ -28,10 +60,18 @@ async fn merge(clusters: &Api<DynamoCluster>, name: &str, change: &Value) -> Res
 
 #[tokio::test]
 async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
-    let Some((_plane, clusters)) = server::start("what older versions stored").await else { return };
+    let Some((plane, clusters)) = server::start("what older versions stored").await else { return };
+    for definition in backup_definitions() {
+        server::install(&plane.admin(), &serde_json::from_value(definition).unwrap()).await;
+    }
     let all = stored();
-    assert!(!all.is_empty());
-    for (number, mut old) in all.into_iter().enumerate() {
+    assert!(all.len() >= 4, "{all:?}");
+    for (number, old) in all.into_iter().enumerate() {
+        is_kept_whole(plane.admin(), &format!("written-{number}"), &old).await;
+        if old["kind"] != "DynamoCluster" {
+            continue;
+        }
+        let mut old: DynamoCluster = serde_json::from_value(old).unwrap();
         let name = format!("old-{number}");
         old.metadata.name = Some(name.clone());
         clusters.create(&PostParams::default(), &old).await.expect("the spec is taken");
@@ -50,7 +90,7 @@ async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
         for change in [
             json!({ "replicas": 7 }),
             json!({ "storage": { "size": "30Gi" } }),
-            json!({ "version": "0.2.0" }),
+            json!({ "version": "0.3.0" }),
             json!({ "maintenance": { "restartRequestedAt": "2026-02-01T12:00:00Z" } }),
             json!({ "tls": { "clientAuth": "None", "tokensSecretName": null } }),
         ] {

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # The node's image without an operator: three nodes find each other, keep their data, and behave well as pods.
+# subject: e2e/lib/plain.sh crates/node/src/lifecycle/signals.rs crates/node/src/system/cgroup_limits.rs
 
 begins "a node in each of three zones, with a volume each, under Pod Security restricted"
 plain_cluster shop

@@ -1,5 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # From nothing: helm install, kubectl apply, and three nodes with certificates serve.
+# subject: crates/operator-planner/src/founding.rs crates/operator/src/render/stateful_set.rs
+# subject: charts/dynamo-operator/templates/deployment.yaml
 
 begins "the operator, by its chart"
 began=$SECONDS

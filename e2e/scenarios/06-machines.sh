@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A machine is killed and comes back. Then a machine is killed for good, and its disk is given up.
+# subject: crates/operator-planner/src/replacement.rs
 
 begins "three nodes, and a test client"
 # Kubernetes evicts the pods of a lost machine sooner than by default, to keep tests short.

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A node's process is frozen and resumed, and then a whole machine.
+# subject: crates/client/src/session.rs
 
 begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A rolling upgrade to another image, one node at a time, while a test client writes.
+# subject: crates/operator-planner/src/restarts.rs crates/operator/src/render/template.rs
 # Whether all pods run the image, and the status says so. For wait_for.
 all_run() { # IMAGE NODES
   local running

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # The rollout of a missing image stops at the first pod and reports why. Reverting the spec repairs the cluster.
+# subject: crates/operator/src/status/pod_problems.rs
 not_ready() { k get pods -l dynamo-k8s.io/cluster=shop -o json | jq '[.items[] | select(all(.status.containerStatuses[]?; .ready) | not)] | length'; }
 is_ready() { # POD IMAGE
   local said

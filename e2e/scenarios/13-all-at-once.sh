@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # All pods are deleted at once, first with the operator and then without it: they find each other by themselves.
+# subject: crates/node/src/lifecycle/startup_peers.rs crates/operator/src/render/services.rs
 addresses() { k get pods -l dynamo-k8s.io/cluster=shop -o jsonpath='{.items[*].status.podIP}'; }
 
 begins "three nodes, and a test client"

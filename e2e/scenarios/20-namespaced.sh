@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # An operator with rights in only one namespace asks the user for what it cannot see, and names a revoked right.
+# subject: charts/dynamo-operator/templates/rbac.yaml
 may() { "$kubectl" auth can-i "$@" --as="system:serviceaccount:$system:dynamo-operator" 2>/dev/null || true; }
 # role_has RESOURCE VERB...: sets the verbs that the operator's Role grants on the resource.
 role_has() {

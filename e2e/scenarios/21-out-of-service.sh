@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A dead machine is tainted as out of service, so its disk is given up. Then the machine returns after all.
+# subject: crates/operator/src/observe/machines.rs
 is_there_anew() { # NODE CLAIM: for wait_for
   [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
   has_nodes shop 3

@@ -1,5 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # boto3 writes with conditions and counters, while nodes are killed, the cluster grows and an access key is added.
+# subject: crates/operator/src/authority/access_keys.rs crates/node/src/dynamodb/access_keys.rs e2e/lib/table_client.py
+# subject: e2e/images/boto3
 # Replaces the function of lib/client.sh, so that client_writes follows boto3.
 client_wrote() { (k logs deployment/web 2>/dev/null || true) | sed -n 's/^\([0-9]*\) writes, .*/\1/p' | tail -n 1; }
 

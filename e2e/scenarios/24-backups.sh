@@ -1,5 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # A schedule backs up to S3, the cluster is deleted with its disks, a new one starts from the backup, and a drill runs.
+# subject: crates/operator/src/backups crates/operator/src/render/job.rs crates/operator-planner/src/backups.rs
+# subject: e2e/lib/s3.sh
 place="{s3: {url: 's3://backups/shop', endpoint: 'https://s3.$namespace.svc:9000', credentialsSecretName: s3-keys,
     caSecretName: s3-ca}}"
 

@@ -10,4 +10,5 @@ mod drift;
 mod helm;
 mod installed;
 mod layers;
+mod scenarios;
 mod style;

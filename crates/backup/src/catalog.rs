@@ -69,6 +69,13 @@ pub(crate) struct Entry {
     pub summary: Result<Summary, Flaw>,
 }
 
+impl Entry {
+    /// The name of its receipt in the ledger. `None` if its summary can't be read.
+    pub fn receipt(&self) -> Option<String> {
+        Some(names::receipt(&self.id, &self.run, self.summary.as_ref().ok()?.sequence))
+    }
+}
+
 impl Repository {
     /// All backups, the oldest first. Writes nothing.
     pub async fn list(&self) -> Result<Vec<Listed>> {

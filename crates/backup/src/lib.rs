@@ -9,6 +9,7 @@ mod create;
 mod dataset;
 mod error;
 mod format;
+mod ledger;
 pub mod location;
 mod lock;
 mod parts;

@@ -1,10 +1,11 @@
 //! Endpoints, keys, rights and certificates: the forms that work, and what the user reads about the others.
 
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
 use serde_json::json;
 
 use super::{
     proxy::{Fate, Proxy},
-    server::{KEY, RIGHTS, SECRET, Server, credentials_file},
+    server::{KEY, KMS_KEY, RIGHTS, SECRET, Server, credentials_file},
     small_cluster,
     user::User,
 };
@@ -46,6 +47,21 @@ fn a_wrong_url_endpoint_bucket_or_key_is_refused_with_its_cause() {
         proxy.rule(move |_| Fate::Answer(status, ""));
         user.refused(LIST, "does not answer like an S3 server");
     }
+    let virtual_hosted = format!("{LIST} --s3-addressing virtual-hosted");
+    user.refused(&virtual_hosted, "is an IP address");
+    user.refused(&format!("{LIST} --s3-kms-key é"), "no KMS key");
+    for (fate, says) in [
+        (Fate::Answer(403, "PathStyleDomainForbidden"), "Add --s3-addressing virtual-hosted"),
+        (Fate::Say(200, "<ListAllMyBucketsResult/>"), "other --s3-addressing"),
+        (
+            Fate::Say(400, "<Code>Odd</Code><Message>It&apos;s\nodd: my-token.</Message>"),
+            "(400 Odd: It's odd: [token])",
+        ),
+        (Fate::Say(403, "blocked by the gateway\n"), "(403: blocked by the gateway)"),
+    ] {
+        proxy.rule(move |_| fate);
+        user.with("AWS_SESSION_TOKEN", "my-token").refused(LIST, says);
+    }
     server.kill();
     user.with_s3(&server.url).start(LIST).ends(3, "Check --s3-endpoint");
 }
@@ -80,7 +96,7 @@ fn keys_are_read_as_people_save_them_and_need_only_the_documented_rights() {
 #[test]
 fn a_private_authority_is_enough_on_a_system_without_certificates() {
     let authority = Authority::new("storage");
-    let Some(server) = Server::start_with_tls(&authority) else { return };
+    let Some(server) = Server::start_with_tls(authority.sign_server()) else { return };
     let cluster = small_cluster();
     let user = User::new().at(&cluster).with_s3(&server.url);
     user.write("ca.pem", &authority.pem);
@@ -90,6 +106,63 @@ fn a_private_authority_is_enough_on_a_system_without_certificates() {
     user.refused(LIST, "no certificate authorities");
     user.refused(&format!("{LIST} --s3-ca other.pem"), "is not trusted");
     user.refused(&format!("{LIST} --s3-ca notes.txt"), "PEM");
+}
+
+#[test]
+fn a_server_is_trusted_if_its_own_certificate_is_given() {
+    // As `openssl req -x509` makes it.
+    let self_signed = |hosts: &[&str], until| {
+        let mut params = CertificateParams::new(Vec::from_iter(hosts.iter().map(|host| host.to_string()))).unwrap();
+        (params.is_ca, params.not_after) = (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(until, 1, 1));
+        let key = KeyPair::generate().unwrap();
+        (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
+    };
+    let (user, list) = (User::new(), format!("{LIST} --s3-ca given.pem"));
+    let other = self_signed(&["127.0.0.1"], 4000).0;
+    for (hosts, until, says) in [
+        (&["127.0.0.1"][..], 4000, "holds no backups"),
+        (&[], 4000, "holds no backups"),
+        (&["other.example"], 4000, "not valid for name"),
+        (&["127.0.0.1"], 2001, "Expired"),
+    ] {
+        let own = self_signed(hosts, until);
+        let Some(server) = Server::start_with_tls(own.clone()) else { return };
+        user.write("given.pem", &other);
+        user.with_s3(&server.url).refused(&list, "is not trusted");
+        user.write("given.pem", format!("{other}{}", own.0));
+        user.with_s3(&server.url).refused(&list, says);
+    }
+}
+
+#[test]
+fn a_bucket_may_demand_checksums_encryption_and_its_name_in_the_host_and_keep_versions() {
+    let Some(server) = Server::start() else { return };
+    let (proxy, cluster) = (Proxy::start(&server), small_cluster());
+    server.create_locked_bucket("vault");
+    // As an HTTP proxy it gets the requests for `vault.localhost`, so that name needs no resolver.
+    let user = User::new().at(&cluster).with_s3(&server.url.replace("127.0.0.1", "localhost"));
+    let user = user.with("HTTP_PROXY", &proxy.url);
+    proxy.rule(|head| match head.starts_with("PUT") {
+        _ if !head.contains("host: vault.localhost") => Fate::Answer(403, "SecondLevelDomainForbidden"),
+        true if !head.contains("SignedHeaders=content-md5;") => Fate::Answer(400, "InvalidRequest"),
+        true if !head.contains("aws:kms") => Fate::Answer(403, "AccessDenied"),
+        _ => Fate::Pass,
+    });
+    user.ok("put greeting hello");
+    user.refused("backup create --to s3://vault/shop", "Add --s3-addressing virtual-hosted");
+    let vault = "s3://vault/shop --s3-addressing virtual-hosted";
+    user.refused(&format!("backup create --to {vault}"), "--s3-kms-key");
+    user.refused(&format!("backup create --to {vault} --s3-kms-key unknown"), "kms:GenerateDataKey");
+    let vault = format!("{vault} --s3-kms-key {KMS_KEY}");
+    user.ok(&format!("backup create --to {vault}"));
+    user.ok(&format!("backup create --to {vault} --full"));
+    assert!(server.is_encrypted("/vault/shop/FORMAT"));
+
+    assert!(user.ok(&format!("backup prune {vault} --keep-last 1 --dry-run")).contains("keeps versions"));
+    let pruned = user.json(&format!("backup prune {vault} --keep-last 1"));
+    assert!(pruned["freed_bytes"] == 0 && pruned["noncurrent_bytes"] != 0, "{pruned}");
+    user.ok(&format!("backup verify {vault}"));
+    user.ok(&format!("backup restore --from {vault} --bucket default --as copy --verify"));
 }
 
 #[test]

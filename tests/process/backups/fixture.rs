@@ -27,6 +27,7 @@ fn a_backup_of_format_1_is_restored() {
     // A restore writes a lock, so it gets a copy.
     Running::start(user.program("cp").args(["-r", &format!("{FIXTURES}/format-1"), "backups"])).ends(0, "");
     assert_eq!(user.backups("backups"), ["first good", "second good"]);
+    assert_eq!(user.json("backup prune backups --keep-last 2")["objects"], 0);
     user.ok("backup verify backups");
     user.ok("backup restore --from backups --verify");
     user.ok("backup restore --from backups --backup first --bucket default --as earlier");

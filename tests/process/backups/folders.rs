@@ -45,6 +45,13 @@ fn an_increment_is_small_and_stays_whole_when_the_backup_before_it_is_pruned() {
         user.ok(&format!("backup prune backups {flags}"));
         assert_eq!(user.backups("backups"), ["first good", "second good"]);
     }
+    fs::rename(user.path("backups/manifests"), user.path("away")).unwrap();
+    user.start("backup prune backups --keep-last 7").ends(1, "no manifests: nothing was deleted");
+    user.start(&format!("{CREATE} --id third --keep-last 7")).ends(0, "lacks the manifests of the backup first and 1");
+    fs::remove_dir_all(user.path("backups/manifests")).unwrap();
+    fs::rename(user.path("away"), user.path("backups/manifests")).unwrap();
+    user.start("backup prune backups").ends(1, "lacks the manifest of the backup third: no part was deleted");
+    assert_eq!(user.json("backup prune backups --forget-missing")["missing"], json!(["third"]));
     assert_eq!(user.json("backup prune backups --keep-within 0s")["removed"], json!(["first"]));
     assert!(!leftover.exists());
     user.ok(&format!("{RESTORE} --bucket default --as copy --verify --report report"));

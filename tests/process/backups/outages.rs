@@ -69,13 +69,21 @@ fn backup_and_restore_get_through_503_slow_answers_and_lost_answers() {
     // The 404 is a gateway's. It must not be taken for a missing object.
     let faults = [Fate::Answer(503, "SlowDown"), Fate::Slow, Fate::Cut, Fate::Answer(502, ""), Fate::Pass];
     let (mut faults, mut gateway) = (faults.into_iter().cycle(), Some(Fate::Answer(404, "")));
+    let mut refusals = vec![
+        Fate::Answer(400, "BadDigest"),
+        Fate::Answer(400, "KMS.ThrottlingException"),
+        Fate::Answer(403, "RequestLimitExceeded"),
+    ];
     scene.proxy.rule(move |head| {
+        if let Some(refusal) = refusals.pop_if(|_| writes_part(head)) {
+            return refusal;
+        }
         let reads_part = head.starts_with("GET") && head.contains("/parts/");
         gateway.take_if(|_| reads_part).or_else(|| faults.next()).unwrap()
     });
     scene.user.start(CREATE).ends(0, "503 SlowDown");
     scene.check();
-    assert!(scene.proxy.did(Fate::Answer(404, "")));
+    assert!(scene.proxy.did(Fate::Answer(404, "")) && scene.proxy.did(Fate::Answer(400, "BadDigest")));
 }
 
 #[test]
@@ -108,6 +116,14 @@ fn a_server_that_is_full_or_keeps_failing_ends_the_backup_and_spoils_no_other() 
     user.start(&second).ends(0, "pruning failed");
     assert!(user.read_json("report")["warning"].is_string());
     assert_eq!(user.backups(URL), ["first good", "second good"]);
+
+    proxy.only(|head| head.contains("manifests") && head.contains("list-type"), Fate::Say(200, "<ListBucketResult/>"));
+    let parts = server.objects("shop/parts");
+    user.start(&format!("backup prune {URL} --keep-last 7")).ends(1, "no manifests: nothing was deleted");
+    assert_eq!(server.objects("shop/parts"), parts);
+
+    proxy.only(|head| head.starts_with("PUT"), Fate::Answer(507, "XMinioStorageFull"));
+    assert_ne!(user.json(&format!("backup prune {URL} --keep-last 1"))["freed_bytes"], 0);
 }
 
 #[test]

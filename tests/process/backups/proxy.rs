@@ -18,6 +18,8 @@ pub enum Fate {
     Hold,
     /// The proxy answers with this status and S3 error code.
     Answer(u16, &'static str),
+    /// The proxy answers with this status and body.
+    Say(u16, &'static str),
     /// The server executes it, and half of the answer arrives.
     Cut,
     /// The answer arrives in pieces, with pauses.
@@ -106,6 +108,7 @@ impl Shared {
             Fate::Answer(status, code) => {
                 write!(client, "HTTP/1.1 {status} Fault\r\nconnection: close\r\n\r\n<Error><Code>{code}</Code></Error>")
             }
+            Fate::Say(status, body) => write!(client, "HTTP/1.1 {status} Fault\r\nconnection: close\r\n\r\n{body}"),
             Fate::Cut => forward().and_then(|answer| client.write_all(&answer[..answer.len() / 2])),
             Fate::Slow => {
                 let answer = forward()?;

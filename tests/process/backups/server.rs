@@ -5,12 +5,13 @@ use std::{env, fs, net::TcpListener, path::PathBuf, process::Command};
 use serde_json::json;
 
 use super::user::{Running, User};
-use crate::{cluster::ten_ports, tls::pki::Authority};
+use crate::cluster::ten_ports;
 
 /// As in `.ci/s3`.
 const VERSION: &str = "2025.01.20.14.49.07";
 pub const KEY: &str = "dummy-key";
 pub const SECRET: &str = "dummy-secret/+1";
+pub const KMS_KEY: &str = "dummy-kms-key";
 
 pub struct Server {
     process: Option<Running>,
@@ -39,12 +40,13 @@ impl Server {
         Self::start_as(&User::new(), "http")
     }
 
-    pub fn start_with_tls(authority: &Authority) -> Option<Self> {
-        let (owner, (certificate, key)) = (User::new(), authority.sign_server());
+    pub fn start_with_tls((certificate, key): (String, String)) -> Option<Self> {
+        let owner = User::new();
         owner.write("certs/public.crt", certificate);
         owner.write("certs/private.key", key);
-        owner.write("ca.pem", &authority.pem);
-        Self::start_as(&owner.with("CURL_CA_BUNDLE", "ca.pem"), "https")
+        // Some tests give the server a wrong certificate, and still have to know when it is ready.
+        owner.write(".curlrc", "insecure");
+        Self::start_as(&owner, "https")
     }
 
     fn start_as(owner: &User, scheme: &str) -> Option<Self> {
@@ -67,6 +69,7 @@ impl Server {
         command.args(["server", "--address", &self.address, "--certs-dir", "certs"]).arg(self.owner.path("data"));
         command.envs([("MINIO_ROOT_USER", KEY), ("MINIO_ROOT_PASSWORD", SECRET)]);
         command.envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|name| (name, "off")));
+        command.env("MINIO_DOMAIN", "localhost").env("MINIO_KMS_SECRET_KEY", format!("{KMS_KEY}:{}=", "A".repeat(43)));
         let mut process = Running::start(&mut command);
         let is_ready = || self.curl("s3", "/minio/health/cluster").output().unwrap().status.success();
         process.until("the S3 server is ready", is_ready);
@@ -85,6 +88,19 @@ impl Server {
         let mut curl = self.curl("s3", "/minio/admin/v3/set-bucket-quota?bucket=backups");
         Running::start(curl.args(["-X", "PUT", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-d", &quota]))
             .ends(0, "");
+    }
+
+    /// Creates a bucket with Object Lock, and so with versions.
+    pub fn create_locked_bucket(&self, name: &str) {
+        let mut curl = self.curl("s3", &format!("/{name}"));
+        curl.args(["-X", "PUT", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]);
+        Running::start(curl.args(["-H", "x-amz-bucket-object-lock-enabled: true"])).ends(0, "");
+    }
+
+    /// Whether the server says that an object is encrypted with [`KMS_KEY`].
+    pub fn is_encrypted(&self, path: &str) -> bool {
+        let mut curl = self.curl("s3", path);
+        Running::start(curl.args(["-I", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"])).ends(0, "").contains(KMS_KEY)
     }
 
     /// Temporary keys with these rights: the access key, the secret and the session token.

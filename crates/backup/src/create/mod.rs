@@ -25,6 +25,7 @@ use crate::{
     format::{
         Flaw,
         manifest::{Group, Manifest},
+        names,
         segment::Segment,
     },
     lock::{Lock, Purpose},
@@ -105,8 +106,11 @@ impl Repository {
         if let Some(entry) = catalog.iter().find(|entry| entry.id == summary.id) {
             return self.report_finished(entry, &summary, options).await;
         }
-        let newest = catalog.iter().flat_map(|entry| &entry.summary).next();
-        summary.sequence = newest.map_or(1, |newest| newest.sequence.saturating_add(1));
+        // Backups whose manifests are missing count, too. If they come back, they must not pass for newer ones.
+        let ledger = self.ledger().await?;
+        let receipts = ledger.iter().filter_map(|object| Some(names::parse_receipt(&object.name)?.sequence));
+        let listed = catalog.iter().flat_map(|entry| &entry.summary).map(|backup| backup.sequence);
+        summary.sequence = listed.chain(receipts).max().unwrap_or(0).saturating_add(1);
         let base = Base::find(self, &catalog, &summary).await?;
         summary.full = base.backup.is_none();
 

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use dynamo_wire::v1::Record;
 use futures_util::future::try_join;
 use jiff::Timestamp;
@@ -22,6 +23,7 @@ use crate::{
         segment::{Layer, POSITIONS, Segment, width},
         summary::BUCKETS,
     },
+    ledger::Release,
     lock::Lock,
     repository::optional,
     tasks::{LARGE, compute},
@@ -205,12 +207,21 @@ impl<'a> Writer<'a> {
         )))
     }
 
-    /// Closes this run and those that it has resumed. `prune` removes what this leaves.
+    /// Writes the receipt, and closes this run and those that it has resumed. `prune` does what this leaves undone.
     async fn clean_up(&self, backup: &Summary) -> Result<()> {
-        let mut objects = vec![names::commit(&self.lock.run)];
-        let runs = self.repository.runs().await?;
-        objects.extend(runs.into_iter().filter(|run| run.is_superseded_by(backup)).flat_map(|run| run.checkpoints));
-        self.repository.delete_all(&objects).await
+        let (repository, own) = (self.repository, &self.lock.run);
+        let receipt = names::receipt(&backup.id, own, backup.sequence);
+        repository.put(&receipt, Bytes::new()).await?;
+        // If this run stood still, `prune` may have removed the backup already.
+        if repository.get_range(&names::manifest(&backup.id, own), 0..1).await?.is_none() {
+            repository.delete(&receipt).await?;
+        }
+        let mut closed = repository.runs().await?;
+        closed.retain(|run| run.is_superseded_by(backup));
+        let runs = closed.iter().map(|run| run.name.clone()).filter(|run| run != own).collect();
+        repository.write_release(&Release { runs, ..Release::default() }).await?;
+        let checkpoints = closed.into_iter().flat_map(|run| run.checkpoints);
+        repository.delete_all(&Vec::from_iter([names::commit(own)].into_iter().chain(checkpoints))).await
     }
 
     /// The keys in the new parts.

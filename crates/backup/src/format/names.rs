@@ -10,6 +10,7 @@ pub const PARTS: &str = "parts";
 pub const RUNS: &str = "runs";
 pub const LOCKS: &str = "locks";
 pub const DAMAGED: &str = "damaged";
+pub const LEDGER: &str = "ledger";
 
 /// Checks that a text can be the ID of a backup.
 pub fn check_id(id: &str) -> Result<()> {
@@ -56,6 +57,31 @@ pub fn manifest(id: &str, run: &str) -> String {
 /// The ID and the run.
 pub fn parse_manifest(object: &str) -> Option<(&str, &str)> {
     stem(object, MANIFESTS, &["manifest"])?.rsplit_once('.').filter(|(id, run)| is_id(id) && is_run(run))
+}
+
+/// The name of an empty object that says that a backup has finished.
+pub fn receipt(id: &str, run: &str, sequence: u64) -> String {
+    format!("{LEDGER}/{id}.{}.finished", numbered(run, sequence))
+}
+
+/// What the name of a [`receipt`] says about its backup.
+pub struct ReceiptName<'a> {
+    pub id: &'a str,
+    pub run: &'a str,
+    pub sequence: u64,
+}
+
+pub fn parse_receipt(object: &str) -> Option<ReceiptName<'_>> {
+    let (id, numbered) = stem(object, LEDGER, &["finished"])?.rsplit_once('.').filter(|(id, _)| is_id(id))?;
+    Some(ReceiptName { id, run: run_of(numbered)?, sequence: numbered.split_once('-')?.1.parse().ok()? })
+}
+
+pub fn new_release() -> String {
+    format!("{LEDGER}/{}.released", new_run())
+}
+
+pub fn is_release(object: &str) -> bool {
+    stem(object, LEDGER, &["released"]).is_some_and(is_run)
 }
 
 pub fn values(part: &str) -> String {

@@ -11,6 +11,28 @@ use super::transport::{Answer, Failed, How};
 
 const CHECK_ENDPOINT: &str = "Check --s3-endpoint, and that the server runs";
 const MAKE_ROOM: &str = "Make room, for example with `dynamo backup prune`, or use another location";
+const GRANT_RIGHTS: &str = "Grant them s3:ListBucket and s3:GetObject, and to create or prune also s3:PutObject and \
+                            s3:DeleteObject. If the bucket demands SSE-KMS, name its key with --s3-kms-key";
+const CHECK_KMS: &str =
+    "Name the bucket's KMS key with --s3-kms-key, and grant kms:GenerateDataKey and kms:Decrypt on it";
+/// Codes that may come with status 400 or 403, though another attempt can succeed. So can any with `Throttl` in it.
+const PASSING: [&str; 12] = [
+    "BadDigest",
+    "BandwidthLimitExceeded",
+    "IDPCommunicationError",
+    "IncompleteBody",
+    "LimitExceededException",
+    "PriorRequestNotComplete",
+    "RequestLimitExceeded",
+    "RequestTimeout",
+    "RequestTimeoutException",
+    "SlowDown",
+    "TooManyRequestsException",
+    "XAmzContentSHA256Mismatch",
+];
+/// The codes of servers that serve only virtual-hosted addresses.
+const NO_PATH_STYLE: [&str; 3] =
+    ["PathStyleDomainForbidden", "SecondLevelDomainForbidden", "VirtualHostDomainRequired"];
 
 /// Why a location can't be used. The message holds no secret.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -112,26 +134,45 @@ fn root_cause(error: &(dyn StdError + 'static)) -> String {
 
 fn of_connection(server: &str, cause: &str) -> Error {
     if cause.contains("certificate") {
-        let advice = "Give its authority with --s3-ca, and use a host name that its certificate has";
+        let advice = "Give its authority or its own certificate with --s3-ca. The certificate must not have expired, \
+                      and has to name this host";
         Error::new(Kind::Refused, format!("{server} is not trusted: {cause}"), advice)
     } else if cause.contains("corrupt message") {
         Error::new(Kind::NotS3, format!("{server} does not speak TLS"), "Check the port, or use http://")
+    } else if cause.contains("lookup address") {
+        let advice = "Check --s3-endpoint. With --s3-addressing virtual-hosted, BUCKET.HOST has to be a known name";
+        Error::new(Kind::Unreachable, format!("{server} does not answer: {cause}"), advice)
     } else {
         Error::new(Kind::Unreachable, format!("{server} does not answer: {cause}"), CHECK_ENDPOINT)
     }
 }
 
-fn of_answer(server: &str, Answer { status, code, region }: &Answer, keys: &str) -> Error {
+fn of_answer(server: &str, answer: &Answer, keys: &str) -> Error {
+    let Answer { status, code, region, message, lists_buckets } = answer;
+    let words = format!("{code} {message}").to_lowercase();
     let error = |kind, what: &str, advice| {
         let label = format!("{} {code}", status.as_u16());
-        Error::new(kind, format!("{server} {what} ({})", label.trim_end()), advice)
+        let colon = if message.is_empty() { "" } else { ": " };
+        Error::new(kind, format!("{server} {what} ({}{colon}{message})", label.trim_end()), advice)
     };
     let bad_keys = |what, advice| error(Kind::BadKeys, &format!("{what} from {keys}"), advice);
+    let passing =
+        || error(Kind::Passing, "is overloaded or failing", "If that lasts, look at the server, or raise --patience");
     match (status.as_u16(), code.as_str()) {
         // A bare 404 may be a gateway's, and does not prove that the object is gone.
         (_, "NoSuchKey") => error(Kind::Missing, "has no such object", ""),
         (_, "NoSuchBucket" | "InvalidBucketName") => {
             error(Kind::Refused, "has no such bucket", "Check the S3 bucket's name, or create it first")
+        }
+        _ if *lists_buckets => error(
+            Kind::Refused,
+            "does not find the bucket in the address",
+            "Use the other --s3-addressing: path or virtual-hosted",
+        ),
+        _ if NO_PATH_STYLE.contains(&code.as_str())
+            || ["virtual host", "virtual-host"].iter().any(|its| words.contains(its)) =>
+        {
+            error(Kind::Refused, "wants the bucket in the host name", "Add --s3-addressing virtual-hosted")
         }
         (_, "InvalidAccessKeyId") => bad_keys("does not know the access key", "Check the key and --s3-endpoint"),
         (_, "SignatureDoesNotMatch") => bad_keys("refuses the secret key", "Check that it belongs to the access key"),
@@ -146,20 +187,22 @@ fn of_answer(server: &str, Answer { status, code, region }: &Answer, keys: &str)
             "Bring it back, and remove the lifecycle rule for this path",
         ),
         (status, _) if status == 507 || code.contains("QuotaExceeded") => error(Kind::Refused, "is full", MAKE_ROOM),
-        (501, _) => error(Kind::Refused, "does not support the request", "Check --s3-endpoint"),
-        (408 | 409 | 429 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody" | "XAmzContentSHA256Mismatch") => {
-            error(Kind::Passing, "is overloaded or failing", "If that lasts, look at the server, or raise --patience")
+        _ if PASSING.contains(&code.as_str()) || code.contains("Throttl") => passing(),
+        (400 | 403 | 404 | 501, _) if ["kms", "encryption"].iter().any(|its| words.contains(its)) => {
+            error(Kind::Refused, "refuses the request because of its encryption", CHECK_KMS)
         }
+        (501, _) => error(Kind::Refused, "does not support the request", "Check --s3-endpoint"),
+        (408 | 409 | 429 | 500.., _) => passing(),
         (_, "") => error(
             Kind::NotS3,
             "does not answer like an S3 server",
             "Check the port of --s3-endpoint, and whether it needs https://",
         ),
-        (401 | 403, _) => error(
-            Kind::Denied,
-            &format!("denies this to the keys from {keys}"),
-            "Grant them s3:ListBucket and s3:GetObject, and to create or prune also s3:PutObject and s3:DeleteObject",
+        (401 | 403, _) => error(Kind::Denied, &format!("denies this to the keys from {keys}"), GRANT_RIGHTS),
+        _ => error(
+            Kind::Refused,
+            "refuses the request",
+            "Check --s3-endpoint, --s3-region, --s3-addressing and the server's log",
         ),
-        _ => error(Kind::Refused, "refuses the request", "Check --s3-endpoint, --s3-region and the server's log"),
     }
 }

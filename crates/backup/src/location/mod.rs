@@ -9,8 +9,18 @@ mod failure;
 mod folder;
 mod s3;
 mod transport;
+mod trust;
 
-use std::{fmt, ops::Range, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    ops::Range,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
@@ -36,8 +46,12 @@ pub struct Options {
     pub endpoint: Option<String>,
     /// The region of the S3 bucket.
     pub region: Option<String>,
-    /// A PEM file with authorities to trust beside the system's.
+    /// A PEM file with authorities to trust beside the system's, or with the server's own certificate.
     pub authorities: Option<PathBuf>,
+    /// Whether the S3 bucket's name goes into the host name, and not into the path.
+    pub virtual_hosted: bool,
+    /// The KMS key with which the S3 server encrypts new objects.
+    pub kms_key: Option<String>,
     /// An AWS credentials file, or a folder with one file for each variable.
     pub credentials: Option<PathBuf>,
     /// Whether to create a missing folder. An S3 bucket is never created.
@@ -70,6 +84,8 @@ pub struct Location {
     on_wait: Option<OnWait>,
     /// Whether the endpoint and the keys have worked once.
     proven: bool,
+    /// Whether an answer has shown that the S3 bucket keeps versions.
+    versioned: Arc<AtomicBool>,
 }
 
 impl Location {
@@ -92,8 +108,17 @@ impl Location {
 
     /// A location in any store. Each call makes one attempt.
     pub fn of_store(store: Arc<dyn ObjectStore>, name: &str) -> Self {
-        let name = name.into();
-        Self { store, name, folder: None, keys: None, patience: Duration::ZERO, on_wait: None, proven: false }
+        let (name, versioned) = (name.into(), Arc::default());
+        Self {
+            store,
+            name,
+            folder: None,
+            keys: None,
+            patience: Duration::ZERO,
+            on_wait: None,
+            proven: false,
+            versioned,
+        }
     }
 
     /// Reads an object. `None` if it is missing.
@@ -155,12 +180,30 @@ impl Location {
         self.insist("list", "", is_empty).await
     }
 
+    /// Makes the deletions in a folder of the location durable. In S3 they are so already.
+    pub async fn sync(&self, name: &'static str) -> Result<(), Error> {
+        self.on_disk("sync", move |path| folder::sync(&path.join(name))).await
+    }
+
     /// Deletes the temporary files that killed writers have left in a folder.
     pub async fn remove_leftovers(&self) -> Result<(), Error> {
+        self.on_disk("delete temporary files in", folder::remove_leftovers).await
+    }
+
+    /// Does nothing in S3.
+    async fn on_disk(
+        &self,
+        verb: &str,
+        work: impl FnOnce(&std::path::Path) -> std::io::Result<()> + Send + 'static,
+    ) -> Result<(), Error> {
         let Some(path) = self.folder.clone() else { return Ok(()) };
-        let removed = tokio::task::spawn_blocking(move || folder::remove_leftovers(&path)).await;
-        let removed = removed.unwrap_or_else(|error| Err(error.into()));
-        removed.map_err(|error| Error::of_file(&error).during("delete temporary files in", &self.name))
+        let done = tokio::task::spawn_blocking(move || work(&path)).await.unwrap_or_else(|error| Err(error.into()));
+        done.map_err(|error| Error::of_file(&error).during(verb, &self.name))
+    }
+
+    /// Whether the reads and deletions so far have shown that a deletion frees no space.
+    pub fn keeps_versions(&self) -> bool {
+        self.versioned.load(Relaxed)
     }
 
     /// The free space of a folder's disk. S3 does not tell it.

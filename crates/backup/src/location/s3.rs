@@ -4,8 +4,8 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use http::Uri;
 use object_store::{
-    Certificate, ClientOptions, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
+    ClientOptions, RetryConfig,
+    aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider},
     path::Path,
     prefix::PrefixStore,
     signer::Url,
@@ -14,8 +14,8 @@ use object_store::{
 use super::{
     Error, Location, Options,
     credentials::{self, Identity},
-    transport::Connector,
-    variable,
+    transport::{Connector, Signer},
+    trust, variable,
 };
 
 pub fn open(bucket: &str, prefix: Path, options: &Options) -> Result<Location, Error> {
@@ -31,25 +31,58 @@ pub fn open(bucket: &str, prefix: Path, options: &Options) -> Result<Location, E
         // Otherwise the client can't be built on a system without certificates.
         .with_no_system_certificates(is_plain && matches!(identity, Identity::Keys(_)));
     let silence = options.patience.clamp(Duration::from_secs(10), Duration::from_secs(30));
-    let builder = AmazonS3Builder::new()
+    let authorities = options.authorities.clone().or_else(|| variable("AWS_CA_BUNDLE").map(PathBuf::from));
+    let own_client = authorities.map(|path| trust::client(&path, is_plain)).transpose()?;
+    let connector = Connector { silence, own_client, signer: None, versioned: Arc::default() };
+    let (region, versioned) = (region(options)?, connector.versioned.clone());
+    let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        .with_region(region(options)?)
-        .with_client_options(authorities(options)?.into_iter().fold(client, ClientOptions::with_root_certificate))
-        .with_http_connector(Connector { silence })
+        .with_region(&region)
+        .with_virtual_hosted_style_request(options.virtual_hosted)
+        .with_client_options(client)
+        .with_http_connector(connector.clone())
         .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
         .with_disable_bulk_delete(true);
-    let builder = match endpoint {
-        Some(endpoint) => builder.with_endpoint(endpoint),
-        // AWS demands the checksum in buckets with Object Lock. Some other servers refuse it.
-        None => builder.with_checksum_algorithm(Checksum::SHA256),
-    };
+    if let Some(endpoint) = endpoint {
+        builder =
+            builder.with_endpoint(if options.virtual_hosted { with_bucket(&endpoint, bucket)? } else { endpoint });
+    }
+    if let Some(key) = kms_key(options)? {
+        builder = builder.with_sse_kms_encryption(key);
+    }
+    let build =
+        |builder: AmazonS3Builder| builder.build().map_err(|error| Error::of_store(&error, None).during("open", name));
     // Each arm has to give credentials. Without any, the builder would ask a metadata address.
-    let (builder, keys) = match identity {
-        Identity::Keys(keys) => (builder.with_credentials(keys.clone()), Some(keys)),
-        Identity::Web { token_file, role } => (with_web_identity(builder, token_file, role)?, None),
+    let (credentials, keys): (AwsCredentialProvider, _) = match identity {
+        Identity::Keys(keys) => (keys.clone(), Some(keys)),
+        Identity::Web { token_file, role } => {
+            (build(with_web_identity(builder.clone(), token_file, role)?)?.credentials().clone(), None)
+        }
     };
-    let store = builder.build().map_err(|error| Error::of_store(&error, None).during("open", name))?;
-    Ok(Location { keys, ..Location::of_store(Arc::new(PrefixStore::new(store, prefix)), name) })
+    let signer = Some(Signer { credentials: credentials.clone(), region });
+    let store = build(builder.with_credentials(credentials).with_http_connector(Connector { signer, ..connector }))?;
+    Ok(Location { keys, versioned, ..Location::of_store(Arc::new(PrefixStore::new(store, prefix)), name) })
+}
+
+/// Puts the bucket's name before the endpoint's host name.
+fn with_bucket(endpoint: &str, bucket: &str) -> Result<String, Error> {
+    if Url::parse(endpoint).is_ok_and(|url| url.domain().is_none()) {
+        return Err(Error::refused(
+            "a virtual-hosted address needs a host name, and the S3 endpoint is an IP address. Give --s3-endpoint a \
+             name, or use --s3-addressing path",
+        ));
+    }
+    let url = checked_endpoint(&endpoint.replacen("://", &format!("://{bucket}."), 1), "the S3 endpoint")?;
+    Ok(url.trim_end_matches('/').to_owned())
+}
+
+fn kms_key(options: &Options) -> Result<Option<String>, Error> {
+    match setting(options.kms_key.as_deref(), &[]) {
+        Some(key) if !key.chars().all(|c| c.is_ascii_graphic()) => {
+            Err(Error::refused(format!("{key:?} is no KMS key. Give --s3-kms-key the key's ID, ARN or alias")))
+        }
+        key => Ok(key),
+    }
 }
 
 fn with_web_identity(builder: AmazonS3Builder, token_file: String, role: String) -> Result<AmazonS3Builder, Error> {
@@ -85,13 +118,4 @@ fn checked_endpoint(given: &str, what: &str) -> Result<String, Error> {
     let url = Url::parse(given).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
     let url = url.map(String::from).filter(|url| !url.contains(['@', '?', '#']) && url.parse::<Uri>().is_ok());
     url.ok_or_else(|| Error::refused(format!("{what} is not valid. Write it as https://HOST or http://HOST:PORT")))
-}
-
-fn authorities(options: &Options) -> Result<Vec<Certificate>, Error> {
-    let path = options.authorities.clone().or_else(|| variable("AWS_CA_BUNDLE").map(PathBuf::from));
-    let Some(path) = path else { return Ok(Vec::new()) };
-    let found = Certificate::from_pem_bundle(credentials::read_text(&path)?.as_bytes());
-    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| {
-        Error::refused(format!("{} holds no certificate. Give --s3-ca a file in PEM format", path.display()))
-    })
 }

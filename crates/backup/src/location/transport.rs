@@ -1,19 +1,34 @@
-//! The HTTP client below `object_store`. It times out on silence, so that a slow transfer can finish. It also keeps
-//! the server's error code, which `object_store` would hand on only inside a text.
+//! The HTTP client below `object_store`. It times out on silence, so that a slow transfer can finish, and adds a
+//! checksum to uploads. It also keeps the server's error, which `object_store` would hand on only inside a text.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use async_trait::async_trait;
+use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::TryStreamExt;
-use http::{Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
+use http_body_util::BodyExt;
+use md5::{Digest, Md5};
 use object_store::{
     ClientOptions,
+    aws::{AwsAuthorizer, AwsCredentialProvider},
     client::{
         HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
     },
 };
 use tokio::time::timeout;
 
+use crate::tasks::compute;
+
+const TOKEN_HEADER: &str = "x-amz-security-token";
+/// A longer message of a server is cut. One of AWS that names a role and a key has about 400.
+const MESSAGE_CHARS: usize = 600;
 /// An upload shows no progress, so it gets the time that it needs at this speed.
 const UPLOAD_BYTES_PER_S: u64 = 64 << 10;
 
@@ -39,24 +54,65 @@ pub struct Answer {
     pub status: StatusCode,
     pub code: String,
     pub region: String,
+    /// Without the request's tokens.
+    pub message: String,
+    /// The server has listed its buckets, and not the objects of one.
+    pub lists_buckets: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Connector {
     /// How long the server may send nothing.
     pub silence: Duration,
+    /// Replaces the client that `object_store` would build.
+    pub own_client: Option<reqwest::Client>,
+    /// The client for STS has none.
+    pub signer: Option<Signer>,
+    /// Is set when an answer shows that the bucket keeps versions.
+    pub versioned: Arc<AtomicBool>,
 }
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Service { client: ReqwestConnector::default().connect(options)?, silence: self.silence }))
+        let client = match self.own_client.clone() {
+            Some(client) => HttpClient::new(client),
+            None => ReqwestConnector::default().connect(options)?,
+        };
+        Ok(HttpClient::new(Service { client, settings: self.clone() }))
+    }
+}
+
+/// Signs a request again after a header was added.
+#[derive(Debug, Clone)]
+pub struct Signer {
+    pub credentials: AwsCredentialProvider,
+    pub region: String,
+}
+
+impl Signer {
+    /// A bucket with Object Lock demands a checksum. `object_store` offers only `x-amz-checksum-*`, which some servers
+    /// refuse and others ignore. `Content-MD5` is as old as S3.
+    async fn add_checksum(&self, request: HttpRequest) -> Result<HttpRequest, HttpError> {
+        let failed = |error| HttpError::new(HttpErrorKind::Unknown, error);
+        let (mut head, body) = request.into_parts();
+        let body = body.collect().await?.to_bytes();
+        let (credential, region) = (self.credentials.get_credential().await.map_err(failed)?, self.region.clone());
+        let signed = compute(move || {
+            let checksum = STANDARD.encode(Md5::digest(&body));
+            head.headers.insert("content-md5", checksum.try_into().expect("base64 fits a header"));
+            // The keys may have been replaced by some without a token.
+            head.headers.remove(TOKEN_HEADER);
+            let mut request = HttpRequest::from_parts(head, body.into());
+            AwsAuthorizer::new(&credential, "s3", &region).try_authorize(&mut request, None).map(|()| request)
+        });
+        signed.await.map_err(failed)
     }
 }
 
 #[derive(Debug)]
 struct Service {
     client: HttpClient,
-    silence: Duration,
+    settings: Connector,
 }
 
 #[async_trait]
@@ -65,6 +121,10 @@ impl HttpService for Service {
         let uri = request.uri();
         let host = uri.authority().map_or("", |host| host.as_str());
         let server = format!("{}://{host}", uri.scheme_str().unwrap_or_default());
+        let request = match &self.settings.signer {
+            Some(signer) if request.method() == Method::PUT => signer.add_checksum(request).await?,
+            _ => request,
+        };
         self.exchange(request).await.map_err(|how| HttpError::new(HttpErrorKind::Unknown, Failed { server, how }))
     }
 }
@@ -74,19 +134,23 @@ impl Service {
         let is_listing =
             request.method() == Method::GET && request.uri().query().is_some_and(|query| query.contains("list-type"));
         let upload = Duration::from_secs(request.body().content_length() as u64 / UPLOAD_BYTES_PER_S);
-        let (head, body) = within(self.silence + upload, self.client.execute(request)).await?.into_parts();
+        let (silence, is_read, token) = (self.settings.silence, request.method() == Method::GET, token_of(&request));
+        let (head, body) = within(silence + upload, self.client.execute(request)).await?.into_parts();
         let (mut chunks, mut body) = (body.bytes_stream(), Vec::new());
-        while let Some(chunk) = within(self.silence, chunks.try_next()).await? {
+        while let Some(chunk) = within(silence, chunks.try_next()).await? {
             body.extend_from_slice(&chunk);
         }
         let start = String::from_utf8_lossy(&body[..body.len().min(4096)]);
         // A web page would be parsed as an empty listing.
-        if head.status.is_success() && (!is_listing || start.contains("<List")) {
+        let lists_buckets = is_listing && start.contains("<ListAllMyBuckets");
+        if head.status.is_success() && (!is_listing || (start.contains("<List") && !lists_buckets)) {
+            self.settings.versioned.fetch_or(shows_versions(&head.headers, is_read), Relaxed);
             return Ok(HttpResponse::from_parts(head, body.into()));
         }
         let region = head.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
         let region = region.map_or_else(|| word(&start, "<Region>"), str::to_owned);
-        Err(How::Answered(Answer { status: head.status, code: word(&start, "<Code>"), region }))
+        let (code, message) = (word(&start, "<Code>"), message(&String::from_utf8_lossy(&body), token.as_deref()));
+        Err(How::Answered(Answer { status: head.status, code, region, message, lists_buckets }))
     }
 }
 
@@ -94,8 +158,42 @@ async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, HttpErr
     timeout(limit, step).await.map_err(|_| How::Silent(limit))?.map_err(How::Connection)
 }
 
-/// The word behind a tag. The rest of an answer is never shown, because servers repeat tokens in it.
+/// Some servers without versions name one when they store an object, so only reads and deletions count.
+fn shows_versions(headers: &HeaderMap, is_read: bool) -> bool {
+    let has_version = headers.get("x-amz-version-id").is_some_and(|version| version != "null");
+    has_version && (is_read || headers.get("x-amz-delete-marker").is_some_and(|marker| marker == "true"))
+}
+
+/// The session token, or the web identity in a request to STS.
+fn token_of(request: &HttpRequest) -> Option<String> {
+    let in_header = request.headers().get(TOKEN_HEADER).and_then(|token| token.to_str().ok());
+    let in_query = || request.uri().query()?.split('&').find_map(|pair| pair.strip_prefix("WebIdentityToken="));
+    in_header.or_else(in_query).filter(|token| !token.is_empty()).map(str::to_owned)
+}
+
+/// The server's own words as one line: its `Message`, or all of a plain text. Servers repeat tokens in their answers.
+fn message(answer: &str, token: Option<&str>) -> String {
+    let text = match answer.split_once("<Message>") {
+        Some((_, rest)) => rest.split('<').next().unwrap_or_default(),
+        None if answer.contains(['<', char::REPLACEMENT_CHARACTER]) => "",
+        None => answer,
+    };
+    let entities = [
+        ("&quot;", "\""),
+        ("&#34;", "\""),
+        ("&apos;", "'"),
+        ("&#39;", "'"),
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&amp;", "&"),
+    ];
+    let replacements = entities.into_iter().chain(token.map(|token| (token, "[token]")));
+    let text = replacements.fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
+    text.replace(char::is_control, " ").trim().trim_end_matches('.').chars().take(MESSAGE_CHARS).collect()
+}
+
+/// The word behind a tag.
 fn word(xml: &str, tag: &str) -> String {
     let (_, rest) = xml.split_once(tag).unwrap_or_default();
-    rest.chars().take_while(|c| c.is_ascii_alphanumeric() || "-._".contains(*c)).take(64).collect()
+    rest.chars().take_while(|c| c.is_ascii_alphanumeric() || "-._:".contains(*c)).take(64).collect()
 }

@@ -2,6 +2,8 @@
 //!
 //! A backup takes its lock first, and then builds only on manifests and open runs. So a part is garbage for ever if
 //! neither refers to it at a moment without a lock. `prune` needs no lock itself, and may stand still at any point.
+//!
+//! That holds only if the listing has all manifests. So this module also looks for traces of those that it lacks.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -9,38 +11,71 @@ use crate::{
     Repository,
     error::Result,
     format::{Flaw, names},
+    ledger::Release,
     lock::Purpose,
     parts::Inventory,
 };
 
+/// What no listed backup uses.
+pub(super) struct Garbage {
+    /// Values, indexes and damage marks.
+    pub objects: Vec<String>,
+    /// How many of these belong to parts that no command has released. A missing manifest may name them.
+    pub unexplained: usize,
+    /// The receipts of backups whose manifest is missing. Such a backup may use any of the objects.
+    pub receipts: Vec<String>,
+    /// A commit record keeps released parts, so their releases are still needed.
+    pub has_commit: bool,
+}
+
 impl Repository {
-    /// The garbage in an inventory that was taken earlier. `None` if another command is in the way. A dry run names in
-    /// `ignored` the objects that a real one would have deleted by now.
-    pub(super) async fn garbage(&self, inventory: &Inventory, ignored: &[String]) -> Result<Option<Vec<String>>> {
+    /// The garbage in an inventory that was taken earlier. `None` if another command is in the way. `released` is what
+    /// this command has given up. A dry run names in `ignored` the objects that a real one would have deleted by now.
+    pub(super) async fn garbage(
+        &self,
+        inventory: &Inventory,
+        mut released: Release,
+        ignored: &[String],
+    ) -> Result<Option<Garbage>> {
         let Some(roots) = self.roots(ignored).await? else { return Ok(None) };
-        let mut used = HashSet::new();
-        for root in &roots {
-            if names::run_of_checkpoint(root).is_some() {
-                continue;
-            }
-            match self.read_manifest(root).await? {
-                Ok(manifest) => used.extend(manifest.parts().into_iter().map(|part| part.name.clone())),
-                Err(Flaw::Missing) => return Ok(None),
-                Err(flaw) => return Err(self.unusable(root, flaw, "no part was deleted; put it back, or delete it")),
+        let finished = HashSet::<&str>::from_iter(roots.iter().filter_map(|root| Some(names::parse_manifest(root)?.1)));
+        let (mut used, mut receipts) = (HashSet::new(), Vec::new());
+        for root in roots.iter().filter(|root| names::run_of_checkpoint(root).is_none()) {
+            if let Some(receipt) = names::parse_receipt(root) {
+                receipts.extend((!finished.contains(receipt.run)).then(|| root.clone()));
+            } else if names::is_release(root) {
+                let Release { runs, parts } = self.read_release(root).await?;
+                released.runs.extend(runs);
+                released.parts.extend(parts);
+            } else {
+                match self.read_manifest(root).await? {
+                    Ok(manifest) => used.extend(manifest.parts().into_iter().map(|part| part.name.clone())),
+                    Err(Flaw::Missing) => return Ok(None),
+                    Err(flaw) => {
+                        return Err(self.unusable(root, flaw, "no part was deleted; put it back, or delete it"));
+                    }
+                }
             }
         }
         // A listing is no snapshot. But with two equal ones, no backup has begun or ended in between.
         if self.roots(ignored).await?.as_ref() != Some(&roots) {
             return Ok(None);
         }
-        let is_open = |run| roots.contains(&names::checkpoint(run, 0));
-        let is_garbage = |part| !used.contains(part) && !names::run_of(part).is_some_and(is_open);
-        Ok(Some(
-            inventory.objects.keys().filter(|name| names::part_of(name).is_some_and(is_garbage)).cloned().collect(),
-        ))
+        // A manifest releases those parts of its own run that it does not name.
+        released.runs.extend(finished.into_iter().map(str::to_owned));
+        let is_open = |run: &str| roots.contains(&names::checkpoint(run, 0));
+        let is_unused = |part: &str| !used.contains(part) && !names::run_of(part).is_some_and(is_open);
+        let unused = inventory.objects.keys().filter(|name| names::part_of(name).is_some_and(is_unused));
+        let objects = Vec::from_iter(unused.cloned());
+        let parts =
+            objects.iter().filter(|name| name.starts_with(names::PARTS)).filter_map(|name| names::part_of(name));
+        let unexplained = parts.filter(|part| !released.covers(part)).count();
+        let has_commit = roots.iter().any(|root| names::run_of_commit(root).is_some());
+        Ok(Some(Garbage { objects, unexplained, receipts, has_commit }))
     }
 
-    /// The manifests, commit records and checkpoints. `None` while a command may use parts that these do not name.
+    /// The manifests, commit records, checkpoints and the ledger. `None` while a command may use parts that these do
+    /// not name.
     async fn roots(&self, ignored: &[String]) -> Result<Option<BTreeSet<String>>> {
         let locks = self.locks().await?;
         // In this order, because a run writes its manifest before it deletes its commit record.
@@ -48,6 +83,7 @@ impl Repository {
         objects
             .retain(|object| names::run_of_commit(&object.name).or(names::run_of_checkpoint(&object.name)).is_some());
         objects.extend(self.manifest_objects().await?);
+        objects.extend(self.ledger().await?);
         let roots =
             BTreeSet::from_iter(objects.into_iter().map(|object| object.name).filter(|own| !ignored.contains(own)));
         let has_manifest =

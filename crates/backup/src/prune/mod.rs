@@ -1,18 +1,25 @@
 //! Removes old backups and abandoned runs, and then the parts that only they used.
+//!
+//! It deletes a part only if the ledger says that the part was given up, and no backup is missing.
 
 mod garbage;
+mod missing;
 mod retention;
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use self::garbage::Garbage;
 use crate::{
-    Repository, State, Summary,
+    Error, Repository, State, Summary,
     catalog::{Entry, state_of},
     error::Result,
     format::{Flaw, names},
+    ledger::Release,
+    location::Object,
     lock::{Found, Purpose, age},
     parts::Inventory,
     repository::optional,
@@ -28,6 +35,8 @@ pub struct PruneOptions {
     pub keep_within: Option<Duration>,
     /// Changes nothing, and reports what would happen.
     pub dry_run: bool,
+    /// Takes missing manifests as deleted on purpose, and deletes the parts that no listed backup uses.
+    pub forget_missing: bool,
 }
 
 /// A backup that stays.
@@ -50,8 +59,14 @@ pub struct Pruned {
     pub abandoned: Vec<String>,
     /// The number of deleted objects that belonged to parts.
     pub objects: u64,
-    /// Their size.
+    /// Their size, if the store has freed it.
     pub freed_bytes: u64,
+    /// Their size, if the S3 bucket keeps them as noncurrent versions.
+    pub noncurrent_bytes: u64,
+    /// The IDs of finished backups whose manifests are missing.
+    pub missing: Vec<String>,
+    /// Why no part was deleted, if the user has to act.
+    pub problem: Option<String>,
     /// Sentences for the user.
     pub warnings: Vec<String>,
 }
@@ -63,40 +78,108 @@ impl Repository {
         let catalog = self.catalog().await?;
         let inventory = self.inventory().await?;
         let (catalog, backups) = self.states(catalog, &inventory).await?;
+        let mut pruned = Pruned::default();
         // A full store can't tell its time. A wrong time can make a running backup fail, but damages none.
         let clock = if options.dry_run { None } else { optional(self.clock()).await.flatten() };
         let now = clock.unwrap_or_else(Timestamp::now);
-        let runs = self.runs().await?;
+        let (runs, ledger) = (self.runs().await?, self.ledger().await?);
+        if catalog.is_empty() && !inventory.objects.is_empty() {
+            self.check_only_unfinished(&inventory, &runs, &ledger)?;
+            if !options.forget_missing {
+                let warning = "there are only parts of unfinished backups, so nothing was deleted. The next backup \
+                               builds on them. To delete the abandoned ones, add --forget-missing";
+                return Ok(Pruned { warnings: vec![warning.to_owned()], ..pruned });
+            }
+        }
+        if !options.forget_missing {
+            self.check_sequence(&catalog, &backups, &ledger)?;
+        }
         let (stale, live): (Vec<_>, Vec<_>) =
             self.locks().await?.into_iter().partition(|lock| lock.is_stale(now, self.limits.lock_expiry));
+        let is_expired = |modified| age(modified, now) >= self.limits.run_expiry;
 
-        let mut pruned = Pruned::default();
         let locks = Vec::from_iter(stale.iter().flat_map(|lock| [names::lock(&lock.run), names::heartbeat(&lock.run)]));
-        let mut checkpoints = Vec::new();
+        let (mut release, mut checkpoints) = (Release::default(), Vec::new());
         for run in runs.into_iter().filter(|run| live.iter().all(|lock| lock.run != run.name)) {
-            let is_expired = age(run.modified, now) >= self.limits.run_expiry;
-            checkpoints.extend(pruned.close_run(run, is_expired, &catalog));
+            let (name, is_expired) = (run.name.clone(), is_expired(run.modified));
+            let objects = pruned.close_run(run, is_expired, &catalog);
+            release.runs.extend((!objects.is_empty()).then_some(name));
+            checkpoints.extend(objects);
         }
-        let manifests = pruned.sort_out(&catalog, retention::reasons(&backups, options, Timestamp::now()), &live);
+        let (kept, removed) = pruned.sort_out(&catalog, retention::reasons(&backups, options, Timestamp::now()), &live);
+        for entry in &removed {
+            release.runs.insert(entry.run.clone());
+            if let Ok(manifest) = self.read_manifest(&entry.object).await? {
+                release.parts.extend(manifest.parts().into_iter().map(|part| part.name.clone()));
+            }
+        }
+        if !options.dry_run {
+            self.update_ledger(&ledger, &kept, &release).await?;
+        }
+        let receipts = removed.iter().filter_map(|entry| entry.receipt()).collect();
+        let manifests = removed.iter().map(|entry| entry.object.clone()).collect();
         let mut ignored = Vec::new();
-        for objects in [locks, checkpoints, manifests] {
+        for (folder, objects) in [
+            (names::LOCKS, locks),
+            (names::RUNS, checkpoints),
+            (names::LEDGER, receipts),
+            (names::MANIFESTS, manifests),
+        ] {
             if options.dry_run {
                 ignored.extend(objects);
             } else {
                 self.delete_all(&objects).await?;
+                // Otherwise a power cut may bring back a manifest whose parts are gone.
+                self.location.sync(folder).await?;
             }
         }
 
-        let Some(garbage) = self.garbage(&inventory, &ignored).await? else {
+        let Some(garbage) = self.garbage(&inventory, release, &ignored).await? else {
             let warning = "another command is running in this place, so unused parts stay until the next prune";
             return Ok(Pruned { warnings: vec![warning.to_owned()], ..pruned });
         };
+        // Until it expires, a closed run may wake up and write more parts.
+        let old = ledger.into_iter().filter(|object| names::is_release(&object.name) && is_expired(object.modified));
+        self.sweep(garbage, old.map(|object| object.name).collect(), &inventory, options, pruned).await
+    }
+
+    /// Deletes the garbage, unless a backup is missing.
+    async fn sweep(
+        &self,
+        garbage: Garbage,
+        old_releases: Vec<String>,
+        inventory: &Inventory,
+        options: &PruneOptions,
+        mut pruned: Pruned,
+    ) -> Result<Pruned> {
+        let missing = garbage.receipts.iter().filter_map(|object| names::parse_receipt(object));
+        pruned.missing = missing.map(|receipt| receipt.id.to_owned()).collect();
+        if let Some(problem) = self.doubt(&garbage, &pruned.missing).filter(|_| !options.forget_missing) {
+            return Ok(Pruned { problem: Some(problem), ..pruned });
+        }
         if !options.dry_run {
-            self.delete_all(&garbage).await?;
+            self.delete_all(&garbage.objects).await?;
+            let spent = if garbage.has_commit { Vec::new() } else { old_releases };
+            self.delete_all(&[spent, garbage.receipts].concat()).await?;
             self.location.remove_leftovers().await?;
         }
-        let freed_bytes = garbage.iter().map(|object| inventory.objects[object]).sum();
-        Ok(Pruned { objects: garbage.len() as u64, freed_bytes, ..pruned })
+        let bytes = garbage.objects.iter().map(|object| inventory.objects[object]).sum();
+        let (freed_bytes, noncurrent_bytes) = if self.location.keeps_versions() { (0, bytes) } else { (bytes, 0) };
+        Ok(Pruned { objects: garbage.objects.len() as u64, freed_bytes, noncurrent_bytes, ..pruned })
+    }
+
+    /// Writes the release, and the receipts that kept backups lack. A full store refuses that, and needs `prune` most.
+    async fn update_ledger(&self, ledger: &[Object], kept: &[&Entry], release: &Release) -> Result<()> {
+        let write = async {
+            self.write_release(release).await?;
+            for receipt in kept.iter().filter_map(|entry| entry.receipt()) {
+                if ledger.iter().all(|object| object.name != receipt) {
+                    self.put(&receipt, Bytes::new()).await?;
+                }
+            }
+            Ok::<(), Error>(())
+        };
+        write.await.or_else(|error| if error.is_refusal() { Ok(()) } else { Err(error) })
     }
 
     /// The backups that still exist, and their states. Fails if a manifest can't be read: its parts are unknown.
@@ -119,21 +202,29 @@ impl Repository {
 }
 
 impl Pruned {
-    /// Notes which backups stay, and returns the manifests of the others.
-    fn sort_out(&mut self, catalog: &[Entry], reasons: Vec<Option<String>>, locks: &[Found]) -> Vec<String> {
-        let mut manifests = Vec::new();
-        for (Entry { id, object, .. }, reason) in catalog.iter().zip(reasons).rev() {
+    /// Notes which backups stay. Returns these, and the others.
+    fn sort_out<'a>(
+        &mut self,
+        catalog: &'a [Entry],
+        reasons: Vec<Option<String>>,
+        locks: &[Found],
+    ) -> (Vec<&'a Entry>, Vec<&'a Entry>) {
+        let (mut kept, mut removed) = (Vec::new(), Vec::new());
+        for (entry @ Entry { id, .. }, reason) in catalog.iter().zip(reasons).rev() {
             let mut holders = locks.iter().flat_map(|lock| &lock.holder);
             let is_read = holders.any(|holder| holder.purpose == Purpose::Restore && holder.backup == *id);
             match reason.or_else(|| is_read.then(|| "a restore is reading it".to_owned())) {
-                Some(reason) => self.kept.push(Kept { id: id.clone(), reason }),
+                Some(reason) => {
+                    self.kept.push(Kept { id: id.clone(), reason });
+                    kept.push(entry);
+                }
                 None => {
                     self.removed.push(id.clone());
-                    manifests.push(object.clone());
+                    removed.push(entry);
                 }
             }
         }
-        manifests
+        (kept, removed)
     }
 
     /// The objects of a run without a lock that are of no more use.

@@ -73,9 +73,9 @@ async fn small_data_needs_few_objects_and_unchanged_data_none() {
     (0..30).for_each(|number| drop(cluster.add(bucket(&format!("{number:064}")))));
     cluster.add(table("empty", "id"));
     place.back_up(&cluster, "a").await;
-    assert_eq!(place.names("").await.len(), 10);
-    assert_eq!(place.back_up(&cluster, "b").await.changed_keys, 0);
     assert_eq!(place.names("").await.len(), 11);
+    assert_eq!(place.back_up(&cluster, "b").await.changed_keys, 0);
+    assert_eq!(place.names("").await.len(), 13);
     let full = place.repository().create(&cluster, &CreateOptions { full: true, ..named("c") }).await.unwrap();
     assert_eq!((full.changed_keys, full.based_on), (1000, None));
 }

@@ -79,7 +79,7 @@ async fn run_history(random: &mut StdRng) {
         }
         model.insert(id, content);
         if random.random_ratio(1, 4) {
-            place.repository().prune(&keep_last(random.random_range(0..4))).await.unwrap();
+            assert_eq!(place.repository().prune(&keep_last(random.random_range(0..4))).await.unwrap().problem, None);
         }
     }
     for kept in place.repository().prune(&keep_last(3)).await.unwrap().kept {

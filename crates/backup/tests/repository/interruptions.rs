@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use dynamo_backup::{CreateOptions, Error, Refusal, State};
+use dynamo_backup::{CreateOptions, Error, PruneOptions, Refusal, State};
 
 use crate::{assert_refused, cluster::Memory, from, keep_last, named, store::Place};
 
@@ -42,7 +42,8 @@ async fn a_backup_that_crashes_anywhere_is_resumed_with_the_writes_since() {
         place.much_later().prune(&keep_last(1)).await.unwrap();
         assert_eq!(place.content("next").await, cluster.content());
         assert_eq!(place.part_bytes().await, created.backup.stored_bytes);
-        assert_eq!(place.names("").await.len(), place.names("parts").await.len() + 2);
+        place.much_later().prune(&keep_last(1)).await.unwrap();
+        assert_eq!(place.names("").await.len(), place.names("parts").await.len() + 3);
     }
     assert!(fewest_keys < 45);
 }
@@ -59,8 +60,11 @@ async fn half_a_backup_is_refused_and_its_id_takes_over_its_lock() {
     assert_eq!(cluster.0.lock().calls, calls);
 
     let abandoned = place.copy();
-    assert_eq!(abandoned.later().prune(&keep_last(1)).await.unwrap().objects, 0);
-    assert_eq!(abandoned.much_later().prune(&keep_last(1)).await.unwrap().abandoned, ["a"]);
+    let forget = PruneOptions { forget_missing: true, ..keep_last(1) };
+    assert_eq!(abandoned.later().prune(&forget).await.unwrap().objects, 0);
+    assert!(abandoned.much_later().prune(&keep_last(1)).await.unwrap().warnings[0].contains("nothing was deleted"));
+    assert_eq!(abandoned.much_later().prune(&forget).await.unwrap().abandoned, ["a"]);
+    abandoned.much_later().prune(&keep_last(1)).await.unwrap();
     assert_eq!(abandoned.names("").await, ["FORMAT"]);
 
     let created = place.repository().create(&cluster, &full("a")).await.unwrap();
@@ -140,6 +144,7 @@ async fn a_paused_backup_whose_lock_expires_fails_or_is_whole() {
         assert!(matches!(result, Ok(_) | Err(Error::Busy(_))), "{result:?}");
         place.back_up(&cluster, "next").await;
         assert_intact(&place).await;
+        assert_eq!(place.later().prune(&keep_last(1)).await.unwrap().problem, None, "after {operations}");
     }
 }
 
@@ -163,7 +168,7 @@ async fn a_prune_that_stands_still_anywhere_deletes_nothing_that_a_later_backup_
         assert_intact(&place).await;
         place.back_up(&cluster, "new").await;
         gate.open();
-        prune.await.unwrap();
+        assert_eq!(prune.await.unwrap().problem, None);
         assert_eq!(place.content("new").await, cluster.content());
     }
 }

@@ -5,6 +5,7 @@ mod create;
 mod damage;
 mod histories;
 mod interruptions;
+mod missing;
 mod prune;
 mod restore;
 mod store;

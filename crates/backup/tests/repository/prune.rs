@@ -27,7 +27,12 @@ async fn any_rule_keeps_a_backup_and_a_dry_run_tells_the_same() {
         [(None, None, &[]), (Some(1), Some(3600), &[]), (Some(2), Some(0), &["a"]), (None, Some(0), &["a", "b"])];
     for (keep_last, seconds, removed) in cases {
         let (place, before) = (place.copy(), place.part_bytes().await);
-        let rules = PruneOptions { keep_last, keep_within: seconds.map(Duration::from_secs), dry_run: true };
+        let rules = PruneOptions {
+            keep_last,
+            keep_within: seconds.map(Duration::from_secs),
+            dry_run: true,
+            forget_missing: false,
+        };
         let foretold = place.read_only().prune(&rules).await.unwrap();
         let pruned = place.repository().prune(&PruneOptions { dry_run: false, ..rules }).await.unwrap();
         assert_eq!(pruned.removed, removed);
@@ -60,6 +65,7 @@ async fn foreign_files_stay() {
     let (place, _) = three_backups().await;
     let foreign = [
         "notes.txt",
+        "ledger/2024.finished",
         "locks/my.lock",
         "runs/1.checkpoint",
         "parts/wheel-1.values",

@@ -112,8 +112,8 @@ impl Command {
         if !self.retention.has_rule() {
             return Outcome { created, pruned: 0 };
         }
-        let (pruned, warnings) = match repository.prune(&self.retention.options(false)).await {
-            Ok(pruned) => (pruned.removed.len(), pruned.warnings),
+        let (pruned, warnings) = match repository.prune(&self.retention.options()).await {
+            Ok(pruned) => (pruned.removed.len(), pruned.warnings.into_iter().chain(pruned.problem).collect()),
             Err(error) => (0, vec![format!("the backup is complete, but pruning failed: {error}")]),
         };
         created.warnings.extend(warnings);

@@ -27,7 +27,7 @@ A location is s3://BUCKET/PATH, file:///PATH or the path of a folder. This progr
 
 Exit codes:
   0  done
-  1  a backup is damaged, or the cluster differs from it after a restore
+  1  a backup is damaged or missing, or the cluster differs from it after a restore
   2  refused, and the same command would fail again: flags, keys, rights, a full disk
   3  failed or interrupted, and the same command may succeed later";
 

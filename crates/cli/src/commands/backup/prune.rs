@@ -15,7 +15,12 @@ Examples:
   dynamo backup prune /mnt/backups/shop --keep-last 3
 
 A backup stays if either rule keeps it. The last good backup always stays. Without a rule all backups stay, and only \
-unused objects are removed. It is safe to prune while a backup or a restore runs.";
+unused objects are removed. It is safe to prune while a backup or a restore runs.
+
+If manifests are missing, as in a copy that is not whole yet, the command deletes no data and exits with 1.";
+
+const VERSIONS: &str =
+    "The S3 bucket keeps versions, so that takes space until a lifecycle rule expires noncurrent versions.";
 
 /// Removes old backups
 #[derive(Debug, Args)]
@@ -28,6 +33,9 @@ pub struct Command {
     /// Only show what would be removed
     #[arg(long)]
     dry_run: bool,
+    /// Give up the backups whose manifests are missing, and delete all data that no listed backup uses
+    #[arg(long)]
+    forget_missing: bool,
     #[command(flatten)]
     access: Access,
     #[command(flatten)]
@@ -50,8 +58,8 @@ impl Retention {
         self.keep_last.is_some() || self.keep_within.is_some()
     }
 
-    pub fn options(&self, dry_run: bool) -> PruneOptions {
-        PruneOptions { keep_last: self.keep_last, keep_within: self.keep_within, dry_run }
+    pub fn options(&self) -> PruneOptions {
+        PruneOptions { keep_last: self.keep_last, keep_within: self.keep_within, ..PruneOptions::default() }
     }
 }
 
@@ -66,13 +74,16 @@ fn age(text: &str) -> Result<Duration, String> {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let session = self.access.open(&self.url).await?;
-        let work = async { Ok(session.repository.prune(&self.retention.options(self.dry_run)).await?) };
+        let options =
+            PruneOptions { dry_run: self.dry_run, forget_missing: self.forget_missing, ..self.retention.options() };
+        let work = async { Ok(session.repository.prune(&options).await?) };
         let pruned = session.run(work, || "The backups that are left are whole. Prune again to finish").await?;
         super::warn(&pruned.warnings);
-        if self.output.json() {
-            return output::document(&super::merged([json!(pruned), json!({ "dry_run": self.dry_run })]));
-        }
-        self.print(&pruned)
+        let printed = match self.output.json() {
+            true => output::document(&super::merged([json!(pruned), json!({ "dry_run": self.dry_run })])),
+            false => self.print(&pruned),
+        };
+        pruned.problem.map_or(printed, |problem| Err(Failure::not_found(problem)))
     }
 
     fn print(&self, pruned: &Pruned) -> Result<(), Failure> {
@@ -80,13 +91,17 @@ impl Command {
         let abandoned = pruned.abandoned.iter().map(|id| row(id, "remove", "never finished"));
         let removed = pruned.removed.iter().map(|id| row(id, "remove", "no rule keeps it"));
         let kept = pruned.kept.iter().map(|kept| row(&kept.id, "keep", &kept.reason));
-        let rows = abandoned.chain(removed).chain(kept).collect();
+        let action = if self.forget_missing { "remove" } else { "keep" };
+        let missing = pruned.missing.iter().map(|id| row(id, action, "its manifest is missing"));
+        let rows = abandoned.chain(missing).chain(removed).chain(kept).collect();
         output::print_table(&output::table(&["BACKUP", "ACTION", "REASON"], &[], rows))?;
         let backups = counted(pruned.removed.len() as u64, "backup");
-        let bytes = output::bytes_for_people(pruned.freed_bytes);
-        output::line(match self.dry_run {
-            true => format!("\nThis would remove {backups} and free {bytes}. Nothing was changed."),
-            false => format!("\nRemoved {backups} and freed {bytes}."),
+        let bytes = output::bytes_for_people(pruned.freed_bytes + pruned.noncurrent_bytes);
+        output::line(match (self.dry_run, pruned.noncurrent_bytes) {
+            (true, 0) => format!("\nThis would remove {backups} and free {bytes}. Nothing was changed."),
+            (false, 0) => format!("\nRemoved {backups} and freed {bytes}."),
+            (true, _) => format!("\nThis would remove {backups} and delete {bytes}. {VERSIONS} Nothing was changed."),
+            (false, _) => format!("\nRemoved {backups} and deleted {bytes}. {VERSIONS}"),
         })
     }
 }

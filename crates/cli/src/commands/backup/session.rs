@@ -28,7 +28,13 @@ pub struct Access {
     /// Region of the S3 bucket [env: AWS_REGION] [default: us-east-1]
     #[arg(long, value_name = "REGION", help_heading = S3)]
     s3_region: Option<String>,
-    /// Also trust these certificate authorities (PEM) [env: AWS_CA_BUNDLE]
+    /// Whether the S3 bucket's name goes into the path or into the host name
+    #[arg(long, value_name = "STYLE", value_enum, default_value = "path", help_heading = S3)]
+    s3_addressing: Addressing,
+    /// Let the server encrypt new objects with this KMS key (SSE-KMS): its ID, ARN or alias
+    #[arg(long, value_name = "KEY", help_heading = S3)]
+    s3_kms_key: Option<String>,
+    /// Also trust these certificate authorities, or this certificate of the server (PEM) [env: AWS_CA_BUNDLE]
     #[arg(long, value_name = "FILE", value_parser = args::path(), help_heading = S3)]
     s3_ca: Option<PathBuf>,
     /// AWS credentials file, or folder with the files AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; read again when it
@@ -37,6 +43,12 @@ pub struct Access {
     s3_credentials: Option<PathBuf>,
     #[command(flatten)]
     pub patience: Patience,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Addressing {
+    Path,
+    VirtualHosted,
 }
 
 /// An open location.
@@ -63,6 +75,8 @@ impl Access {
             endpoint: self.s3_endpoint.clone(),
             region: self.s3_region.clone(),
             authorities: self.s3_ca.clone(),
+            virtual_hosted: self.s3_addressing == Addressing::VirtualHosted,
+            kms_key: self.s3_kms_key.clone(),
             credentials: self.s3_credentials.clone(),
             create,
             patience: self.patience.patience,

@@ -1,0 +1,96 @@
+//! Which servers `--s3-ca` makes trusted: those that an authority in the file has signed, and those whose own
+//! certificate is in the file. The usual check refuses the certificate of `openssl req -x509`, which is an authority's.
+
+use std::{path::Path, sync::Arc, time::Duration};
+
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme,
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
+    },
+    crypto::aws_lc_rs::default_provider,
+    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
+};
+use rustls_platform_verifier::Verifier;
+use x509_parser::parse_x509_certificate;
+
+use super::{Error, credentials::read_text};
+
+/// As in the client that `object_store` builds.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An HTTP client that trusts the system's authorities and the certificates in a PEM file.
+pub fn client(path: &Path, allow_http: bool) -> Result<reqwest::Client, Error> {
+    let refused = |why: &str| Error::refused(format!("{} {why}. Give --s3-ca a file in PEM format", path.display()));
+    let given = CertificateDer::pem_slice_iter(read_text(path)?.as_bytes()).collect::<Result<Vec<_>, _>>();
+    let given = given.ok().filter(|given| !given.is_empty()).ok_or_else(|| refused("holds no certificate"))?;
+    let unusable = |error: rustls::Error| refused(&format!("can't be used: {error}"));
+    let provider = Arc::new(default_provider());
+    let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone()).map_err(unusable)?;
+    let config =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().map_err(unusable)?;
+    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(Trust { usual, given }));
+    let client = reqwest::Client::builder()
+        .tls_backend_preconfigured(config.with_no_client_auth())
+        .user_agent(concat!("dynamo-backup/", env!("CARGO_PKG_VERSION")))
+        .connect_timeout(CONNECT_TIMEOUT)
+        .https_only(!allow_http)
+        .http1_only();
+    client.build().map_err(|error| refused(&format!("can't be used: {error}")))
+}
+
+#[derive(Debug)]
+struct Trust {
+    usual: Verifier,
+    given: Vec<CertificateDer<'static>>,
+}
+
+impl ServerCertVerifier for Trust {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        if self.given.iter().all(|given| given.as_ref() != own.as_ref()) {
+            return self.usual.verify_server_cert(own, intermediates, host, ocsp, now);
+        }
+        let (_, parsed) = parse_x509_certificate(own).map_err(|_| CertificateError::BadEncoding)?;
+        match now.as_secs() as i64 {
+            now if now < parsed.validity().not_before.timestamp() => return Err(CertificateError::NotValidYet.into()),
+            now if now > parsed.validity().not_after.timestamp() => return Err(CertificateError::Expired.into()),
+            _ => {}
+        }
+        // Without `-addext`, openssl makes a certificate that lists no hosts.
+        if !matches!(parsed.subject_alternative_name(), Ok(None)) {
+            verify_server_name(&ParsedCertificate::try_from(own)?, host)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.usual.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.usual.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.usual.supported_verify_schemes()
+    }
+}

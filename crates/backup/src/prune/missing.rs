@@ -1,0 +1,62 @@
+//! Looks for traces of backups whose manifests a listing lacks, as in a copy that is not whole yet.
+
+use jiff::Timestamp;
+
+use super::{PruneOptions, garbage::Garbage, retention};
+use crate::{
+    Error, Repository, State, Summary, catalog::Entry, error::Result, format::names, location::Object,
+    parts::Inventory, runs::Run,
+};
+
+const IF_MISSING: &str = "If it is a copy, complete it. If you have deleted manifests, or release 0.2 has pruned or was \
+                          interrupted here, run `dynamo backup prune --forget-missing` once";
+
+impl Repository {
+    /// For a place with parts and no manifest. Fails unless all parts belong to runs that never finished.
+    pub(super) fn check_only_unfinished(&self, inventory: &Inventory, runs: &[Run], ledger: &[Object]) -> Result<()> {
+        let mut writers = inventory.objects.keys().filter_map(|object| names::run_of(names::part_of(object)?));
+        let has_receipt = ledger.iter().any(|object| names::parse_receipt(&object.name).is_some());
+        if !has_receipt && writers.all(|writer| runs.iter().any(|run| run.name == writer)) {
+            return Ok(());
+        }
+        Err(Error::Damaged(format!(
+            "{} has parts of backups, but no manifests: nothing was deleted. If it is a copy, copy the folder \
+             `manifests`, too. If you want none of its backups, delete the whole location",
+            self.location
+        )))
+    }
+
+    /// Release 0.2 wrote no receipts, so only a gap in their sequence shows that one of its backups is missing. Its
+    /// `prune` has left gaps, too, but behind the last backup of a dataset.
+    pub(super) fn check_sequence(
+        &self,
+        catalog: &[Entry],
+        backups: &[(Summary, State)],
+        ledger: &[Object],
+    ) -> Result<()> {
+        let no_rule_keeps = PruneOptions { keep_last: Some(0), ..PruneOptions::default() };
+        let is_last = retention::reasons(backups, &no_rule_keeps, Timestamp::now());
+        for ((entry, pair), is_last) in catalog.iter().zip(backups.windows(2)).zip(is_last.iter().skip(1)) {
+            let (newer, older) = (&pair[0].0, &pair[1].0);
+            let has_receipt = entry.receipt().is_some_and(|receipt| ledger.iter().any(|its| its.name == receipt));
+            if newer.sequence.saturating_sub(older.sequence) > 1 && !has_receipt && is_last.is_none() {
+                return Err(Error::Damaged(format!(
+                    "{} lacks a backup between {} and {}: nothing was deleted. {IF_MISSING}",
+                    self.location, older.id, newer.id
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Why the garbage may belong to a backup that the listing lacks.
+    pub(super) fn doubt(&self, garbage: &Garbage, missing: &[String]) -> Option<String> {
+        let trace = match (missing, garbage.unexplained) {
+            ([], 0) => return None,
+            ([], objects) => format!("has parts that no listed backup accounts for ({objects} objects)"),
+            ([id], _) => format!("lacks the manifest of the backup {id}"),
+            ([id, others @ ..], _) => format!("lacks the manifests of the backup {id} and {} more", others.len()),
+        };
+        Some(format!("{} {trace}: no part was deleted. {IF_MISSING}", self.location))
+    }
+}

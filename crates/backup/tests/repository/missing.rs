@@ -1,0 +1,118 @@
+//! `prune` in a place whose listing lacks manifests.
+
+use dynamo_backup::{CreateOptions, Error, PruneOptions, State};
+
+use crate::{cluster::Memory, keep_last, named, store::Place};
+
+fn forgetting(count: usize) -> PruneOptions {
+    PruneOptions { forget_missing: true, ..keep_last(count) }
+}
+
+/// The backups a to e. Only d is full, and b has no part of its own.
+async fn five_backups() -> (Place, Memory) {
+    let (place, cluster) = (Place::new(), Memory::shop(2, 60));
+    for (id, changed) in [("a", 0..0), ("b", 0..0), ("c", 55..70), ("d", 0..0), ("e", 0..5)] {
+        cluster.fill("carts", changed, id);
+        place.repository().create(&cluster, &CreateOptions { full: id == "d", ..named(id) }).await.unwrap();
+    }
+    (place, cluster)
+}
+
+async fn delete(place: &Place, objects: &[String]) {
+    for object in objects {
+        place.files.delete(object).await.unwrap();
+    }
+}
+
+async fn put_back(place: &Place, from: &Place, objects: &[String]) {
+    for object in objects {
+        place.files.put(object, from.files.get(object).await.unwrap().unwrap()).await.unwrap();
+    }
+}
+
+/// As release 0.2 leaves it.
+async fn without_ledger(place: &Place) -> Place {
+    let place = place.copy();
+    delete(&place, &place.names("ledger").await).await;
+    place
+}
+
+#[tokio::test]
+async fn with_parts_and_no_manifests_nothing_is_deleted() {
+    let (whole, _) = five_backups().await;
+    for place in [without_ledger(&whole).await, whole] {
+        delete(&place, &place.names("manifests").await).await;
+        let before = place.names("").await;
+        for rules in [keep_last(7), forgetting(7)] {
+            let refused = place.much_later().prune(&rules).await.unwrap_err();
+            assert!(matches!(&refused, Error::Damaged(why) if why.contains("nothing was deleted")), "{refused}");
+            assert_eq!(place.names("").await, before);
+        }
+    }
+}
+
+#[tokio::test]
+async fn whichever_manifests_are_missing_their_backups_are_whole_when_they_come_back() {
+    let (whole, _) = five_backups().await;
+    let manifests = whole.names("manifests").await;
+    for (chosen, has_ledger) in (1..31).flat_map(|chosen| [(chosen, true), (chosen, false)]) {
+        // Without a ledger, the oldest backups can vanish without a trace: later ones use all their parts.
+        if !has_ledger && chosen & 1 == 1 {
+            continue;
+        }
+        let place = if has_ledger { whole.copy() } else { without_ledger(&whole).await };
+        let hidden = Vec::from_iter((0..5).filter(|at| chosen >> at & 1 == 1).map(|at| manifests[at].clone()));
+        delete(&place, &hidden).await;
+        for _ in 0..2 {
+            let pruned = place.much_later().prune(&keep_last(1)).await;
+            assert!(pruned.as_ref().map_or(true, |pruned| pruned.problem.is_some()), "{hidden:?}: {pruned:?}");
+            assert_eq!(place.names("parts").await, whole.names("parts").await, "{hidden:?}");
+        }
+        put_back(&place, &whole, &hidden).await;
+        assert!(place.states().await.iter().all(|state| *state == State::Good));
+    }
+}
+
+#[tokio::test]
+async fn a_backup_that_is_made_meanwhile_prunes_no_data_and_stays_the_newest() {
+    let (whole, cluster) = five_backups().await;
+    let (place, manifests) = (whole.copy(), whole.names("manifests").await);
+    delete(&place, &manifests).await;
+    let created = place.back_up(&cluster, "new").await;
+    let pruned = place.repository().prune(&keep_last(7)).await.unwrap();
+    assert_eq!((pruned.missing.len(), pruned.objects), (5, 0));
+    put_back(&place, &whole, &manifests).await;
+    assert_eq!(place.states().await, [State::Good; 6]);
+    assert_eq!(place.repository().prune(&keep_last(1)).await.unwrap().kept[0].id, "new");
+    assert_eq!(place.part_bytes().await, created.backup.stored_bytes);
+}
+
+#[tokio::test]
+async fn the_user_can_give_up_a_missing_backup() {
+    let (whole, cluster) = five_backups().await;
+    for place in [without_ledger(&whole).await, whole] {
+        delete(&place, &place.names("manifests").await[1..3]).await;
+        assert!(place.repository().prune(&forgetting(7)).await.unwrap().freed_bytes > 0);
+        assert_eq!(place.repository().prune(&keep_last(7)).await.unwrap().problem, None);
+        assert_eq!(place.states().await, [State::Good; 3]);
+        assert_eq!(place.content("e").await, cluster.content());
+    }
+}
+
+#[tokio::test]
+async fn the_next_prune_finishes_one_that_crashed_anywhere() {
+    let (whole, _) = five_backups().await;
+    for (whole, rules) in [(without_ledger(&whole).await, keep_last(1)), (whole, keep_last(1))] {
+        for operations in 0.. {
+            let place = whole.copy();
+            let (repository, gate) = place.stopping_after(operations);
+            let has_crashed = gate.stops(repository.prune(&rules)).await;
+            assert_eq!(place.later().prune(&rules).await.unwrap().problem, None);
+            let left = place.read_only().list().await.unwrap();
+            assert_eq!(place.part_bytes().await, left[0].summary.as_ref().unwrap().stored_bytes);
+            if !has_crashed {
+                break;
+            }
+        }
+    }
+}

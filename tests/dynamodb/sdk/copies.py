@@ -204,11 +204,24 @@ def from_aws():
     dynamo(f"import aws {keys}")
     assert scan(db, "FromAws") == items
     dynamo("import aws --partition-key customer:S", code=2, says="has the key customer:S, order:N, not customer:S")
-    dynamo("import aws --table NoSortKey --partition-key customer:S", code=1, says="from an earlier line")
-    shutil.copytree(folder, folder.with_name("second"))
-    dynamo("import aws", code=2, says="has 2 exports")
+    for flags in ["", "--dry-run", "--winner file", "--skip-bad-lines"]:
+        dynamo(f"import aws --table NoSortKey --partition-key customer:S {flags}", code=2, says="--sort-key")
+    dynamo(f"import {folder}/data --table NoSortKey --partition-key customer:S", code=2, says="line 2 repeats the key")
+    assert db.list_tables()["TableNames"] == ["FromAws"]
+    later = shutil.copytree(folder, folder.with_name("second"))
+    dynamo("import aws", code=2, says="has 2 exports: name one, such as aws/AWSDynamoDB/second")
+    summary = json.loads((later / "manifest-summary.json").read_text())
+    (later / "manifest-summary.json").write_text(json.dumps({**summary, "exportType": "INCREMENTAL_EXPORT"}))
+    (later / "manifest-summary.md5").unlink()
+    dynamo("import aws", code=2, says=f"such as aws/AWSDynamoDB/{folder.name}. It lacks the changes")
 
     data = (folder / "data/full.json.gz").read_bytes()
+    (folder / "data/full.json.gz").unlink()
+    (folder / "data/full.json").write_bytes(gzip.decompress(data))
+    shutil.copytree(folder / "data", FILES / "data")
+    for name, path, note in [("Unzipped", folder, "not with its checksums"), ("DataOnly", "data", "has no manifest")]:
+        dynamo(f"import {path} --table {name} {keys}", says=note)
+        assert scan(db, name) == items
     for name, content in [("Zipped", data), ("Plain", gzip.decompress(data))]:
         (FILES / "single").write_bytes(content)
         dynamo("import single", code=2, says="add --table")

@@ -68,9 +68,9 @@ fn another_value_is_replaced_only_if_the_user_says_so_and_lines_count_in_their_o
         shell.ok(&command("import in --winner file"));
         assert_eq!(values("other"), json!(["file"]));
 
-        shell.fails(&command("import twice"), 1, "900 keys had another value");
+        shell.fails(&command("import twice"), 1, "900 lines met another value");
         assert_eq!(values("k7"), json!(["7"]));
-        shell.ok(&command("import twice --winner file"));
+        assert_eq!(shell.json(&command("import twice --winner file"))["keys"], 200);
         assert_eq!(values("k7"), json!(["1007"]));
     }
 }

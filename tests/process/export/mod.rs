@@ -3,6 +3,7 @@
 mod copies;
 mod inputs;
 mod interrupted;
+mod tables;
 
 use std::{
     fs,
@@ -30,6 +31,7 @@ impl Shell {
     }
 
     fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         fs::write(self.path(name), content).unwrap();
     }
 

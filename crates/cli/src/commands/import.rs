@@ -23,6 +23,11 @@ Examples:
   dynamo import carts.jsonl.gz --bucket carts-copy
   echo '{\"key\": \"greeting\", \"values\": [\"hello\"]}' | dynamo import --winner file
   dynamo import from-aws/ --partition-key customer:S --sort-key order:N
+  dynamo import orders.csv more.csv --table Orders
+  aws dynamodb scan --table-name Orders | dynamo import --table Orders
+
+A table also takes items in DynamoDB JSON, answers to Scan and Query, requests to BatchWriteItem, and CSV with a \
+header. The cells of CSV become strings, except for the keys of the table and of its indexes.
 
 The whole file is checked before anything is written. A stream is imported up to its first bad line.
 
@@ -33,9 +38,10 @@ deletes no keys, and it is safe to repeat. For a file of any JSON documents, use
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
-    /// A file of JSON lines, plain or gzip; a folder in DynamoDB's export format; or - for standard input
-    #[arg(default_value = "-", value_parser = args::path())]
-    path: PathBuf,
+    /// Files of JSON or CSV, plain or gzip; a folder of such files, or in DynamoDB's export format; or - for standard
+    /// input
+    #[arg(default_value = "-", value_name = "PATH", value_parser = args::path())]
+    paths: Vec<PathBuf>,
     /// The bucket [default: the one that the export names, or else default]
     #[arg(long, value_name = "NAME")]
     bucket: Option<String>,
@@ -86,7 +92,7 @@ fn key_attribute(text: &str) -> Result<(String, String), &'static str> {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let import = Import {
-            path: self.path,
+            paths: self.paths,
             name: Name::given(self.bucket, self.table),
             keys: self.partition_key.into_iter().chain(self.sort_key).collect(),
             prefix: args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?,
@@ -102,7 +108,7 @@ impl Command {
         let (imported, seconds) = (imported?, started.elapsed().as_secs_f64());
         let printed = match self.output.json() {
             true => output::document(&document(&imported, import.dry_run, seconds)),
-            false => output::line(sentence(&imported, import.dry_run, seconds)),
+            false => output::line(sentence(&imported, &import, seconds)),
         };
         // Missing keys decide the exit code, even if the summary could not be written.
         verdict(imported, import.winner).and(printed)
@@ -111,9 +117,16 @@ impl Command {
 
 fn verdict(Imported { counts, ended, .. }: Imported, winner: Option<Winner>) -> Result<(), Failure> {
     ended?;
+    if counts.kept > 0 && counts.repeated > 0 && winner.is_none() {
+        return Err(Failure::not_found(format!(
+            "{} met another value, from the cluster or from an earlier line, which stays. If the keys are right, run \
+             the import again with --winner file to replace such values, or with --winner cluster to accept them",
+            counted(counts.kept, "line")
+        )));
+    }
     if counts.kept > 0 && winner.is_none() {
         return Err(Failure::not_found(format!(
-            "{} had another value, from the cluster or from an earlier line, and kept it. Run the import again with \
+            "{} had another value in the cluster, and kept it. Run the import again with \
              --winner file to replace such values, or with --winner cluster to accept them",
             counted(counts.kept, "key")
         )));
@@ -130,6 +143,7 @@ fn document(Imported { name, created, counts, resumed_keys, ended }: &Imported, 
         "siblings": counts.keys_with_siblings,
         "bytes": counts.bytes,
         "kept": counts.kept,
+        "repeated": counts.repeated,
         "failures": counts.failures,
         "resumed_keys": resumed_keys,
         "complete": ended.is_ok(),
@@ -138,15 +152,21 @@ fn document(Imported { name, created, counts, resumed_keys, ended }: &Imported, 
     })
 }
 
-fn sentence(Imported { name, created, counts, .. }: &Imported, dry_run: bool, seconds: f64) -> String {
+fn sentence(Imported { name, created, counts, .. }: &Imported, import: &Import, seconds: f64) -> String {
     let (keys, bytes) = (counted(counts.keys, "key"), output::bytes_for_people(counts.bytes));
-    let mut sentence = match (dry_run, if *created { "new " } else { "" }) {
+    let mut sentence = match (import.dry_run, if *created { "new " } else { "" }) {
         (true, _) => format!("would import {keys} ({bytes}) into the {name}"),
         (false, new) => format!("imported {keys} ({bytes}) into the {new}{name} in {seconds:.1} s"),
     };
+    let replaces = import.winner == Some(Winner::File) && !import.dry_run;
     for (count, noun, what) in [
         (counts.keys_with_siblings, "key", "with siblings"),
-        (counts.kept, "key", "kept another value"),
+        (counts.repeated, "line", if replaces { "replaced an earlier one" } else { "repeated a key" }),
+        if counts.repeated == 0 {
+            (counts.kept, "key", "kept another value")
+        } else {
+            (counts.kept, "line", "left out")
+        },
         (counts.failures, "line", "failed"),
     ] {
         sentence.extend((count > 0).then(|| format!(", {} {what}", counted(count, noun))));

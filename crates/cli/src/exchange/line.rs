@@ -109,7 +109,7 @@ impl Line {
             other if other.starts_with(b"$ion_") => return Err(ION.to_owned()),
             other => {
                 let begin = String::from_utf8_lossy(&other[..other.len().min(30)]);
-                return Err(format!("{begin:?} does not begin a JSON object: {SHAPE}"));
+                return Err(format!("{begin:?} does not begin a JSON object: {SHAPE}, and CSV needs --table"));
             }
         }
         let Members { key, values, value, bucket, item, export, end, .. } =
@@ -154,6 +154,14 @@ pub fn read_pair(text: &[u8]) -> Option<Record> {
     Some(Record { key: bytes("key")?, values: vec![bytes("value")?], ..Record::default() })
 }
 
+/// Whether it is a JSON object that is not meant as a line of any export.
+pub fn is_foreign(text: &[u8]) -> bool {
+    serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(text).is_ok_and(|names| {
+        let has = |name: &str| names.contains_key(name);
+        !(["key", "Item", "export", "end"].into_iter().any(has) || (has("Keys") && has("Metadata")))
+    })
+}
+
 /// Names the formats that people may take for this one.
 fn explain(text: &[u8], error: &serde_json::Error) -> String {
     if str::from_utf8(text).is_err_and(|error| error.error_len().is_some()) {
@@ -170,9 +178,7 @@ fn explain(text: &[u8], error: &serde_json::Error) -> String {
     let has = |name: &str| names.contains_key(name);
     if has("Keys") && has("Metadata") {
         INCREMENTAL.to_owned()
-    } else if has("Items") {
-        "it is the answer to a Scan or Query: convert it with `jq -c '{Item: .Items[]}'`".to_owned()
-    } else if ["key", "Item", "export", "end"].into_iter().any(has) {
+    } else if !is_foreign(text) {
         without_line(&error.to_string())
     } else {
         "it has neither \"key\" nor \"Item\": to store whole JSON documents, use `dynamo load --key-field`".to_owned()

@@ -134,6 +134,33 @@ pub struct DataFile {
     pub md5_checksum: String,
     #[serde(rename = "dataFileS3Key")]
     pub path: PathBuf,
+    /// The user has unzipped it, so the checksum no longer applies.
+    #[serde(skip)]
+    pub is_unzipped: bool,
+}
+
+impl DataFile {
+    /// Finds the file in a local copy, which need not have the prefix in S3. Browsers unzip files without renaming them.
+    fn locate(&mut self, folder: &Path) {
+        let zipped = folder.join(DATA).join(self.path.file_name().unwrap_or_default());
+        let unzipped = Some(zipped.with_extension("")).filter(|unzipped| !zipped.exists() && unzipped.is_file());
+        self.path = unzipped.unwrap_or(zipped);
+        let mut first = [0];
+        self.is_unzipped = File::open(&self.path).and_then(|mut file| file.read(&mut first)).is_ok() && first != [0x1f];
+    }
+}
+
+impl Summary {
+    /// Fails unless the export can be imported.
+    fn read(folder: &Path) -> Result<Self, String> {
+        let summary: Self = read(&folder.join(SUMMARY))?.pop().ok_or(format!("{SUMMARY} is empty"))?;
+        match (summary.export_type.as_deref(), summary.output_format.as_str()) {
+            (Some("INCREMENTAL_EXPORT"), _) => Err(INCREMENTAL.to_owned()),
+            (_, "ION") => Err(ION.to_owned()),
+            (_, JSON_FORMAT) => Ok(summary),
+            (_, other) => Err(format!("the export has the format {other:?}, and not {JSON_FORMAT}")),
+        }
+    }
 }
 
 /// An export whose manifests agree with their checksums and with each other.
@@ -148,22 +175,13 @@ impl Manifest {
     /// Reads the export in `folder`, or the only one below it.
     pub fn open(folder: &Path) -> Result<Self, String> {
         let folder = find(folder)?;
-        let summary: Summary = read(&folder.join(SUMMARY))?.pop().ok_or(format!("{SUMMARY} is empty"))?;
-        match (summary.export_type.as_deref(), summary.output_format.as_str()) {
-            (Some("INCREMENTAL_EXPORT"), _) => return Err(INCREMENTAL.to_owned()),
-            (_, "ION") => return Err(ION.to_owned()),
-            (_, JSON_FORMAT) => {}
-            (_, other) => return Err(format!("the export has the format {other:?}, and not {JSON_FORMAT}")),
-        }
+        let summary = Summary::read(&folder)?;
         let mut files: Vec<DataFile> = read(&folder.join(FILES))?;
         let listed = files.iter().map(|file| file.item_count).fold(0, u64::saturating_add);
         if listed != summary.item_count {
             return Err(format!("{SUMMARY} counts {} items, but {FILES} counts {listed}", summary.item_count));
         }
-        // A key begins with the prefix in S3, which a local copy need not have.
-        for file in &mut files {
-            file.path = folder.join(DATA).join(file.path.file_name().unwrap_or_default());
-        }
+        files.iter_mut().for_each(|file| file.locate(&folder));
         let settings = folder.join(SETTINGS);
         let settings = if settings.exists() { read::<Value>(&settings)?.pop() } else { None };
         let settings = settings.map(|line| header::read(&line["export"])).transpose()?;
@@ -172,25 +190,44 @@ impl Manifest {
     }
 }
 
-fn find(folder: &Path) -> Result<PathBuf, String> {
-    if folder.join(SUMMARY).exists() {
-        return Ok(folder.to_owned());
-    }
+/// Whether a folder is an export or holds some, even unfinished ones.
+pub fn is_in(folder: &Path) -> bool {
+    [SUMMARY, FILES, ROOT, DATA].iter().any(|name| folder.join(name).exists())
+        || exports_in(folder).is_ok_and(|exports| !exports.is_empty())
+}
+
+pub fn not_found(folder: &Path) -> String {
+    format!(
+        "{} has no {ROOT}/*/{SUMMARY}, so it is no export or an unfinished one: give the folder of a whole export, or \
+         the files",
+        folder.display()
+    )
+}
+
+/// The oldest first.
+fn exports_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let root = Some(folder.join(ROOT)).filter(|root| root.is_dir()).unwrap_or(folder.to_owned());
     let entries = fs::read_dir(&root).map_err(|error| unreadable(&root, &error))?;
     let mut exports: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     exports.retain(|export| export.join(SUMMARY).exists());
     exports.sort();
-    match &exports[..] {
-        [only] => Ok(only.clone()),
-        [] => Err(format!(
-            "{} has no {ROOT}/*/{SUMMARY}, so it is no export or an unfinished one: give the folder of a whole \
-             export, or a single file",
-            folder.display()
-        )),
-        [.., newest] => {
-            Err(format!("{} has {} exports: name one, such as {}", folder.display(), exports.len(), newest.display()))
-        }
+    Ok(exports)
+}
+
+fn find(folder: &Path) -> Result<PathBuf, String> {
+    if folder.join(SUMMARY).exists() {
+        return Ok(folder.to_owned());
+    }
+    let exports = exports_in(folder)?;
+    let newest = exports.last().ok_or_else(|| not_found(folder))?;
+    // Without one that can be imported, the user hears why the newest can't.
+    let Some(full) = exports.iter().rfind(|export| Summary::read(export).is_ok()).filter(|_| exports.len() > 1) else {
+        return Ok(newest.clone());
+    };
+    let several = format!("{} has {} exports: name one, such as {}", folder.display(), exports.len(), full.display());
+    match Summary::read(newest) {
+        Ok(_) => Err(several),
+        Err(why) => Err(format!("{several}. It lacks the changes in the newest one, which can't be used: {why}")),
     }
 }
 

@@ -148,10 +148,13 @@ impl Shape {
         let begin = begin.trim_ascii_start();
         let after = |first: &[u8]| Some(begin.strip_prefix(first)?.trim_ascii_start().first().copied());
         let line = begin.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let goes_on_indented =
+            !line.trim_ascii_end().ends_with(b"}") && matches!(begin.get(line.len() + 1), Some(b' ' | b'\t'));
         match after(b"[") {
             // `[1]` is a line that is no record, and not the beginning of an array of records.
             Some(None | Some(b'{' | b']')) => Self::Array,
             _ if line.trim_ascii_end() == b"{" && line.len() < begin.len() => Self::Objects,
+            _ if line.starts_with(b"{") && goes_on_indented => Self::Objects,
             _ => Self::Lines,
         }
     }

@@ -1,9 +1,16 @@
-//! Turns lines into records for one bucket or table, and notices whether the input is whole.
+//! Turns lines into records for one bucket or table, and notices whether the input is whole, and whether it
+//! repeats a key.
+
+use std::collections::BTreeSet;
 
 use dynamo_wire::v1::Record;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
-use super::{Import, source::Place, target::Target};
+use super::{
+    Import, Winner,
+    source::{Place, Source},
+    target::Target,
+};
 use crate::{
     exchange::{
         Name, header, keeps_siblings,
@@ -13,12 +20,27 @@ use crate::{
     records::input::Text,
 };
 
+const NO_ITEM: &str = r#"it is no item in DynamoDB JSON, where each value names its type, as in {"id": {"S": "a"}}"#;
+
 /// A record, a line that needs no write, or what is wrong with the line.
-pub type Decoded = Result<Option<Record>, String>;
+pub type Decoded = Result<Option<Entry>, String>;
+
+/// The record of a line.
+pub struct Entry {
+    pub record: Record,
+    /// An earlier line has the same key.
+    pub is_repeat: bool,
+}
 
 pub struct Decoder<'a> {
     import: &'a Import,
     target: &'a Target,
+    /// An export with a manifest has each key once.
+    is_full_export: bool,
+    /// 96 bits of each key's hash. Among a billion keys, two have the same with a chance below 1 in 10^11.
+    keys: BTreeSet<[u8; 12]>,
+    /// The first line that repeats a key, for a message.
+    first_repeat: Option<String>,
     digest: u64,
     /// Several exports may follow each other.
     headers: u64,
@@ -30,13 +52,29 @@ pub struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    pub fn new(import: &'a Import, target: &'a Target) -> Self {
-        Self { import, target, digest: 0, headers: 0, ends: 0, announced: 0, good: 0, bad: 0 }
+    pub fn new(import: &'a Import, source: &Source, target: &'a Target) -> Self {
+        let (is_full_export, keys) = (source.manifest.is_some(), BTreeSet::new());
+        Self {
+            import,
+            target,
+            is_full_export,
+            keys,
+            first_repeat: None,
+            digest: 0,
+            headers: 0,
+            ends: 0,
+            announced: 0,
+            good: 0,
+            bad: 0,
+        }
     }
 
     /// Fails if the following lines must not be imported either.
     pub fn decode(&mut self, place: &Place, text: Text) -> Result<Decoded, String> {
         self.digest = xxh3_64_with_seed(text.as_deref().unwrap_or_default(), self.digest);
+        if let Some(table) = &place.table {
+            self.check_name(&Name::Table(table.to_string())).map_err(|why| format!("{place}: {why}"))?;
+        }
         let record = match text.and_then(|text| self.read(&text)) {
             Ok(Line::Header(header)) => {
                 let own = header::read(&header).and_then(|dataset| self.check_name(&Name::of(&dataset)));
@@ -55,7 +93,42 @@ impl<'a> Decoder<'a> {
             Err(problem) => Err(problem),
         };
         *if record.is_ok() { &mut self.good } else { &mut self.bad } += 1;
-        Ok(record)
+        match record {
+            Ok(Some(record)) => Ok(Ok(Some(Entry { is_repeat: self.note_key(place, &record)?, record }))),
+            other => Ok(other.map(|_| None)),
+        }
+    }
+
+    /// Returns whether an earlier line has this key. Fails if that proves the table's key wrong.
+    fn note_key(&mut self, place: &Place, record: &Record) -> Result<bool, String> {
+        let hash = xxh3_128(&[&record.key.len().to_le_bytes()[..], &record.key, &record.sort_key].concat());
+        if self.keys.insert(*hash.to_le_bytes().first_chunk().expect("the hash has 16 bytes")) {
+            return Ok(false);
+        }
+        let first = self
+            .first_repeat
+            .get_or_insert_with(|| format!("{place} repeats the key {}", self.target.show_key(record)));
+        if self.is_full_export {
+            let advice = self.target.key_advice().unwrap_or("Import it with --table and --sort-key".to_owned());
+            return Err(format!(
+                "{first}. A full export has each key once, so items would replace each other. {advice}"
+            ));
+        }
+        Ok(true)
+    }
+
+    /// What to tell the user if lines have repeated a key.
+    pub fn repeat_warning(&self, lines: u64) -> Option<String> {
+        let (first, lines) = (self.first_repeat.as_ref()?, counted(lines, "line"));
+        let stays = if self.import.winner == Some(Winner::File) { "last" } else { "first" };
+        let advice = self
+            .target
+            .key_advice()
+            .map(|advice| format!(". If these are different items, the key is wrong. {advice}"));
+        Some(format!(
+            "warning: {lines} had the key of an earlier line, and only the {stays} line of a key counts: {first}{}",
+            advice.unwrap_or_default()
+        ))
     }
 
     /// Returns an item as [`Line::Key`] if the target can take it.
@@ -67,6 +140,7 @@ impl<'a> Decoder<'a> {
             Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {
                 Ok(line_of(Record { key, sort_key, values: vec![item], ..Record::default() }))
             }
+            Some(Err(_)) if line::is_foreign(text) => Err(NO_ITEM.to_owned()),
             Some(Err(error)) => match Line::read(text)? {
                 Line::Item => Err(line::without_line(error.message())),
                 Line::Key { .. } => Err("it is a key of a bucket, and no item: use --bucket".to_owned()),

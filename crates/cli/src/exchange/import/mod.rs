@@ -2,7 +2,10 @@
 //! can be read only once, so its import stops at the first bad line.
 
 mod decode;
+mod documents;
+mod files;
 mod resume;
+mod sheet;
 mod source;
 mod target;
 mod writer;
@@ -15,7 +18,7 @@ use dynamo_wire::v1::Coverage;
 use serde::{Deserialize, Serialize};
 
 use self::{
-    decode::Decoder,
+    decode::{Decoder, Entry},
     resume::Resume,
     source::{Batches, Source},
     target::Target,
@@ -43,7 +46,7 @@ pub enum Winner {
 
 /// What the user has asked for.
 pub struct Import {
-    pub path: PathBuf,
+    pub paths: Vec<PathBuf>,
     pub name: Option<Name>,
     /// The names and types of a new table's key attributes.
     pub keys: Vec<(String, String)>,
@@ -61,10 +64,13 @@ pub struct Counts {
     /// Keys that now have the file's values.
     pub keys: u64,
     pub keys_with_siblings: u64,
-    /// Their size, with the values.
+    /// The size of the keys and values that were written.
     pub bytes: u64,
-    /// Keys that have kept other values.
+    /// Lines whose key has kept other values.
     pub kept: u64,
+    /// Lines with the key of an earlier line. They do not count as keys.
+    #[serde(default)]
+    pub repeated: u64,
     /// Bad lines, and records that the cluster has refused.
     pub failures: u64,
 }
@@ -81,12 +87,13 @@ pub struct Imported {
 
 impl Import {
     pub async fn run(&self, records: Records, progress: &Progress) -> Result<Imported, Failure> {
-        let source = Source::open(&self.path)?;
+        let source = Source::open(&self.paths, progress)?;
         if self.resume && source.is_stream() {
             return Err(refusal("only the import of a file can resume: repeat a stream without --resume".to_owned()));
         }
         let cluster = records.describe(Coverage::Unspecified).await?;
-        let mut batches = source.read();
+        let declared = target::declared(self, &cluster);
+        let mut batches = source.read(declared.clone(), Some(progress.clone()));
         let mut target = Target::choose(self, &source, batches.first().await.map_err(refusal)?, &cluster, progress)?;
         let mut resume = None;
         if self.dry_run || !source.is_stream() {
@@ -95,7 +102,7 @@ impl Import {
                 return Ok(Imported { name: target.name, created: false, counts, resumed_keys: 0, ended: Ok(()) });
             }
             resume = Some(Resume::open(self, &source, &target, &cluster.cluster, digest, progress)?);
-            batches = source.read();
+            batches = source.read(declared, None);
         }
         let created = target.create(&records).await?;
         let mut writer = Writer::new(self, records, &target, resume, progress);
@@ -115,7 +122,7 @@ impl Import {
         progress: &Progress,
     ) -> Result<(Counts, u64), String> {
         progress.stage(format!("checking {}", source.name));
-        let (mut decoder, mut counts, mut listed) = (Decoder::new(self, target), Counts::default(), Vec::new());
+        let (mut decoder, mut counts, mut listed) = (Decoder::new(self, source, target), Counts::default(), Vec::new());
         while (decoder.has_understood() || counts.failures < HOPELESS)
             && let Some(batch) = batches.next(progress).await?
         {
@@ -123,7 +130,7 @@ impl Import {
             for (place, text) in batch {
                 match decoder.decode(&place, text)? {
                     Ok(None) => {}
-                    Ok(Some(record)) => counts.add(&record),
+                    Ok(Some(entry)) => counts.add(&entry),
                     Err(problem) => {
                         counts.failures += 1;
                         listed.extend((listed.len() < LISTED_MAX).then(|| format!("{place}: {problem}")));
@@ -147,6 +154,7 @@ impl Import {
                 ));
             }
         }
+        decoder.repeat_warning(counts.repeated).filter(|_| self.dry_run).into_iter().for_each(|its| progress.note(its));
         Ok((counts, decoder.digest()))
     }
 
@@ -158,7 +166,7 @@ impl Import {
         writer: &mut Writer<'_>,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        let (mut decoder, mut read) = (Decoder::new(self, target), Ok(()));
+        let (mut decoder, mut read) = (Decoder::new(self, source, target), Ok(()));
         while read.is_ok()
             && let Some(batch) = batches.next(progress).await.transpose()
         {
@@ -171,6 +179,7 @@ impl Import {
             writer.send().await?;
         }
         writer.drain().await?;
+        decoder.repeat_warning(writer.counts.repeated).into_iter().for_each(|warning| progress.note(warning));
         let read = read.and_then(|()| writer.finish(decoder.digest())).and_then(|()| decoder.check_end(&source.name));
         let advice = "The records up to there are imported. It is safe to run the import again";
         read.map_err(|why| explained(Failure::Told(Exit::NotFound, why), advice))?;
@@ -180,9 +189,9 @@ impl Import {
 }
 
 impl Counts {
-    fn add(&mut self, record: &dynamo_wire::v1::Record) {
-        self.keys += 1;
-        self.keys_with_siblings += u64::from(record.values.len() > 1);
+    fn add(&mut self, Entry { record, is_repeat }: &Entry) {
+        *if *is_repeat { &mut self.repeated } else { &mut self.keys } += 1;
+        self.keys_with_siblings += u64::from(record.values.len() > 1 && !is_repeat);
         self.bytes += record.bytes() as u64;
     }
 }

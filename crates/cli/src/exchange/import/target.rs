@@ -4,7 +4,11 @@ use dynamo_client::Records;
 use dynamo_dynamodb::portable::{self, ItemFormat};
 use dynamo_wire::v1::{Bucket, Dataset, DescribeDatasetsResponse, DynamoDbTable, Record};
 
-use super::{Import, refusal, source::Source};
+use super::{
+    Import, refusal,
+    sheet::Declared,
+    source::{Place, Source},
+};
 use crate::{
     called,
     exchange::{Name, check_prefix, header, item_format, line::Line},
@@ -31,7 +35,7 @@ impl Target {
     pub fn choose(
         import: &Import,
         source: &Source,
-        first: Option<&Text>,
+        first: Option<&(Place, Text)>,
         cluster: &DescribeDatasetsResponse,
         progress: &Progress,
     ) -> Result<Self, Failure> {
@@ -68,19 +72,38 @@ impl Target {
         Ok(response.created)
     }
 
+    /// What to do if different items have one key. `None` for a bucket.
+    pub fn key_advice(&self) -> Option<String> {
+        let key = self.format.as_ref()?.show_schema();
+        let table = if self.exists { ", and a new table with --table" } else { "" };
+        Some(format!("Instead of the key {key}, give the items' own with --partition-key and --sort-key{table}"))
+    }
+
     pub fn show_key(&self, record: &Record) -> String {
         let key = dynamo_item::Key { partition_key: record.key.clone(), sort_key: record.sort_key.clone() };
         self.format.as_ref().map_or_else(|| output::key_line(&record.key).into_owned(), |format| format.show_key(&key))
     }
 }
 
+/// The types that CSV needs before its first row is read. `None` unless the flags name a table that exists, or its key.
+pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<Declared> {
+    let name = import.name.as_ref().filter(|name| matches!(name, Name::Table(_)))?;
+    match name.find(&cluster.datasets).and_then(Dataset::dynamodb_table) {
+        Some(table) => Declared::of_definition(&table.definition),
+        None => Declared::of_keys(&import.keys),
+    }
+}
+
 /// The name and the settings that the input brings.
-fn origin(source: &Source, first: Option<&Text>) -> Result<(Option<Name>, Option<Dataset>), String> {
+fn origin(source: &Source, first: Option<&(Place, Text)>) -> Result<(Option<Name>, Option<Dataset>), String> {
     if let Some(manifest) = &source.manifest {
         let name = manifest.settings.as_ref().map_or(Name::Table(manifest.table.clone()), Name::of);
         return Ok((Some(name), manifest.settings.clone()));
     }
-    let first = first.ok_or_else(|| format!("{} is empty: check the command that wrote it", source.name))?;
+    let (place, first) = first.ok_or_else(|| format!("{} is empty: check the command that wrote it", source.name))?;
+    if let Some(table) = &place.table {
+        return Ok((Some(Name::Table(table.to_string())), None));
+    }
     match first.clone().and_then(|text| Line::read(&text)) {
         Ok(Line::Header(header)) => header::read(&header).map(|dataset| (Some(Name::of(&dataset)), Some(dataset))),
         Ok(Line::Key { bucket, .. }) => Ok((Some(bucket.map(Name::Bucket).unwrap_or_default()), None)),

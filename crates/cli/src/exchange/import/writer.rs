@@ -11,7 +11,13 @@ use dynamo_client::{Error, Records, Stored};
 use dynamo_wire::v1::{Dataset, Record};
 use tokio::task::JoinHandle;
 
-use super::{Counts, Import, Winner, decode::Decoded, resume::Resume, source::Place, target::Target};
+use super::{
+    Counts, Import, Winner,
+    decode::{Decoded, Entry},
+    resume::Resume,
+    source::Place,
+    target::Target,
+};
 use crate::{exchange::explained, failure::Failure, progress::Progress};
 
 /// This many keys with other values are named. The rest is counted.
@@ -22,7 +28,7 @@ const REFUSED_MAX: u64 = 50;
 #[derive(Default)]
 struct Batch {
     /// The first round has the first record of each key, the second round the second, and so on.
-    rounds: Vec<Vec<(Place, Record)>>,
+    rounds: Vec<Vec<(Place, Entry)>>,
     /// The number of records of each key.
     keys: HashMap<(Bytes, Bytes), usize>,
     bad_lines: u64,
@@ -65,10 +71,10 @@ impl<'a> Writer<'a> {
             Err(problem) if !self.import.skip_bad_lines => return Err(format!("{place}: {problem}")),
             _ if self.resume.as_ref().is_some_and(|resume| batch.lines < resume.state.lines) => {}
             Ok(None) => {}
-            Ok(Some(record)) => {
-                let round = batch.keys.entry((record.key.clone(), record.sort_key.clone())).or_default();
+            Ok(Some(entry)) => {
+                let round = batch.keys.entry((entry.record.key.clone(), entry.record.sort_key.clone())).or_default();
                 batch.rounds.resize_with(batch.rounds.len().max(*round + 1), Vec::new);
-                batch.rounds[*round].push((place, record));
+                batch.rounds[*round].push((place, entry));
                 *round += 1;
             }
             Err(problem) => {
@@ -91,7 +97,7 @@ impl<'a> Writer<'a> {
         while self.in_flight.len() >= self.import.concurrency || self.in_flight.iter().any(|(its, _)| overlaps(its)) {
             self.settle_oldest().await?;
         }
-        let rounds = batch.rounds.iter().map(|round| round.iter().map(|(_, record)| record.clone()).collect());
+        let rounds = batch.rounds.iter().map(|round| round.iter().map(|(_, entry)| entry.record.clone()).collect());
         let keep_existing = self.import.winner != Some(Winner::File);
         let stored = store(self.records.clone(), self.target.dataset.clone(), rounds.collect(), keep_existing);
         self.in_flight.push_back((batch, tokio::spawn(stored)));
@@ -116,8 +122,8 @@ impl<'a> Writer<'a> {
         let results = task.await.expect("storing does not panic").map_err(|error| self.interrupted(error))?;
         let before = self.counts;
         self.counts.failures += batch.bad_lines;
-        for ((place, record), result) in batch.rounds.iter().flatten().zip(results) {
-            self.count(place, record, result).map_err(|error| self.interrupted(error))?;
+        for ((place, entry), result) in batch.rounds.iter().flatten().zip(results) {
+            self.count(place, entry, result).map_err(|error| self.interrupted(error))?;
         }
         self.progress.add(batch.keys.len() as u64, self.counts.bytes - before.bytes);
         if let Some(resume) = &mut self.resume {
@@ -126,14 +132,15 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn count(&mut self, place: &Place, record: &Record, result: Result<Stored, Error>) -> Result<(), Error> {
+    fn count(&mut self, place: &Place, entry: &Entry, result: Result<Stored, Error>) -> Result<(), Error> {
         self.refused_in_a_row = if result.is_err() { self.refused_in_a_row + 1 } else { 0 };
         match result {
-            Ok(Stored::Written) => self.counts.add(record),
+            Ok(Stored::Written) => self.counts.add(entry),
             Ok(Stored::Kept) => {
                 self.counts.kept += 1;
+                self.counts.repeated += u64::from(entry.is_repeat);
                 if self.import.winner.is_none() && self.counts.kept <= CONFLICTS_LISTED {
-                    let key = self.target.show_key(record);
+                    let key = self.target.show_key(&entry.record);
                     self.progress.note(format_args!("{place}: the key {key} already has another value"));
                 }
             }

@@ -168,6 +168,8 @@ fn shows_versions(headers: &HeaderMap, is_read: bool) -> bool {
 fn token_of(request: &HttpRequest) -> Option<String> {
     let in_header = request.headers().get(TOKEN_HEADER).and_then(|token| token.to_str().ok());
     let in_query = || request.uri().query()?.split('&').find_map(|pair| pair.strip_prefix("WebIdentityToken="));
+    // A token from a file may end with an escaped line feed.
+    let in_query = || in_query()?.split('%').next();
     in_header.or_else(in_query).filter(|token| !token.is_empty()).map(str::to_owned)
 }
 

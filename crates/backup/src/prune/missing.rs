@@ -8,8 +8,8 @@ use crate::{
     parts::Inventory, runs::Run,
 };
 
-const IF_MISSING: &str = "If it is a copy, complete it. If you have deleted manifests, or release 0.2 has pruned or was \
-                          interrupted here, run `dynamo backup prune --forget-missing` once";
+const IF_MISSING: &str = "If it is a copy, complete it. If you have deleted manifests, or release 0.2 has pruned or \
+                          was interrupted here, run `dynamo backup prune --forget-missing` once";
 
 impl Repository {
     /// For a place with parts and no manifest. Fails unless all parts belong to runs that never finished.

@@ -140,7 +140,7 @@ pub struct DataFile {
 }
 
 impl DataFile {
-    /// Finds the file in a local copy, which need not have the prefix in S3. Browsers unzip files without renaming them.
+    /// Finds the file in a local copy, which need not have the prefix in S3. An unzipped file may keep its name.
     fn locate(&mut self, folder: &Path) {
         let zipped = folder.join(DATA).join(self.path.file_name().unwrap_or_default());
         let unzipped = Some(zipped.with_extension("")).filter(|unzipped| !zipped.exists() && unzipped.is_file());

@@ -24,6 +24,14 @@ fn only_the_request_path_counts_quorums() {
 }
 
 #[test]
+fn only_the_protocol_crates_that_answer_requests_know_the_messages() {
+    let mut users = files("crates/protocol/*/Cargo.toml");
+    users.retain(|manifest| dependencies(manifest).iter().any(|name| name == "dynamo-wire"));
+    let expected = ["request", "scan", "table"].map(|name| Path::new("crates/protocol").join(name).join("Cargo.toml"));
+    assert_eq!(users, expected);
+}
+
+#[test]
 fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
     for manifest in files("crates/protocol/*/Cargo.toml") {
         for name in dependencies(&manifest) {

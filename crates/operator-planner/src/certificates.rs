@@ -4,6 +4,9 @@
 //! fixed time, because mounted Secrets and ConfigMaps arrive late, and a node that shows a certificate which another
 //! node does not trust yet is cut off from it. The planner remembers nothing about the rotation: the authorities that
 //! exist tell the next step.
+//!
+//! There is one exception. If the signing authority has lost its key, a node with an empty disk can't start before the
+//! next authority signs. So that step does not wait for nodes that have not started.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,6 +74,9 @@ pub fn rests_on_nodes(observed: &Observed) -> bool {
 /// Plans the next step of the rotation.
 pub fn plan(observed: &Observed, plan: &mut Plan) {
     let Some(authorities) = &observed.authorities else { return };
+    if authorities.has_lost_key() {
+        plan.wait(Why::SigningKeyLost);
+    }
     match authorities.next(observed) {
         Ok(Some(step)) => plan.act(Action::Certificates(step)),
         Ok(None) => {}
@@ -83,6 +89,10 @@ impl Authorities {
     pub fn newest(&self) -> Option<&String> {
         // Two authorities of the same second are ordered by name. Any order does, as long as it stays the same.
         self.lifetimes.iter().max_by_key(|(name, lifetime)| (lifetime.from_s, (*name).clone())).map(|(name, _)| name)
+    }
+
+    fn has_lost_key(&self) -> bool {
+        self.signing.as_ref().is_some_and(|signing| !self.lifetimes.contains_key(signing))
     }
 
     fn next(&self, observed: &Observed) -> Result<Option<Step>, Why> {
@@ -98,22 +108,31 @@ impl Authorities {
             // Certificates by an expired authority are not accepted any more, so there is nothing to wait for.
             let has_ended = self.lifetimes.get(signing).is_some_and(|lifetime| lifetime.until_s <= self.wall_s);
             if !has_ended {
-                all_have(observed, "the new authority", |node| node.trusts.contains(newest))?;
+                let has_started =
+                    |pod: &&PodId| !observed.unstarted.contains(*pod) || observed.node(pod).is_some_and(|node| node.up);
+                let pods = observed.pods.keys().filter(|pod| !self.has_lost_key() || has_started(pod));
+                all_have(observed, pods, "the new authority", |node| node.trusts.contains(newest))?;
             }
             return Ok(Some(Step::Sign(newest.clone())));
         }
         if let Some(old) = self.trusted.iter().find(|name| *name != newest) {
-            all_have(observed, "a certificate by the new authority", |node| node.signed_by.as_ref() == Some(newest))?;
+            let shows_it = |node: &NodeView| node.signed_by.as_ref() == Some(newest);
+            all_have(observed, observed.pods.keys(), "a certificate by the new authority", shows_it)?;
             return Ok(Some(Step::Distrust(old.clone())));
         }
         Ok(self.lifetimes.keys().find(|name| *name != newest).cloned().map(Step::Forget))
     }
 }
 
-/// Checks that every pod's node has loaded `what`. A node that does not answer counts as one that has not, because it
-/// may come back with what it had.
-fn all_have(observed: &Observed, what: &'static str, has: impl Fn(&NodeView) -> bool) -> Result<(), Why> {
+/// Checks that the nodes of these pods have loaded `what`. A node that does not answer counts as one that has not,
+/// because it may come back with what it had.
+fn all_have<'a>(
+    observed: &Observed,
+    pods: impl Iterator<Item = &'a PodId>,
+    what: &'static str,
+    has: impl Fn(&NodeView) -> bool,
+) -> Result<(), Why> {
     let lacks = |pod: &&PodId| !observed.node(pod).is_some_and(|node| node.up && has(node));
-    let pods: Vec<PodId> = observed.pods.keys().filter(lacks).cloned().collect();
+    let pods: Vec<PodId> = pods.filter(lacks).cloned().collect();
     if pods.is_empty() { Ok(()) } else { Err(Why::CertificatesNotLoaded { pods, what }) }
 }

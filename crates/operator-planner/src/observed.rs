@@ -35,6 +35,8 @@ pub struct Observed {
     pub pods: BTreeMap<PodId, PodView>,
     /// Pods whose process was killed for exceeding the memory limit, since the pod was created.
     pub out_of_memory: BTreeSet<PodId>,
+    /// Pods whose kubelet has not reported their node as ready. A pod that is only out of reach is not among them.
+    pub unstarted: BTreeSet<PodId>,
     /// Claims, by the pod that they are for.
     pub claims: BTreeMap<PodId, ClaimView>,
     /// Claims that have no volume yet. The API server refuses to resize them until they have one.

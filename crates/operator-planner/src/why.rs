@@ -48,6 +48,7 @@ pub enum Why {
     GrowthWaitsForRollout { set: String },
     DiskRefuses { pods: Vec<PodId> },
     CertificatesNotLoaded { pods: Vec<PodId>, what: &'static str },
+    SigningKeyLost,
     EvictionsHeld { because: &'static str },
     MemoryShort { limit_bytes: u64, needed_bytes: u64 },
     Paused,
@@ -307,6 +308,10 @@ impl fmt::Display for Why {
                 yet",
                 listed(pods),
                 said_of(pods.len(), "has", "have")
+            ),
+            Why::SigningKeyLost => f.write_str(
+                "the key of the certificate authority is gone from the Secret <cluster>-ca: nodes with an empty disk \
+                 start when a new authority signs, which all running nodes have to load first",
             ),
             Why::MemoryShort { limit_bytes, needed_bytes } => write!(
                 f,

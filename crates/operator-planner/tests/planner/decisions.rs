@@ -741,6 +741,15 @@ fn a_node_that_is_down_holds_the_next_step_of_certificates_up() {
     assert!(
         planned(&wanted(3), &observed).waits.contains(&Why::CertificatesNotLoaded { pods: vec![pod("b", 0)], what })
     );
+    observed.unstarted.insert(pod("b", 0));
+    assert_eq!(certificate_step(&observed), None, "the old authority can still give it a certificate");
+
+    // Without the old key, a node that has not started may be waiting for this very step.
+    observed.authorities.as_mut().unwrap().lifetimes.remove("old");
+    assert_eq!(certificate_step(&observed), Some(Step::Sign("new".to_owned())));
+    observed.unstarted.clear();
+    assert_eq!(certificate_step(&observed), None, "a node that is only out of reach would be cut off");
+    assert!(planned(&wanted(3), &observed).waits.contains(&Why::SigningKeyLost));
 }
 
 #[test]

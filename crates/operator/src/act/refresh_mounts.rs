@@ -3,7 +3,7 @@
 //! The kubelet updates a mounted ConfigMap or Secret after a minute or two, or as soon as somebody writes to the pod.
 //! A rotation waits for such updates three times. So the operator writes an annotation to the pods that are behind.
 
-use dynamo_operator_planner::{NodeView, PodId, certificates::Authorities};
+use dynamo_operator_planner::{NodeView, PodId, PodView, certificates::Authorities};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;
@@ -54,15 +54,17 @@ impl Writer<'_> {
     }
 
     /// The pods whose nodes have not loaded the present certificates. If no node answers, these are all ready pods,
-    /// because none of the nodes may trust the operator's own certificate.
+    /// because none of the nodes may trust the operator's own certificate. During a rotation, a node that has not
+    /// started may be waiting for the new authority.
     pub fn behind(&self) -> Vec<PodId> {
         let observed = &self.seen.observed;
         let Some(authorities) = &observed.authorities else { return Vec::new() };
-        let Some(ring) = &observed.ring else {
-            return observed.pods.iter().filter(|(_, view)| view.ready).map(|(pod, _)| pod.clone()).collect();
+        let lacks = |(pod, view): &(&PodId, &PodView)| match observed.node(pod).filter(|node| node.up) {
+            Some(node) => is_behind(node, authorities),
+            None if observed.unstarted.contains(*pod) => authorities.trusted.len() > 1,
+            None => observed.ring.is_none() && view.ready,
         };
-        let nodes = ring.nodes.iter().filter(|(_, node)| node.up && is_behind(node, authorities));
-        nodes.map(|(pod, _)| pod.clone()).collect()
+        observed.pods.iter().filter(lacks).map(|(pod, _)| pod.clone()).collect()
     }
 }
 

@@ -347,6 +347,12 @@ fn of_kubernetes(
         hosts,
         sets: objects.sets.iter().map(|(name, set)| (name.clone(), views::set_view(set))).collect(),
         out_of_memory: out_of_memory.map(|(pod, _)| pod.clone()).collect(),
+        unstarted: objects
+            .pods
+            .iter()
+            .filter(|(_, pod)| !views::has_started(pod))
+            .map(|(pod, _)| pod.clone())
+            .collect(),
         pods,
         unbound: objects.claims.iter().filter(|(_, claim)| !is_bound(claim)).map(|(pod, _)| pod.clone()).collect(),
         claims,

@@ -85,6 +85,13 @@ pub fn pod_view(pod: &Pod) -> PodView {
     }
 }
 
+/// Whether the kubelet last reported the node's container as ready. If a machine is out of reach, Kubernetes marks its
+/// pods as not ready, and leaves what the kubelet said of their containers.
+pub fn has_started(pod: &Pod) -> bool {
+    let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    is_ready(pod) || containers.any(|container| container.name == "node" && container.ready)
+}
+
 /// Whether the kubelet reports the pod as ready.
 pub fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());

@@ -78,7 +78,7 @@ fn goal(why: &Why) -> Option<&'static str> {
         | Why::RestartWouldBreakQuorum { .. } => "restart nodes",
         Why::VolumesCannotGrow | Why::VolumesGrow { .. } | Why::GrowthWaitsForRollout { .. } => "grow the volumes",
         Why::DiskRefuses { .. } => "take writes on every disk",
-        Why::CertificatesNotLoaded { .. } => "change the certificate authority",
+        Why::CertificatesNotLoaded { .. } | Why::SigningKeyLost => "change the certificate authority",
         Why::MemoryShort { .. } => "serve under load",
         Why::EvictionsHeld { .. } => "let pods be evicted",
         Why::SetEdited { restart: true, .. } => "restart nodes",

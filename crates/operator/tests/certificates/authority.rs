@@ -1,6 +1,6 @@
 //! Tests how the objects of a cluster's authorities are created, rotated and repaired.
 
-use dynamo_crd::{ReclaimPolicy, names};
+use dynamo_crd::{DynamoCluster, ReclaimPolicy, names};
 use dynamo_operator::authority::{AuthorityError, SIGNER_KEY, SIGNING_KEY, Shown, TRUST_KEY};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
@@ -9,7 +9,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::stage::{NOW_S, Stage, from};
+use crate::stage::{CALLED, NOW_S, Stage, from};
 
 fn bundle(trust: &ConfigMap) -> String {
     trust.data.as_ref().unwrap()[TRUST_KEY].clone()
@@ -80,6 +80,40 @@ async fn what_nodes_believe_goes_with_the_volumes_and_stays_with_them() {
     stage.cluster.metadata.uid = Some("another".to_owned());
     stage.settle(NOW_S).await;
     assert_eq!(stage.secret().await.unwrap().data, before.data);
+    goes_on_with_whichever_objects_are_left(stage).await;
+}
+
+/// Deletes the resource with each subset of the objects that outlive it, and creates it again.
+async fn goes_on_with_whichever_objects_are_left(mut stage: Stage) {
+    let (clusters, secrets) = (stage.api::<DynamoCluster>(), stage.api::<Secret>());
+    let kept = [names::authority("shop"), names::context_key("shop"), names::generated_keys("shop")];
+    let mut former = Vec::new();
+    for deleted in 0..16 {
+        let is_deleted = |at: usize| deleted & (1 << at) != 0;
+        clusters.delete("shop", &DeleteParams::default()).await.unwrap();
+        // No garbage collector runs here.
+        let _ = secrets.delete("shop-connection", &DeleteParams::default()).await;
+        for (_, name) in kept.iter().enumerate().filter(|(at, _)| is_deleted(*at)) {
+            secrets.delete(name, &DeleteParams::default()).await.unwrap();
+        }
+        if is_deleted(3) {
+            stage.api::<ConfigMap>().delete(&names::trust("shop"), &DeleteParams::default()).await.unwrap();
+        }
+        let resource = from(json!({"metadata": {"name": "shop"}, "spec": {"dynamodb": {}}}));
+        stage.cluster = clusters.create(&PostParams::default(), &resource).await.unwrap();
+        stage.settle(NOW_S).await;
+        let seen = stage.authority.keep(&stage.cluster).await.unwrap();
+        stage.authority.connect((&stage.cluster, CALLED), &seen, NOW_S).await.unwrap();
+
+        let given = secrets.get("shop-connection").await.unwrap().data.unwrap();
+        assert!(given.contains_key("ca.crt") && given.contains_key("dynamodb-secret-access-key"), "{deleted:04b}");
+        let mut present = Vec::new();
+        for (at, name) in kept.iter().enumerate() {
+            present.push(secrets.get(name).await.unwrap().data);
+            assert!(is_deleted(at) || former.get(at).is_none_or(|was| *was == present[at]), "{deleted:04b}: {name}");
+        }
+        former = present;
+    }
 }
 
 #[tokio::test]

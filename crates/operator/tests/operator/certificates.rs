@@ -2,13 +2,20 @@
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
-use dynamo_crd::DynamoCluster;
+use dynamo_crd::{DynamoCluster, names};
 use dynamo_operator::authority::{SIGNING_KEY, TRUST_KEY};
-use k8s_openapi::api::core::v1::Secret;
-use kube::{ResourceExt, api::DeleteParams};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{
+    ResourceExt,
+    api::{DeleteParams, PostParams},
+};
 use serde_json::json;
 
-use crate::support::{OPERATOR, World, patient, plane::SPEED, tls::Loaded};
+use crate::support::{
+    OPERATOR, World, patient,
+    plane::{SPEED, from},
+    tls::Loaded,
+};
 
 impl World {
     /// Creates three nodes with certificates, and waits until nothing is left to do.
@@ -30,6 +37,16 @@ impl World {
         let is_alone = |node: &Loaded| node.trusts == [signing.clone()] && node.signed_by.as_ref() == Some(&signing);
         let loaded = self.loaded();
         (loaded.len() == 3 && loaded.values().all(is_alone)).then_some(signing)
+    }
+
+    /// Creates the trust bundle of an earlier cluster, whose keys are gone.
+    async fn leave_a_bundle(&self) {
+        let mut params = rcgen::CertificateParams::default();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let bundle = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
+        let metadata = json!({"name": "c-trust", "labels": names::labels("c")});
+        let left: ConfigMap = from(json!({"metadata": metadata, "data": {TRUST_KEY: bundle}}));
+        self.api().create(&PostParams::default(), &left).await.unwrap();
     }
 
     /// Checks that each node accepts the certificate of every other.
@@ -61,6 +78,8 @@ async fn a_settled_cluster_with_certificates_is_not_written_to_for_ten_minutes()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_that_are_deleted_are_followed_by_others_and_no_node_is_cut_off() {
     let Some(world) = World::secured("keys that are deleted").await else { return };
+    // First the keys of an earlier cluster are gone, then those of the running one.
+    world.leave_a_bundle().await;
     let _operator = world.operator().await;
     world.secure().await;
     let first = world.signer().await.unwrap();

@@ -122,14 +122,17 @@ impl World {
         let mut ring = RingView::default();
         for (pod, node) in pods.zip(&self.nodes) {
             let (trusts, signed_by) = (node.trusts.iter().cloned().collect(), node.signed_by.clone());
-            ring.nodes.insert(pod.clone(), NodeView { up: true, trusts, signed_by, ..NodeView::default() });
-            let view =
-                PodView { uid: String::new(), host: None, ready: true, template: String::new(), deleting: false };
+            // A node starts only with a certificate.
+            let ready = signed_by.is_some();
+            observed.unstarted.extend((!ready).then(|| pod.clone()));
+            ring.nodes.insert(pod.clone(), NodeView { up: ready, trusts, signed_by, ..NodeView::default() });
+            let view = PodView { uid: String::new(), host: None, ready, template: String::new(), deleting: false };
             observed.pods.insert(pod, view);
         }
         // Nodes answer an operator whose authority they trust. One node is enough, because it reports on all.
         let speaker = state.speaker(self.wall_s).map(|ca| ca.anchor.fingerprint.clone());
-        let answers = speaker.is_some_and(|speaker| self.nodes.iter().any(|node| node.trusts.contains(&speaker)));
+        let mut started = self.nodes.iter().filter(|node| node.signed_by.is_some());
+        let answers = speaker.is_some_and(|speaker| started.any(|node| node.trusts.contains(&speaker)));
         observed.ring = answers.then_some(ring);
         let mut plan = Plan::default();
         certificates::plan(&observed, &mut plan);
@@ -159,15 +162,19 @@ impl World {
         }
     }
 
+    /// One look, after which all nodes catch up. Returns whether the operator wrote.
+    fn round(&mut self) -> bool {
+        let wrote = self.look(&self.read());
+        for number in 0..self.nodes.len() {
+            self.node(number, true);
+            self.node(number, false);
+        }
+        wrote
+    }
+
     fn settle(&mut self) {
         for _ in 0..60 {
-            let state = self.read();
-            let wrote = self.look(&state);
-            for number in 0..self.nodes.len() {
-                self.node(number, true);
-                self.node(number, false);
-            }
-            if !wrote && self.step(&self.read()).is_none() {
+            if !self.round() && self.step(&self.read()).is_none() {
                 return;
             }
         }
@@ -252,6 +259,52 @@ fn what_is_deleted_by_hand_comes_back_and_lost_keys_are_followed_by_others() {
     world.secret.data.as_mut().unwrap().insert(format!("{second}.key"), "nonsense".to_owned());
     world.settle();
     assert_ne!(world.is_whole(), second);
+}
+
+#[test]
+fn a_new_cluster_starts_whichever_objects_of_the_former_one_are_left() {
+    // The former cluster is deleted before a rotation, or after any of its writes. The new one may come years later.
+    for (writes, lost_key) in (0..8).flat_map(|writes| [(writes, false), (writes, true)]) {
+        for subset in 0..8 {
+            let [keys_are_left, bundle_is_left, has_expired] = [1, 2, 4].map(|bit| subset & bit != 0);
+            let mut world = World::new();
+            world.settle();
+            if lost_key {
+                world.secret.delete()
+            } else {
+                world.ask()
+            }
+            for _ in 0..writes {
+                world.round();
+            }
+            world.nodes.fill(Node::default());
+            if !keys_are_left {
+                world.secret.delete();
+            }
+            if !bundle_is_left {
+                world.trust.delete();
+            }
+            world.wall_s += u64::from(has_expired) * u64::from(world.cluster.spec.tls.ca_days + 1) * DAY_S;
+            world.settle();
+            world.is_whole();
+        }
+    }
+}
+
+#[test]
+fn a_lost_key_is_followed_although_a_disk_is_empty_and_running_nodes_keep_their_trust() {
+    let mut world = World::new();
+    world.settle();
+    let first = world.is_whole();
+    world.secret.delete();
+    world.nodes[0] = Node::default();
+    while world.look(&world.read()) {}
+    assert_eq!(world.read().signing(), Some(first.clone()), "the running nodes have not loaded the new one");
+    for _ in 0..10 {
+        world.round();
+        world.judge(0);
+    }
+    assert_ne!(world.is_whole(), first);
 }
 
 #[test]

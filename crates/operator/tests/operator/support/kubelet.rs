@@ -24,6 +24,7 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{
     plane::{Id, from},
     stub::Cluster,
+    tls::Tls,
 };
 
 const EVERY: Duration = Duration::from_millis(150);
@@ -176,7 +177,9 @@ impl Machine {
         let Some(address) = cluster.start(id, &claim.uid().unwrap_or_default(), retired).await else {
             return Ok(());
         };
-        if dynamo_operator::observe::is_ready(pod) {
+        let lacks_certificate =
+            |tls: &Arc<Tls>| tls.all().get(&pod.name_any()).is_none_or(|has| has.signed_by.is_none());
+        if dynamo_operator::observe::is_ready(pod) || cluster.tls.as_ref().is_some_and(lacks_certificate) {
             return Ok(());
         }
         let ready = json!([{"type": "Ready", "status": "True"}, {"type": "ContainersReady", "status": "True"}]);

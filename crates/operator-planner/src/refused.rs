@@ -7,6 +7,7 @@
 //!   disruption budget, or a StatefulSet's `partition` that holds back a rollout) is retried every [`RESTS_S`].
 //! - A disruption slot ends when its work is refused. That work gets no new slot during the backoff, so that less
 //!   urgent work can run.
+//! - A write without an answer counts as refused until the operator observes its effect.
 //!
 //! Like the rest of [`Memory`] this is lost with the process. The next operator sends the write, and is refused, once
 //! more.
@@ -18,6 +19,7 @@ use crate::{
     disruption_slot::{DisruptionSlot, Kind, Work},
     memory::Memory,
     names::PodId,
+    observed::Observed,
     why::Why,
 };
 
@@ -35,6 +37,7 @@ pub type Refused = BTreeMap<String, Refusal>;
 /// A write that was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
+    action: Action,
     /// The kind of the action, and why it was refused, in a word each.
     kind: (String, String),
     /// Why, as a sentence that says what to do.
@@ -66,12 +69,18 @@ impl Memory {
         let former = self.refused.get(&action.to_string()).filter(|_| !protects);
         let times = former.map_or(0, |former| former.times) + 1;
         let kind = (action.kind(), reason.to_owned());
-        self.refused.insert(action.to_string(), Refusal { kind, message, work, last_s: now_s, times });
+        self.refused
+            .insert(action.to_string(), Refusal { action: action.clone(), kind, message, work, last_s: now_s, times });
     }
 
     /// Notes that an action was carried out.
     pub fn accept(&mut self, action: &Action) {
         self.refused.remove(&action.to_string());
+    }
+
+    /// Forgets the refusals of writes that have taken effect after all, such as one whose answer came too late.
+    pub(crate) fn forget_what_happened(&mut self, observed: &Observed) {
+        self.refused.retain(|_, refusal| !refusal.action.has_happened(observed));
     }
 
     /// Forgets all refusals, so that everything is tried again at once: somebody has changed the spec.
@@ -152,6 +161,24 @@ impl Action {
                 Action::DeleteClaim { pod, .. } => pod == of,
                 _ => false,
             },
+            _ => false,
+        }
+    }
+
+    /// Whether the effect of a slot's action is there. Other actions need no such check: their refusals are forgotten
+    /// as soon as they are not planned any more.
+    fn has_happened(&self, observed: &Observed) -> bool {
+        match self {
+            Action::ShrinkSet { set, to, .. } => observed.sets.get(set).is_some_and(|view| view.replicas <= *to),
+            Action::LowerPartition { set, to, .. } => observed.sets.get(set).is_some_and(|view| view.partition <= *to),
+            Action::DeletePod { pod, uid, .. } => {
+                observed.pods.get(pod).is_none_or(|view| view.deleting || view.uid != *uid)
+            }
+            Action::DeleteClaim { pod, uid, .. } => {
+                observed.claims.get(pod).is_none_or(|view| view.deleting || view.uid != *uid)
+            }
+            Action::MarkClaim { pod, mark, .. } => observed.claims.get(pod).is_none_or(|view| view.mark == *mark),
+            Action::ChangeRing { version, .. } => observed.ring.as_ref().is_some_and(|ring| ring.version > *version),
             _ => false,
         }
     }

@@ -1,7 +1,9 @@
 //! Tests that a refused write stops nothing else. A quota, an admission webhook or a missing right may be the cause.
 
+use std::collections::BTreeSet;
+
 use crate::world::{World, wanted, zones};
-use dynamo_operator_planner::{Action, Memory, PodId, Why, disruption_slot::Work, plan};
+use dynamo_operator_planner::{Action, Memory, Plan, PodId, Why, disruption_slot::Work, plan};
 
 fn settled(replicas: u32) -> World {
     let mut world = World::new(7, wanted(replicas, 3), "abc", 1);
@@ -175,9 +177,47 @@ fn a_refused_write_is_told_once_for_all_like_it_and_tried_again_later_each_time(
     assert_eq!(why.name(), "Refused");
     assert_eq!(why.to_string(), "grow the disk of c-a-0 to 5: exceeded quota: small; 2 others were refused like it");
     // The size was set back, so the refused writes are not wanted any more.
-    let mut settled = dynamo_operator_planner::Plan::default();
+    let mut settled = Plan::default();
     memory.tell_refusals(&mut settled, now);
     assert_eq!(settled.waits, []);
+}
+
+#[test]
+fn a_write_without_an_answer_is_told_only_until_its_effect_is_seen() {
+    let mut world = settled(6);
+    // These edits take each kind of write that belongs to a slot.
+    let pod = PodId::new("c-a", 0);
+    world.wanted.maintenance.replace.insert(pod.clone(), world.kube.claims[&pod].uid.clone());
+    (world.wanted.replicas, world.wanted.template) = (3, "two".to_owned());
+    let (mut memory, mut kinds) = (Memory::default(), BTreeSet::new());
+    let mut unanswered: Vec<(Memory, u64)> = Vec::new();
+    let is_told = |memory: &mut Memory, now_s| {
+        let mut planned = Plan::default();
+        memory.tell_refusals(&mut planned, now_s);
+        !planned.waits.is_empty()
+    };
+    for _ in 0..900 {
+        world.refresh(0);
+        let observed = world.observe(0);
+        unanswered.retain_mut(|(memory, since_s)| {
+            memory.observe(&observed);
+            let is_told = is_told(memory, observed.now_s);
+            assert!(!is_told || observed.now_s < *since_s + 60, "{memory:?}");
+            is_told
+        });
+        memory.observe(&observed);
+        for action in plan(&world.wanted, &observed, &memory).actions.iter().filter(|action| action.under().is_some()) {
+            let mut late = Memory::default();
+            late.refuse(action, observed.slot.current.as_ref(), ("Unreached", "no answer".to_owned()), observed.now_s);
+            late.observe(&observed);
+            assert!(is_told(&mut late, observed.now_s), "{action} has not happened yet");
+            kinds.insert(format!("{action:?}").split(' ').next().unwrap().to_owned());
+            unanswered.push((late, observed.now_s));
+        }
+        world.step();
+    }
+    let all = ["ChangeRing", "DeleteClaim", "DeletePod", "LowerPartition", "MarkClaim", "ShrinkSet"];
+    assert_eq!(kinds, all.map(str::to_owned).into());
 }
 
 #[test]

@@ -12,8 +12,10 @@ const WORDS_MAX: usize = 512;
 pub(super) fn plan(told: &Told<'_>) -> PlanStatus {
     let mut steps = withheld(told);
     steps.extend(under_way(told));
+    let has_served =
+        told.observed.ring.is_some() || told.cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
     for why in &told.plan.waits {
-        let Some(what) = goal(why) else { continue };
+        let Some(what) = goal(why, has_served) else { continue };
         let step = steps.iter_mut().find(|step| step.what == what && step.state == StepState::Blocked);
         match step {
             Some(step) if step.waits_for.len() < WAITS_MAX => step.waits_for.push(sentence(why)),
@@ -53,10 +55,12 @@ fn sentence(why: &Why) -> String {
 }
 
 /// What the wait holds up. `None`: the wait is reported in another way.
-fn goal(why: &Why) -> Option<&'static str> {
+fn goal(why: &Why, has_served: bool) -> Option<&'static str> {
     Some(match why {
         Why::InTurn { .. } | Why::TurnBegins { .. } | Why::Paused | Why::PlanOnly => return None,
-        Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } | Why::FoundersLost => "found the cluster",
+        Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } if has_served => "run nodes in every zone",
+        Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } => "found the cluster",
+        Why::FoundersLost => "manage the cluster",
         Why::NewZone { .. } => "use the new zone",
         Why::VolumesElsewhere { .. } => "run nodes in their zone",
         Why::NoNodeAnswers | Why::RingNotConfirmed => "everything that needs the ring",

@@ -299,6 +299,18 @@ fn the_plan_says_what_goes_on_and_what_each_other_step_waits_for() {
 }
 
 #[test]
+fn only_a_cluster_that_has_never_served_waits_to_be_founded() {
+    let mut given = given();
+    given.plan.waits = vec![Why::ZoneClosed { zone: "c".to_owned() }];
+    let step = |status: DynamoClusterStatus| status.plan.unwrap().steps.remove(0).what;
+    assert_eq!(step(given.written()), "run nodes in every zone");
+    given.observed.ring = None;
+    assert_eq!(step(given.status()), "run nodes in every zone", "no node answers at the moment");
+    given.cluster.status = None;
+    assert_eq!(step(given.status()), "found the cluster");
+}
+
+#[test]
 fn what_maintenance_holds_back_is_told_and_nothing_else_is_said_of_it() {
     let mut given = given();
     given.plan.withheld = vec![

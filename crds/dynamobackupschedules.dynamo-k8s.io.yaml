@@ -80,6 +80,14 @@ spec:
                   s3:
                     description: A path in a bucket of S3 or of a compatible store.
                     properties:
+                      addressing:
+                        description: |-
+                          Where requests name the bucket. `Path`, the default: in the path. `VirtualHosted`: in the host name, which needs
+                          nodes of release 0.3.0 or later.
+                        enum:
+                        - Path
+                        - VirtualHosted
+                        type: string
                       caSecretName:
                         description: |-
                           A Secret in this namespace whose `ca.crt` has the authority of the store's certificate. Default: the public
@@ -88,16 +96,25 @@ spec:
                         pattern: ^[a-z0-9][-a-z0-9.]*$
                         type: string
                       credentialsSecretName:
+                        default: ''
                         description: |-
                           A Secret in this namespace with the keys `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally
-                          `AWS_SESSION_TOKEN`. A running Job reads changes of the Secret.
+                          `AWS_SESSION_TOKEN`. A running Job reads changes of the Secret. Without it, the Job needs a web identity through
+                          job.serviceAccountName, or keys in job.env or job.envFrom.
                         maxLength: 253
-                        pattern: ^[a-z0-9][-a-z0-9.]*$
+                        pattern: ^([a-z0-9][-a-z0-9.]*)?$
                         type: string
                       endpoint:
                         description: The address of a store other than AWS, such as `https://s3.example.com:9000`.
                         maxLength: 512
                         pattern: ^https?://[^@ ]+$
+                        type: string
+                      kmsKey:
+                        description: |-
+                          The id, alias or ARN of the KMS key with which the store encrypts new objects (SSE-KMS). It needs nodes of
+                          release 0.3.0 or later. Default: the bucket's own setting.
+                        maxLength: 2048
+                        pattern: ^[!-~]+$
                         type: string
                       region:
                         description: The bucket's region, such as eu-west-1.
@@ -110,7 +127,6 @@ spec:
                         pattern: ^s3://[A-Za-z0-9._-]+(/[^?#]*)?$
                         type: string
                     required:
-                    - credentialsSecretName
                     - url
                     type: object
                   volume:
@@ -231,7 +247,7 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations of its pod, for example for a service mesh.
+                    description: Annotations of the Job and its pod, for example for a service mesh.
                     maxProperties: 64
                     type: object
                   certificateSecretName:
@@ -240,6 +256,123 @@ spec:
                       `backup`, or `restore` for a restore. Default: the token of that role in the cluster's tls.tokensSecretName.
                     maxLength: 253
                     pattern: ^[a-z0-9][-a-z0-9.]*$
+                    type: string
+                  env:
+                    description: Environment variables of its container, such as `HTTPS_PROXY`.
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        value:
+                          type: string
+                        valueFrom:
+                          properties:
+                            configMapKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                            fieldRef:
+                              properties:
+                                apiVersion:
+                                  type: string
+                                fieldPath:
+                                  type: string
+                              required:
+                              - fieldPath
+                              type: object
+                            fileKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                optional:
+                                  type: boolean
+                                path:
+                                  type: string
+                                volumeName:
+                                  type: string
+                              required:
+                              - key
+                              - path
+                              - volumeName
+                              type: object
+                            resourceFieldRef:
+                              properties:
+                                containerName:
+                                  type: string
+                                divisor:
+                                  x-kubernetes-int-or-string: true
+                                resource:
+                                  type: string
+                              required:
+                              - resource
+                              type: object
+                            secretKeyRef:
+                              properties:
+                                key:
+                                  type: string
+                                name:
+                                  type: string
+                                optional:
+                                  type: boolean
+                              required:
+                              - key
+                              - name
+                              type: object
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  envFrom:
+                    description: ConfigMaps and Secrets whose keys become environment variables of its container.
+                    items:
+                      properties:
+                        configMapRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                        prefix:
+                          type: string
+                        secretRef:
+                          properties:
+                            name:
+                              type: string
+                            optional:
+                              type: boolean
+                          required:
+                          - name
+                          type: object
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels of the Job and its pod, beside the operator's own.
+                    maxProperties: 64
+                    type: object
+                  priorityClassName:
+                    description: The priority class of its pod.
+                    maxLength: 253
+                    minLength: 1
                     type: string
                   resources:
                     description: 'The CPU and memory of its container. Default: no requests and no limits.'
@@ -277,6 +410,11 @@ spec:
                         description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                         type: object
                     type: object
+                  serviceAccountName:
+                    description: The ServiceAccount of its pod, for example for a workload identity. The pod gets no token for the API server.
+                    maxLength: 253
+                    pattern: ^[a-z0-9][-a-z0-9.]*$
+                    type: string
                   timeoutSeconds:
                     default: 86400
                     description: After how many seconds the Job fails, with all its attempts. The default is a day.
@@ -284,6 +422,10 @@ spec:
                     minimum: 10.0
                     type: integer
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .labels
+                  message: 'labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are reserved for the operator: choose other names'
+                  rule: '!has(self.labels) || self.labels.all(k, !k.startsWith(''dynamo-k8s.io/'') && !k.startsWith(''app.kubernetes.io/''))'
               pause:
                 default: false
                 description: If true, no backup and no drill starts. Those that have begun continue.

@@ -14,8 +14,8 @@ const UNKNOWN_FORMATS: [&str; 9] = ["uint8", "uint16", "uint32", "uint64", "uint
 
 /// Large Kubernetes types whose descriptions are left out. With them the definition would not fit the annotation in
 /// which `kubectl apply` stores it. `kubectl explain pod.spec` shows them.
-const UNDESCRIBED: [&str; 6] =
-    ["containers", "volumes", "volumeMounts", "env", "securityContext", "containerSecurityContext"];
+const UNDESCRIBED: [&str; 7] =
+    ["containers", "volumes", "volumeMounts", "env", "envFrom", "securityContext", "containerSecurityContext"];
 
 /// The definition.
 pub fn definition() -> CustomResourceDefinition {
@@ -36,12 +36,9 @@ pub fn definition_yaml_value() -> Value {
             required.retain(|name| name != "spec");
         }
         drop_empty(schema, "required");
-        let pod = &mut schema["properties"]["spec"]["properties"]["podTemplate"]["properties"];
-        for part in UNDESCRIBED {
-            for inner in ["items", "properties"] {
-                pod[part].get_mut(inner).into_iter().for_each(drop_descriptions);
-            }
-        }
+        let spec = &mut schema["properties"]["spec"]["properties"];
+        shorten(&mut spec["podTemplate"]);
+        shorten(&mut spec["bootstrap"]["properties"]["restoreFrom"]["properties"]["job"]);
     }
     sorted(document)
 }
@@ -50,9 +47,20 @@ pub fn definition_yaml_value() -> Value {
 pub fn backup_definitions() -> [Value; 2] {
     [DynamoBackup::crd(), DynamoBackupSchedule::crd()].map(|definition| {
         let mut document = serde_json::to_value(definition).expect("a definition can be written");
-        mend(&mut document["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+        let schema = &mut document["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+        mend(schema);
+        shorten(&mut schema["properties"]["spec"]["properties"]["job"]);
         sorted(document)
     })
+}
+
+/// Removes the descriptions within those keys of a schema that are [`UNDESCRIBED`].
+fn shorten(schema: &mut Value) {
+    for part in UNDESCRIBED {
+        for inner in ["items", "properties"] {
+            schema.pointer_mut(&format!("/properties/{part}/{inner}")).into_iter().for_each(drop_descriptions);
+        }
+    }
 }
 
 /// Removes the keywords that Kubernetes does not know or would misread, everywhere in a schema.
@@ -139,7 +147,9 @@ mod tests {
 
     /// Whether this is a part of ours, rather than a type of Kubernetes' own.
     fn is_ours(path: &str) -> bool {
-        const THEIRS: [&str; 13] = [
+        const THEIRS: [&str; 15] = [
+            ".spec.bootstrap.restoreFrom.job.env[]",
+            ".spec.bootstrap.restoreFrom.job.envFrom[]",
             ".spec.bootstrap.restoreFrom.job.resources.",
             ".spec.resources.",
             ".spec.podTemplate.affinity.",
@@ -165,8 +175,8 @@ mod tests {
             assert!(there.contains(&message), "{} is checked nowhere", check.name);
         }
         let count = there.matches("\"messageExpression\"").count() + there.matches("\"rule\":").count();
-        // One rule is used in two places.
-        assert_eq!(count, rules::ALL.len() + 1, "a rule stands in the definition and not in rules::ALL");
+        // Two rules are used in two places.
+        assert_eq!(count, rules::ALL.len() + 2, "a rule stands in the definition and not in rules::ALL");
     }
 
     #[test]
@@ -228,7 +238,7 @@ mod tests {
                 continue;
             }
             // These lists are ordered and have a single writer, or are Kubernetes' own.
-            if path == ".status.plan.steps" || path.starts_with(".spec.podTemplate.") {
+            if path == ".status.plan.steps" || path.starts_with(".spec.podTemplate.") || path.contains(".job.env") {
                 continue;
             }
             assert_eq!(schema["x-kubernetes-list-type"], "map", "{path}");

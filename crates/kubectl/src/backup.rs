@@ -81,7 +81,7 @@ impl Backup {
         let mut backup = DynamoBackup::new("", DynamoBackupSpec { cluster: cluster.to_owned(), ..Default::default() });
         if let Some((url, credentials_secret_name)) = self.to.clone().zip(self.s3_secret.clone()) {
             let (endpoint, region) = (self.s3_endpoint.clone(), self.s3_region.clone());
-            let s3 = S3Location { url, endpoint, region, credentials_secret_name, ca_secret_name: None };
+            let s3 = S3Location { url, endpoint, region, credentials_secret_name, ..S3Location::default() };
             backup.spec.destination = Location { s3: Some(s3), volume: None };
         } else {
             let schedule = self.choose(cluster, schedules)?;

@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::apis::meta::v1::Time};
+use k8s_openapi::{
+    api::core::v1::{EnvFromSource, EnvVar, ResourceRequirements},
+    apimachinery::pkg::apis::meta::v1::Time,
+};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::rules;
 
 /// The settings of a Job.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = rules::LABELS_OF_OTHERS)]
 pub struct JobSettings {
     /// After how many seconds the Job fails, with all its attempts. The default is a day.
     #[serde(default = "a_day")]
@@ -17,10 +23,34 @@ pub struct JobSettings {
     /// The CPU and memory of its container. Default: no requests and no limits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
-    /// Annotations of its pod, for example for a service mesh.
+    /// Labels of the Job and its pod, beside the operator's own.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64, "additionalProperties" = {
+        "type": "string", "maxLength": 63, "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$",
+    }))]
+    pub labels: BTreeMap<String, String>,
+    /// Annotations of the Job and its pod, for example for a service mesh.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: BTreeMap<String, String>,
+    /// Environment variables of its container, such as `HTTPS_PROXY`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub env: Vec<EnvVar>,
+    /// ConfigMaps and Secrets whose keys become environment variables of its container.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub env_from: Vec<EnvFromSource>,
+    /// The ServiceAccount of its pod, for example for a workload identity. The pod gets no token for the API server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
+    pub service_account_name: Option<String>,
+    /// The priority class of its pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub priority_class_name: Option<String>,
     /// Only for a cluster with tls.mode `Secret`: a Secret in this namespace with a `tls.crt` and `tls.key` of the role
     /// `backup`, or `restore` for a restore. Default: the token of that role in the cluster's tls.tokensSecretName.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,7 +64,17 @@ fn a_day() -> u32 {
 
 impl Default for JobSettings {
     fn default() -> Self {
-        Self { timeout_seconds: a_day(), resources: None, annotations: BTreeMap::new(), certificate_secret_name: None }
+        Self {
+            timeout_seconds: a_day(),
+            resources: None,
+            labels: BTreeMap::new(),
+            annotations: BTreeMap::new(),
+            env: vec![],
+            env_from: vec![],
+            service_account_name: None,
+            priority_class_name: None,
+            certificate_secret_name: None,
+        }
     }
 }
 

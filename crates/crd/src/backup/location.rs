@@ -3,6 +3,7 @@
 use std::fmt;
 
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules;
@@ -36,14 +37,47 @@ pub struct S3Location {
     #[schemars(length(min = 1, max = 64))]
     pub region: Option<String>,
     /// A Secret in this namespace with the keys `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally
-    /// `AWS_SESSION_TOKEN`. A running Job reads changes of the Secret.
-    #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
+    /// `AWS_SESSION_TOKEN`. A running Job reads changes of the Secret. Without it, the Job needs a web identity through
+    /// job.serviceAccountName, or keys in job.env or job.envFrom.
+    // Empty and never missing, because an operator of release 0.2 can't read a resource without this key.
+    #[serde(default)]
+    #[schemars(length(max = 253), regex(pattern = "^([a-z0-9][-a-z0-9.]*)?$"))]
     pub credentials_secret_name: String,
     /// A Secret in this namespace whose `ca.crt` has the authority of the store's certificate. Default: the public
     /// authorities.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
     pub ca_secret_name: Option<String>,
+    /// Where requests name the bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addressing: Option<S3Addressing>,
+    /// The id, alias or ARN of the KMS key with which the store encrypts new objects (SSE-KMS). It needs nodes of
+    /// release 0.3.0 or later. Default: the bucket's own setting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 2048), regex(pattern = "^[!-~]+$"))]
+    pub kms_key: Option<String>,
+}
+
+/// Where requests name the bucket. `Path`, the default: in the path. `VirtualHosted`: in the host name, which needs
+/// nodes of release 0.3.0 or later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum S3Addressing {
+    /// In the path.
+    Path,
+    /// In the host name.
+    VirtualHosted,
+}
+
+impl S3Location {
+    /// Whether requests name the bucket in the host name.
+    pub fn is_virtual_hosted(&self) -> bool {
+        self.addressing == Some(S3Addressing::VirtualHosted)
+    }
+
+    /// The Secret with the keys. `None`: the Job has its identity from elsewhere.
+    pub fn credentials_secret(&self) -> Option<&str> {
+        Some(self.credentials_secret_name.as_str()).filter(|name| !name.is_empty())
+    }
 }
 
 /// A folder on a volume.

@@ -9,7 +9,7 @@ mod single;
 
 pub use bootstrap::{Bootstrap, RestoreFrom};
 pub use job::{JobSettings, Summary};
-pub use location::{Location, S3Location, VolumeLocation};
+pub use location::{Location, S3Addressing, S3Location, VolumeLocation};
 pub use schedule::{Drill, DrillResult, DynamoBackupSchedule, DynamoBackupScheduleSpec, DynamoBackupScheduleStatus};
 pub use single::{Coverage, DynamoBackup, DynamoBackupSpec, DynamoBackupStatus, Phase, Retention};
 

@@ -1,6 +1,6 @@
 //! The validation rules of backups, schedules and `spec.bootstrap`.
 
-use crate::rules::{Check, always, on_change};
+use crate::rules::{Check, LABELS_OF_OTHERS, always, on_change};
 
 /// The rules of `DynamoBackup` and `DynamoBackupSchedule`.
 pub const ALL: &[Check] = &[
@@ -11,6 +11,7 @@ pub const ALL: &[Check] = &[
     CRON_HAS_FIVE_FIELDS,
     ONE_LOCATION,
     RETENTION_HAS_A_RULE,
+    LABELS_OF_OTHERS,
 ];
 
 /// The Job is called NAME-backup, and that is a label value of up to 63 characters.

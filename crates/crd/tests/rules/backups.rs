@@ -24,6 +24,9 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
         (json!({"destination": {"s3": null}}), rules::ONE_LOCATION.message),
         (json!({"retention": {"keepLast": null, "keepWithin": null}}), rules::RETENTION_HAS_A_RULE.message),
         (json!({"retention": {"keepWithin": "6m"}}), "keepWithin"),
+        (json!({"job": {"labels": {"dynamo-k8s.io/cluster": "shop"}}}), "reserved for the operator"),
+        (json!({"destination": {"s3": {"addressing": "virtual"}}}), "VirtualHosted"),
+        (json!({"destination": {"s3": {"kmsKey": ""}}}), "s3.kmsKey"),
         (json!({"destination": {"s3": {"url": "backups/shop"}}}), "s3.url"),
         (json!({"destination": {"s3": null, "volume": {"claimName": "v", "path": "a/../.."}}}), "volume.path"),
     ];

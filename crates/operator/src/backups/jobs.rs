@@ -21,7 +21,7 @@ use crate::{
     caches::Kind,
     context::Context,
     render::job::{LABEL_JOB, Task},
-    status::{Trouble, refused_pods::last_seen},
+    status::{Trouble, refused_pods::last_seen, tag_of},
 };
 
 /// How long a pod may take to start before the status says what hinders it.
@@ -37,9 +37,7 @@ pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Re
 
 /// Creates the Job, once all that it needs exists.
 pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress, Trouble> {
-    if task.image.rsplit_once(':').is_some_and(|(_, tag)| tag.starts_with("0.1.")) {
-        return Err(trouble("NodesTooOld", "release 0.1 has no backups: set the cluster's version to 0.2.0 or later"));
-    }
+    check_release(task)?;
     check_location(context, task).await?;
     credentials::wanted(context, task, &BTreeMap::new()).await?;
     if let Some(waiting) = earlier_pod(context, task.cluster, &task.name).await? {
@@ -59,10 +57,29 @@ async fn earlier_pod(context: &Context, beside: &impl Kind, job: &str) -> Result
     Ok(message.map(|message| Progress::Waiting(trouble("Queued", message))))
 }
 
+/// Refuses an image whose tag shows that it is too old. With any other tag, the Job finds that out.
+fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
+    let is = |release: &str| tag_of(&task.image).is_some_and(|tag| tag.trim_start_matches('v').starts_with(release));
+    if is("0.1.") {
+        return Err(trouble("NodesTooOld", "release 0.1 has no backups: set the cluster's version to 0.2.0 or later"));
+    }
+    if is("0.2.") && task.location.s3.as_ref().is_some_and(|s3| s3.is_virtual_hosted() || s3.kms_key.is_some()) {
+        return Err(trouble("NodesTooOld", progress::LACKS_S3_FLAGS));
+    }
+    Ok(())
+}
+
 async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Trouble> {
     if let Some(s3) = &task.location.s3 {
         let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
-        credentials::entries(context, task.cluster, &s3.credentials_secret_name, &keys).await?;
+        let job = task.settings;
+        if let Some(name) = s3.credentials_secret() {
+            credentials::entries(context, task.cluster, name, &keys).await?;
+        } else if job.service_account_name.is_none() && job.env.is_empty() && job.env_from.is_empty() {
+            let message = "the Job has no keys for S3: set s3.credentialsSecretName, or job.serviceAccountName for a \
+                web identity";
+            return Err(trouble("NoCredentials", message));
+        }
         if let Some(name) = &s3.ca_secret_name {
             credentials::entries(context, task.cluster, name, &["ca.crt"]).await?;
         }

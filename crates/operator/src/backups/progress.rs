@@ -17,6 +17,10 @@ use crate::{
     status::{Trouble, time},
 };
 
+/// The message for an image that is too old for the location's settings.
+pub(super) const LACKS_S3_FLAGS: &str = "release 0.2 knows neither s3.addressing nor s3.kmsKey, so nothing was read or \
+    written: upgrade the cluster to 0.3.0 or later, or remove these keys";
+
 /// How far a backup or a restore is.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Progress {
@@ -104,6 +108,9 @@ fn error(end: &ContainerStateTerminated) -> String {
         return "it ran out of memory: raise the limit in job.resources".to_owned();
     }
     let log = end.message.as_deref().unwrap_or("no message").trim();
+    if ["--s3-addressing", "--s3-kms-key"].iter().any(|flag| log.contains(&format!("unexpected argument '{flag}"))) {
+        return LACKS_S3_FLAGS.to_owned();
+    }
     let tail = &log[log.floor_char_boundary(log.len().saturating_sub(400))..];
     report(end).error.unwrap_or_else(|| format!("exit code {}: {tail}", end.exit_code))
 }

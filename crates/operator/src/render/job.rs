@@ -174,11 +174,14 @@ impl<'a> Task<'a> {
         let request = self.request.map(|from| serde_json::to_string(from).expect("plain data can be written"));
         let annotations = [(ANNOTATION_LOCATION, self.location.to_string()), (ANNOTATION_NAME, self.called.clone())];
         let annotations = annotations.into_iter().chain(request.map(|text| (ANNOTATION_REQUEST, text)));
-        let labelled = ObjectMeta { labels: Some(self.labels()), ..ObjectMeta::default() };
+        let annotations = annotations.map(|(key, text)| (key.to_owned(), text));
+        // The operator's own come last, so they win.
+        let labels = self.settings.labels.clone().into_iter().chain(self.labels()).collect();
+        let labelled = ObjectMeta { labels: Some(labels), ..ObjectMeta::default() };
         Job {
             metadata: ObjectMeta {
                 name: Some(self.name.clone()),
-                annotations: Some(annotations.map(|(key, text)| (key.to_owned(), text)).collect()),
+                annotations: Some(self.settings.annotations.clone().into_iter().chain(annotations).collect()),
                 owner_references: self.owner.clone().map(|owner| vec![owner]),
                 ..labelled.clone()
             },
@@ -213,6 +216,8 @@ impl<'a> Task<'a> {
             image: Some(self.image.clone()),
             command: Some(vec!["dynamo".to_owned(), "backup".to_owned()]),
             args: Some(self.arguments()),
+            env: some(self.settings.env.clone()),
+            env_from: some(self.settings.env_from.clone()),
             resources: self.settings.resources.clone(),
             volume_mounts: Some(folders.iter().map(mount).collect()),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
@@ -224,6 +229,8 @@ impl<'a> Task<'a> {
             containers: vec![container],
             volumes: Some(folders.into_iter().map(|(_, volume)| volume).collect()),
             restart_policy: Some("Never".to_owned()),
+            service_account_name: self.settings.service_account_name.clone(),
+            priority_class_name: self.settings.priority_class_name.clone(),
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
             security_context: Some(overrides::pod_security(nodes)),
@@ -241,9 +248,11 @@ impl<'a> Task<'a> {
         // Addresses for clients outside may not work inside.
         words.extend(switches(&[("via-endpoint", self.cluster.spec.clients.advertise.is_some())]));
         if let Some(s3) = &self.location.s3 {
-            words.push(format!("--s3-credentials={S3_KEYS_DIR}"));
+            words.extend(flags("s3-credentials", s3.credentials_secret().map(|_| S3_KEYS_DIR)));
             words.extend(flags("s3-endpoint", &s3.endpoint));
             words.extend(flags("s3-region", &s3.region));
+            words.extend(flags("s3-addressing", s3.is_virtual_hosted().then_some("virtual-hosted")));
+            words.extend(flags("s3-kms-key", &s3.kms_key));
             words.extend(s3.ca_secret_name.as_ref().map(|_| format!("--s3-ca={S3_CA_DIR}/ca.crt")));
         }
         words.iter().map(|word| plain(word)).collect()
@@ -253,7 +262,7 @@ impl<'a> Task<'a> {
     fn folders(&self) -> Vec<(&'static str, Volume)> {
         let mut folders = vec![(CLIENT_DIR, secret("client", Some(secret_name(&self.name))))];
         if let Some(s3) = &self.location.s3 {
-            folders.push((S3_KEYS_DIR, secret("s3", Some(s3.credentials_secret_name.clone()))));
+            folders.extend(s3.credentials_secret().map(|name| (S3_KEYS_DIR, secret("s3", Some(name.to_owned())))));
             if s3.ca_secret_name.is_some() {
                 // The Secret may also hold the store's private key.
                 let only = KeyToPath { key: "ca.crt".to_owned(), path: "ca.crt".to_owned(), mode: None };

@@ -208,7 +208,7 @@ pub(crate) fn cut(text: &str, most: usize) -> String {
 }
 
 /// The tag of an image.
-fn tag_of(image: &str) -> Option<String> {
+pub(crate) fn tag_of(image: &str) -> Option<String> {
     let last = image.rsplit('/').next()?;
     let (name, _) = last.split_once('@').unwrap_or((last, ""));
     name.split_once(':').map(|(_, tag)| tag.to_owned())

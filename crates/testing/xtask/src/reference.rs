@@ -25,7 +25,11 @@ const BACKUP_HEAD: &str = "\
 ";
 
 /// Kubernetes' own types. The page names them, but does not list their keys.
-const KUBERNETES_TYPES: [&str; 15] = [
+const KUBERNETES_TYPES: [&str; 19] = [
+    "spec.bootstrap.restoreFrom.job.env[]",
+    "spec.bootstrap.restoreFrom.job.envFrom[]",
+    "spec.job.env[]",
+    "spec.job.envFrom[]",
     "spec.bootstrap.restoreFrom.job.resources",
     "spec.job.resources",
     "spec.drill.resources",
@@ -124,6 +128,7 @@ fn kind(schema: &Value) -> String {
 fn default(schema: &Value) -> String {
     match &schema["default"] {
         Value::Null | Value::Object(_) | Value::Array(_) => String::new(),
+        Value::String(text) if text.is_empty() => String::new(),
         Value::String(text) => format!("`{text}`"),
         other => format!("`{other}`"),
     }

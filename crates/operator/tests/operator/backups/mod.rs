@@ -9,7 +9,7 @@ use std::fmt::Debug;
 
 use k8s_openapi::{
     NamespaceResourceScope,
-    api::core::v1::{Pod, Secret},
+    api::core::v1::{Pod, Secret, ServiceAccount},
 };
 use kube::{
     Resource, ResourceExt,
@@ -39,7 +39,32 @@ fn has_argument(pod: &Pod, argument: &str) -> bool {
     pod.spec.as_ref().unwrap().containers[0].args.iter().flatten().any(|found| found == argument)
 }
 
+/// What a user sets for a Job behind a proxy, with a workload identity.
+fn own_settings() -> Value {
+    json!({
+        "labels": {"team": "shop"}, "annotations": {"mesh": "off"},
+        "env": [{"name": "HTTPS_PROXY", "value": "http://127.0.0.1:9"}], "envFrom": [{"configMapRef": {"name": "proxy"}}],
+        "serviceAccountName": "backups", "priorityClassName": "system-cluster-critical",
+    })
+}
+
+fn assert_own_settings(pod: &Pod) {
+    let (wanted, spec) = (own_settings(), json!(pod.spec));
+    assert_eq!((pod.labels()["team"].as_str(), pod.annotations()["mesh"].as_str()), ("shop", "off"));
+    for key in ["serviceAccountName", "priorityClassName"] {
+        assert_eq!(spec[key], wanted[key]);
+    }
+    for key in ["env", "envFrom"] {
+        assert_eq!(spec["containers"][0][key], wanted[key]);
+    }
+}
+
 impl World {
+    async fn add_account(&self) {
+        let account: ServiceAccount = from(json!({"metadata": {"name": "backups"}}));
+        self.api().create(&PostParams::default(), &account).await.unwrap();
+    }
+
     async fn add<K: Object>(&self, name: &str, spec: Value) -> K {
         self.api()
             .create(&PostParams::default(), &from(json!({"metadata": {"name": name}, "spec": spec})))

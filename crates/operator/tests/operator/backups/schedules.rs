@@ -108,10 +108,11 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
     let operator = world.operator().await;
     world.add_keys().await;
     world.create(3, json!({})).await;
+    world.add_account().await;
     let names = ["passes", "fails", "hangs"];
     for name in names {
         let spec = json!({"cluster": "c", "schedule": RARELY, "immediate": true, "destination": s3(name),
-            "drill": {"schedule": RARELY}});
+            "drill": {"schedule": RARELY}, "job": own_settings()});
         world.add::<Schedule>(name, spec).await;
     }
     assert!(world.reports::<Schedule>("passes", "DrillPassed", "DrillForbidden").await.contains("drills.namespaces"));
@@ -122,6 +123,7 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
     let (passes, fails) = (world.host_drill("passes", 2).await, world.host_drill("fails", 3).await);
     let (good, bad) = (world.job_pod(&passes.0).await, world.job_pod(&fails.0).await);
     assert!(has_argument(&good, "--verify") && has_argument(&good, "--no-ttl"));
+    assert_own_settings(&good);
     let last = world.schedule_status("passes").await.last_backup.unwrap().id.unwrap();
     assert!(has_argument(&good, &format!("--backup={last}")), "the drill could fall back to an older backup");
 

@@ -58,10 +58,36 @@ async fn a_backup_says_what_it_waits_for_and_runs_with_credentials_of_its_own() 
     world.fail(&world.job_pod("second").await, "the bucket is full").await;
     assert!(world.backup_reports("second", "JobFailed").await.contains("the bucket is full"));
 
+    assert!(
+        !json!(pod.spec).to_string().contains("--s3-addressing") && !json!(pod.spec).to_string().contains("--s3-kms")
+    );
+    takes_the_user_s_settings(&world).await;
     takes_the_user_s_credentials_and_never_the_nodes(&world, files).await;
     world.discard::<DynamoCluster>("c").await;
     world.backup_reports("token", "ClusterDeleted").await;
     assert!(!world.has::<Job>("token-backup").await);
+}
+
+async fn takes_the_user_s_settings(world: &World) {
+    let s3 = json!({"url": "s3://backups/own", "endpoint": "http://127.0.0.1:9", "addressing": "VirtualHosted",
+        "kmsKey": "alias/backups"});
+    let mut spec = json!({"cluster": "c", "destination": {"s3": s3}});
+    world.add::<DynamoBackup>("keyless", spec.clone()).await;
+    assert!(world.backup_reports("keyless", "NoCredentials").await.contains("s3.credentialsSecretName"));
+    spec["job"] = own_settings();
+    world.add_account().await;
+    world.add::<DynamoBackup>("identity", spec).await;
+    let pod = world.job_pod("identity").await;
+    assert_own_settings(&pod);
+    let job = world.api::<Job>().get("identity-backup").await.unwrap();
+    assert_eq!((job.labels()["team"].as_str(), job.annotations()["mesh"].as_str()), ("shop", "off"));
+    assert!(has_argument(&pod, "--s3-addressing=virtual-hosted") && has_argument(&pod, "--s3-kms-key=alias/backups"));
+    assert!(!json!(pod.spec).to_string().contains("/etc/dynamo/s3"), "keys would hide the web identity");
+
+    // An old image may have a tag that does not tell its release.
+    let message = "error: unexpected argument '--s3-addressing' found\n\nFor more information, try '--help'.\n";
+    world.set_state(&pod, "Failed", json!({"terminated": {"exitCode": 2, "message": message}})).await;
+    assert!(world.backup_reports("identity", "JobFailed").await.contains("upgrade the cluster to 0.3.0"));
 }
 
 async fn takes_the_user_s_credentials_and_never_the_nodes(world: &World, files: Value) {
@@ -94,10 +120,14 @@ async fn clusters_are_tended_before_the_definitions_of_backups_are_installed() {
         patient("the definition is gone", async || definitions.get_opt(&name).await.unwrap().is_none()).await;
     }
     let _operator = world.operator().await;
-    world.create(3, json!({})).await;
+    world.create(3, json!({"version": "0.2.0"})).await;
     world.settles_at(3).await;
     definitions.create(&PostParams::default(), &new[0]).await.unwrap();
     patient("backups are served", async || world.api::<DynamoBackup>().list(&Default::default()).await.is_ok()).await;
     world.add::<DynamoBackup>("b", json!({"cluster": "c", "destination": {"volume": {"claimName": "nfs"}}})).await;
     world.backup_reports("b", "ClaimNotFound").await;
+    let mut encrypted = s3("c");
+    encrypted["s3"]["kmsKey"] = json!("alias/backups");
+    world.add::<DynamoBackup>("kms", json!({"cluster": "c", "destination": encrypted})).await;
+    assert!(world.backup_reports("kms", "NodesTooOld").await.contains("s3.kmsKey"));
 }

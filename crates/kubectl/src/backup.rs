@@ -12,10 +12,12 @@ use serde_json::json;
 use crate::{
     args::Output,
     failure::Failure,
-    show::{document, print, table},
+    freshness,
+    show::{document, print, table, warning},
     target::Target,
 };
 
+const LISTING_SCHEDULES: &str = "listing DynamoBackupSchedules";
 const POLL: Duration = Duration::from_secs(1);
 /// The command gives up after this many polls in a row have failed.
 const FAILED_POLLS_MAX: u32 = 30;
@@ -56,7 +58,8 @@ pub struct Backup {
 
 impl Backup {
     pub async fn run(&self, target: &Target) -> Result<(), Failure> {
-        let schedules = if self.to.is_some() { Vec::new() } else { schedules(target).await? };
+        let schedules = if self.to.is_some() { Ok(Vec::new()) } else { schedules(target).await };
+        let schedules = schedules.map_err(|error| failure(LISTING_SCHEDULES, &error))?;
         let backups = Api::namespaced(target.client.clone(), &target.namespace);
         let created = backups.create(&PostParams::default(), &self.resource(&target.name, schedules)?).await;
         let mut backup = created.map_err(|error| failure("creating a DynamoBackup", &error))?;
@@ -108,21 +111,54 @@ impl Backup {
 
 /// Prints the cluster's schedules, and its DynamoBackups with the oldest first.
 pub async fn list(target: &Target, as_json: bool) -> Result<(), Failure> {
-    let schedules = schedules(target).await?;
-    let api: Api<DynamoBackup> = Api::namespaced(target.client.clone(), &target.namespace);
-    let listed = api.list(&Default::default()).await;
-    let mut backups = listed.map_err(|error| failure("listing DynamoBackups", &error))?.items;
-    backups.retain(|backup| backup.spec.cluster == target.name);
-    backups.sort_by_key(ResourceExt::creation_timestamp);
+    let schedules = schedules(target).await.map_err(|error| failure(LISTING_SCHEDULES, &error))?;
+    let backups = backups(target).await.map_err(|error| failure("listing DynamoBackups", &error))?;
+    let stale = freshness::why_old(target).await;
     if as_json {
-        return document(&json!({ "schedules": schedules, "backups": backups }));
+        return document(&json!({ "schedules": schedules, "backups": backups, "stale": stale }));
     }
     let mut parts: Vec<String> = schedules.iter().map(schedule_text).collect();
     parts.push(match backups.is_empty() {
         true => format!("{} has no DynamoBackup: `{} backup` starts one\n", target.name, target.called),
         false => table(&["BACKUP", "PHASE", "STARTED", "MESSAGE"], backups.iter().map(row).collect()),
     });
-    print(&parts.join("\n"))
+    print(&(warning(target, stale.as_deref()) + &parts.join("\n")))
+}
+
+/// What has failed or waits among the cluster's schedules and backups, a sentence each.
+pub async fn problems(target: &Target) -> Vec<String> {
+    match tokio::try_join!(schedules(target), backups(target)) {
+        Ok((schedules, backups)) => problems_of(&schedules, &backups),
+        // The definitions are not installed, so there are no backups.
+        Err(kube::Error::Api(status)) if status.is_not_found() => Vec::new(),
+        Err(error) => {
+            let why = if let kube::Error::Api(status) = &error { status.message.clone() } else { error.to_string() };
+            dynamo_output::errln!("note: the state of the backups is unknown: {why}");
+            Vec::new()
+        }
+    }
+}
+
+fn problems_of(schedules: &[DynamoBackupSchedule], backups: &[DynamoBackup]) -> Vec<String> {
+    let mut problems = Vec::new();
+    for schedule in schedules {
+        let conditions = schedule.status.iter().flat_map(|status| &status.conditions);
+        for bad in conditions.filter(|condition| condition.status == "False") {
+            problems.push(format!("{} of schedule {} is False: {}", bad.type_, schedule.name_any(), bad.message));
+        }
+    }
+    // A schedule reports the end of each backup with its label, and what keeps its own ones from starting.
+    let has_schedule = |backup: &DynamoBackup| {
+        schedules.iter().any(|schedule| backup.labels().get(LABEL_SCHEDULE) == schedule.metadata.name.as_ref())
+    };
+    let last = backups.iter().rfind(|backup| backup.phase().is_final());
+    if let Some(last) = last.filter(|last| last.phase() == Phase::Failed && !has_schedule(last)) {
+        problems.push(format!("the last backup, {}, has failed: {}", last.name_any(), progress(last)));
+    }
+    let waits = |backup: &&DynamoBackup| backup.phase() == Phase::Pending && backup.owner_references().is_empty();
+    let waiting = backups.iter().filter(waits);
+    problems.extend(waiting.map(|backup| format!("the backup {} waits: {}", backup.name_any(), progress(backup))));
+    problems
 }
 
 fn schedule_text(schedule: &DynamoBackupSchedule) -> String {
@@ -166,10 +202,19 @@ async fn wait(backups: &Api<DynamoBackup>, name: &str) -> Result<DynamoBackup, F
     }
 }
 
-async fn schedules(target: &Target) -> Result<Vec<DynamoBackupSchedule>, Failure> {
+async fn schedules(target: &Target) -> Result<Vec<DynamoBackupSchedule>, kube::Error> {
     let api: Api<DynamoBackupSchedule> = Api::namespaced(target.client.clone(), &target.namespace);
-    let all = api.list(&Default::default()).await.map_err(|error| failure("listing DynamoBackupSchedules", &error))?;
+    let all = api.list(&Default::default()).await?;
     Ok(all.into_iter().filter(|schedule| schedule.spec.cluster == target.name).collect())
+}
+
+/// The cluster's DynamoBackups, the oldest first.
+async fn backups(target: &Target) -> Result<Vec<DynamoBackup>, kube::Error> {
+    let api: Api<DynamoBackup> = Api::namespaced(target.client.clone(), &target.namespace);
+    let mut backups = api.list(&Default::default()).await?.items;
+    backups.retain(|backup| backup.spec.cluster == target.name);
+    backups.sort_by_key(ResourceExt::creation_timestamp);
+    Ok(backups)
 }
 
 fn failure(doing: &str, error: &kube::Error) -> Failure {

@@ -1,19 +1,29 @@
-//! Forwards a port of this machine to the nodes. Each connection goes through the API server to a ready pod. If one
-//! can't be reached, the next one is tried.
+//! Forwards a port of this machine to the nodes. Each connection goes through the API server to a ready pod. Kubernetes
+//! takes a while to notice that a pod is lost, so the connection goes to the first one whose node answers.
 
+use std::time::Duration;
+
+use anyhow::{anyhow, ensure};
 use dynamo_crd::names;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
 use tokio::{
-    io::copy_bidirectional,
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional},
     net::{TcpListener, TcpStream},
-    task::JoinHandle,
+    task::{JoinHandle, JoinSet},
+    time::timeout,
 };
 
 use crate::{failure::Failure, pass, target::Target};
 
 /// The nodes' port for clients.
 const CLIENT_PORT: u16 = 7400;
+/// The nodes' port for health checks.
+const HTTP_PORT: u16 = 9400;
+/// How long a pod may be silent before the next one is tried as well.
+const NEXT_POD: Duration = Duration::from_millis(500);
+/// How long a pod may be silent before it is given up.
+const PATIENCE: Duration = Duration::from_secs(15);
 
 /// A forwarded port. Forwarding ends when this is dropped.
 pub struct Forwarded {
@@ -30,10 +40,9 @@ impl Drop for Forwarded {
 
 /// Begins to forward a port.
 pub async fn begin(target: &Target, port: u16) -> Result<Forwarded, Failure> {
-    let pods: Api<Pod> = Api::namespaced(target.client.clone(), &target.namespace);
-    let params = ListParams::default().labels(&names::selector_text(&target.name));
+    let (pods, cluster) = (target.pods(), target.name.clone());
     // If no pod is ready, say so at once.
-    let found = ready(&pods, &params).await?;
+    let found = ready(&pods, &cluster).await?;
     if found.is_empty() {
         return Err(Failure::Unavailable(format!(
             "none of the nodes' pods is ready: `{} why` says more",
@@ -46,9 +55,9 @@ pub async fn begin(target: &Target, port: u16) -> Result<Forwarded, Failure> {
     let port = listener.local_addr()?.port();
     let accepting = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (pods, params) = (pods.clone(), params.clone());
+            let (pods, cluster) = (pods.clone(), cluster.clone());
             tokio::spawn(async move {
-                if let Err(error) = connection(&pods, &params, stream).await {
+                if let Err(error) = connection(&pods, &cluster, stream).await {
                     dynamo_output::errln!("note: a forwarded connection failed: {error}");
                 }
             });
@@ -68,32 +77,102 @@ pub async fn until_interrupted(target: &Target, port: u16) -> Result<(), Failure
     Ok(tokio::signal::ctrl_c().await?)
 }
 
-async fn connection(pods: &Api<Pod>, params: &ListParams, mut stream: TcpStream) -> anyhow::Result<()> {
-    let mut last = anyhow::anyhow!("no pod is ready");
-    for pod in ready(pods, params).await.map_err(|_| anyhow::anyhow!("Kubernetes does not say which pods are ready"))? {
-        match pods.portforward(&pod, &[CLIENT_PORT]).await {
-            Ok(mut forwarder) => {
-                let mut upstream = forwarder.take_stream(CLIENT_PORT).expect("it was asked for");
-                // Either side may close the connection at any time.
-                let _ = copy_bidirectional(&mut stream, &mut upstream).await;
-                drop(upstream);
-                forwarder.abort();
-                return Ok(());
-            }
-            Err(error) => last = error.into(),
-        }
-    }
-    Err(last)
+async fn connection(pods: &Api<Pod>, cluster: &str, mut stream: TcpStream) -> anyhow::Result<()> {
+    let found = ready(pods, cluster).await.map_err(|_| anyhow!("Kubernetes does not say which pods are ready"))?;
+    let mut upstream = first_to_answer(found, |pod| open(pods.clone(), pod)).await?;
+    // Either side may close the connection at any time.
+    let _ = copy_bidirectional(&mut stream, &mut upstream).await;
+    Ok(())
 }
 
-/// The pods that are ready.
-async fn ready(pods: &Api<Pod>, params: &ListParams) -> Result<Vec<String>, Failure> {
-    let found = pods.list(params).await.map_err(|error| Failure::api("looking for the nodes' pods", &error))?;
-    Ok(found.iter().filter(|pod| is_ready(pod)).map(ResourceExt::name_any).collect())
+/// Tries the pods in their order. The next one follows when one has failed or is slow, and the slow ones may still win.
+async fn first_to_answer<T, F>(pods: Vec<String>, open: impl Fn(String) -> F) -> anyhow::Result<T>
+where
+    T: Send + 'static,
+    F: Future<Output = anyhow::Result<T>> + Send + 'static,
+{
+    let (mut pods, mut attempts, mut last) = (pods.into_iter(), JoinSet::new(), anyhow!("no pod is ready"));
+    loop {
+        if let Some(pod) = pods.next() {
+            let attempt = timeout(PATIENCE, open(pod.clone()));
+            attempts.spawn(async move {
+                let opened = attempt.await.unwrap_or_else(|_| Err(anyhow!("it does not answer")));
+                opened.map_err(|error| anyhow!("pod {pod}: {error}"))
+            });
+        }
+        let Ok(ended) = timeout(NEXT_POD, attempts.join_next()).await else { continue };
+        match ended.transpose()? {
+            Some(Ok(opened)) => return Ok(opened),
+            Some(Err(error)) => last = error,
+            None => return Err(last),
+        }
+    }
+}
+
+/// Opens a node's port for clients, if the node says that it is ready. A forwarded port opens even if the process
+/// behind it is dead. The question goes to another port, so that nothing of the client's is ever sent twice.
+async fn open(pods: Api<Pod>, pod: String) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+    let (stream, ()) = tokio::try_join!(port(&pods, &pod, CLIENT_PORT), async {
+        says_ready(port(&pods, &pod, HTTP_PORT).await?).await
+    })?;
+    Ok(stream)
+}
+
+/// The forwarding ends when the stream is dropped.
+async fn port(pods: &Api<Pod>, pod: &str, port: u16) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+    let mut forwarder = pods.portforward(pod, &[port]).await?;
+    Ok(forwarder.take_stream(port).expect("it was asked for"))
+}
+
+async fn says_ready(mut http: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<()> {
+    const READY: &[u8] = b"HTTP/1.1 200";
+    http.write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
+    let mut answer = [0; READY.len()];
+    ensure!(http.read_exact(&mut answer).await.is_ok(), "its node does not run");
+    ensure!(answer == READY, "its node is starting or stopping");
+    Ok(())
+}
+
+/// The cluster's pods that are ready. The zones take turns, because the pods of a zone often fail together.
+pub async fn ready(pods: &Api<Pod>, cluster: &str) -> Result<Vec<String>, Failure> {
+    let found = pods.list(&ListParams::default().labels(&names::selector_text(cluster))).await;
+    let found = found.map_err(|error| Failure::api("looking for the nodes' pods", &error))?;
+    let mut ready: Vec<String> = found.iter().filter(|pod| is_ready(pod)).map(ResourceExt::name_any).collect();
+    ready.sort_by_key(|pod| pod.rsplit('-').next().and_then(|number| number.parse::<u32>().ok()));
+    Ok(ready)
 }
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
     let is = conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True");
     is && pod.metadata.deletion_timestamp.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use tokio::io::duplex;
+
+    use super::*;
+
+    /// A pod whose name says how it behaves.
+    async fn open(pod: String) -> anyhow::Result<String> {
+        let (near, mut far) = duplex(1024);
+        match pod.as_str() {
+            "cut off" => pending().await,
+            "dead" => far.shutdown().await?,
+            "frozen" => {}
+            "stopping" => far.write_all(b"HTTP/1.1 503 Service Unavailable\r\n").await?,
+            _ => far.write_all(b"HTTP/1.1 200 OK\r\n").await?,
+        }
+        says_ready(near).await.map(|()| pod)
+    }
+
+    #[tokio::test]
+    async fn a_pod_that_only_seems_ready_is_passed_over() {
+        let first = async |pods: &[&str]| first_to_answer(pods.iter().map(|&pod| pod.to_owned()).collect(), open).await;
+        assert_eq!(first(&["cut off", "dead", "frozen", "stopping", "well"]).await.unwrap(), "well");
+        assert_eq!(first(&["stopping", "dead"]).await.unwrap_err().to_string(), "pod dead: its node does not run");
+    }
 }

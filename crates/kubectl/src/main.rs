@@ -7,6 +7,7 @@
 //! - `args`: the command line.
 //! - `target`: which cluster is meant.
 //! - `show`: what the status says.
+//! - `freshness`: whether the status is old.
 //! - `ask`: commands for the operator.
 //! - `backup`: backups that the operator runs.
 //! - `forward`: the forwarded port.
@@ -21,6 +22,7 @@ mod backup;
 mod complete;
 mod failure;
 mod forward;
+mod freshness;
 mod pass;
 mod show;
 mod target;
@@ -58,9 +60,9 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
     }
     let target = Target::find(&cli.target).await?;
     match cli.command {
-        Command::Status(output) => show::status(&target.cluster, output.json())?,
-        Command::Plan(output) => show::plan(&target.cluster, output.json())?,
-        Command::Why(output) => show::why(&target.cluster, output.json())?,
+        Command::Status(output) => show::status(&target, output.json()).await?,
+        Command::Plan(output) => show::plan(&target, output.json()).await?,
+        Command::Why(output) => show::why(&target, output.json()).await?,
         Command::Restart { anyway, sure } => ask::restart(&target, anyway, &sure).await?,
         Command::Replace { nodes, sure } => ask::replace(&target, &nodes, &sure).await?,
         Command::Drain { machine, sure } => ask::drain(&target, &machine, &sure).await?,

@@ -10,35 +10,51 @@ use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::failure::Failure;
+use crate::{backup, failure::Failure, freshness, target::Target};
 
-pub fn status(cluster: &DynamoCluster, as_json: bool) -> Result<(), Failure> {
-    let status = known(cluster)?;
+pub async fn status(target: &Target, as_json: bool) -> Result<(), Failure> {
+    let (cluster, status) = (&target.cluster, known(&target.cluster)?);
+    let stale = freshness::why_old(target).await;
     if as_json {
         let (name, namespace) = (cluster.name_any(), cluster.namespace());
-        return document(&json!({ "name": name, "namespace": namespace, "status": status }));
+        return document(&json!({ "name": name, "namespace": namespace, "status": status, "stale": stale }));
     }
-    print(&status_text(cluster, &status))
+    print(&(warning(target, stale.as_deref()) + &status_text(cluster, &status)))
 }
 
-pub fn plan(cluster: &DynamoCluster, as_json: bool) -> Result<(), Failure> {
-    let plan = known(cluster)?.plan.unwrap_or_default();
+pub async fn plan(target: &Target, as_json: bool) -> Result<(), Failure> {
+    let plan = known(&target.cluster)?.plan.unwrap_or_default();
+    let stale = freshness::why_old(target).await;
     if as_json {
+        let mut plan = json!(plan);
+        plan["stale"] = json!(stale);
         return document(&plan);
     }
-    print(&(note(cluster) + &plan_text(&plan.steps)))
+    print(&(warning(target, stale.as_deref()) + &note(&target.cluster) + &plan_text(&plan.steps)))
 }
 
-pub fn why(cluster: &DynamoCluster, as_json: bool) -> Result<(), Failure> {
-    let status = known(cluster)?;
+pub async fn why(target: &Target, as_json: bool) -> Result<(), Failure> {
+    let status = known(&target.cluster)?;
+    let (stale, backups) = tokio::join!(freshness::why_old(target), backup::problems(target));
     let steps: Vec<PlannedStep> = status.plan.clone().unwrap_or_default().steps;
     let waits: Vec<PlannedStep> = steps.into_iter().filter(|step| !step.waits_for.is_empty()).collect();
     if as_json {
         let bad: Vec<_> =
             status.conditions.iter().filter(|condition| is_bad(&condition.type_, &condition.status)).collect();
-        return document(&json!({ "conditions": bad, "waits": waits }));
+        return document(&json!({ "conditions": bad, "waits": waits, "backups": backups, "stale": stale }));
     }
-    print(&(note(cluster) + &why_text(&status, &waits)))
+    let mut text = why_text(&status, &waits);
+    text.extend(backups.iter().map(|problem| format!("{problem}\n")));
+    if text.is_empty() && stale.is_none() {
+        text = format!("nothing waits: {}\n", status.summary);
+    }
+    print(&(warning(target, stale.as_deref()) + &note(&target.cluster) + &text))
+}
+
+/// The lines that go before everything else if the status is old.
+pub fn warning(target: &Target, stale: Option<&str>) -> String {
+    let advice = format!("The nodes serve without an operator, and `{} nodes` asks them.", target.called);
+    stale.map(|why| format!("warning: the status is old: {why}.\n{advice}\n\n")).unwrap_or_default()
 }
 
 fn known(cluster: &DynamoCluster) -> Result<DynamoClusterStatus, Failure> {
@@ -142,7 +158,7 @@ fn why_text(status: &DynamoClusterStatus, waits: &[PlannedStep]) -> String {
         text += &format!("the step \"{}\" waits:\n", step.what);
         text.extend(step.waits_for.iter().map(|why| format!("  - {why}\n")));
     }
-    if text.is_empty() { format!("nothing waits: {}\n", status.summary) } else { text }
+    text
 }
 
 /// Formats a table. Each column is as wide as its longest cell.

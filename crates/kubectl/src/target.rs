@@ -1,6 +1,7 @@
 //! Connects to the API server, and finds the DynamoCluster that a command refers to.
 
 use dynamo_crd::{DynamoCluster, backup::LABEL_SCHEDULE};
+use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Client, Config, ResourceExt,
     config::{KubeConfigOptions, Kubeconfig},
@@ -30,6 +31,10 @@ impl Target {
     }
 
     pub fn clusters(&self) -> Api<DynamoCluster> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    pub fn pods(&self) -> Api<Pod> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 }

@@ -1,5 +1,6 @@
 # How many operators run. One holds the Lease and works, and the others stand by. The nodes serve without any.
-replicas: 1
+# With one, Kubernetes has to notice a lost machine before it starts another operator, which takes over a minute.
+replicas: 2
 
 # The operator's own image.
 image:
@@ -97,8 +98,9 @@ service:
 podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
+# Unless you list these keys, pods tolerate node.kubernetes.io/unreachable and not-ready for 10 s and not for 5 min.
 tolerations: []
-# In place of the chart's own affinity, which prefers a different machine for each replica.
+# In place of the chart's own affinity, which prefers a different machine and zone for each replica.
 affinity: {}
 # Each constraint without a labelSelector gets that of the operator's pods.
 topologySpreadConstraints: []

@@ -273,7 +273,7 @@ metadata:
     app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: dynamo-operator
@@ -357,3 +357,21 @@ spec:
                   matchLabels:
                     app.kubernetes.io/name: dynamo-operator
                     app.kubernetes.io/instance: dynamo-operator
+                matchLabelKeys: [pod-template-hash]
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: dynamo-operator
+                    app.kubernetes.io/instance: dynamo-operator
+                matchLabelKeys: [pod-template-hash]
+      tolerations:
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          operator: Exists
+          tolerationSeconds: 10
+        - effect: NoExecute
+          key: node.kubernetes.io/not-ready
+          operator: Exists
+          tolerationSeconds: 10

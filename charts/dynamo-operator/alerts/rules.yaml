@@ -96,14 +96,15 @@ groups:
       # Only where there are nodes: an operator without clusters has nothing to look at.
       - alert: DynamoOperatorAbsent
         expr: >-
-          (absent(dynamo_operator_reconciles_total) or sum(increase(dynamo_operator_reconciles_total[10m])) == 0)
+          (absent(dynamo_operator_reconciles_total) or sum(increase(dynamo_operator_reconciles_total[5m])) == 0)
           and on () count(dynamo_ring_epoch) > 0
-        for: 1h
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "No operator tends the DynamoClusters"
           description: >-
             The nodes serve without it. Nothing is resized, replaced or upgraded, and nodes get no new certificates.
+            No scheduled backup starts, the clusters' status is old, and the alerts on clusters and backups are silent.
       - alert: DynamoSignerRefuses
         expr: sum by (namespace, outcome) (increase(dynamo_operator_signed_total{outcome!="signed"}[1h])) > 10
         labels: {severity: warning}

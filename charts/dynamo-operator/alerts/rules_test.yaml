@@ -122,16 +122,34 @@ tests:
     input_series:
       - {series: 'dynamo_ring_epoch{namespace="prod", pod="shop-a-0"}', values: '1x120'}
     alert_rule_test:
-      - eval_time: 1h
+      - {eval_time: 4m, alertname: DynamoOperatorAbsent, exp_alerts: []}
+      - eval_time: 5m
         alertname: DynamoOperatorAbsent
-        exp_alerts:
+        exp_alerts: &absent
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: >-
                 No operator tends the DynamoClusters
               description: >-
                 The nodes serve without it. Nothing is resized, replaced or upgraded, and nodes get no new
-                certificates.
+                certificates. No scheduled backup starts, the clusters' status is old, and the alerts on clusters and
+                backups are silent.
+  - name: an operator that stands still is missed
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_ring_epoch{pod="shop-a-0"}', values: '1x120'}
+      - {series: 'dynamo_operator_reconciles_total{outcome="settled"}', values: '0+1x20 20x100'}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: DynamoOperatorAbsent, exp_alerts: *absent}
+  - name: an operator that another one follows is not missed
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_ring_epoch{pod="shop-a-0"}', values: '1x120'}
+      - {series: 'dynamo_operator_reconciles_total{pod="one", outcome="settled"}', values: '0+1x20 stale'}
+      - {series: 'dynamo_operator_reconciles_total{pod="two", outcome="settled"}', values: '_x22 1+1x90'}
+    alert_rule_test:
+      - {eval_time: 26m, alertname: DynamoOperatorAbsent, exp_alerts: []}
+      - {eval_time: 30m, alertname: DynamoOperatorAbsent, exp_alerts: []}
   - name: DynamoSignerRefuses
     interval: 1m
     input_series:

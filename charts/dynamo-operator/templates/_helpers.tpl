@@ -68,6 +68,21 @@ capabilities:
 {{- toYaml $all -}}
 {{- end -}}
 
+{{/* The operator has no state, so it leaves a lost machine early. A toleration without a key covers all keys. */}}
+{{- define "dynamo-operator.tolerations" -}}
+{{- $all := default list .Values.tolerations -}}
+{{- range $key := list "node.kubernetes.io/unreachable" "node.kubernetes.io/not-ready" -}}
+{{- $given := false -}}
+{{- range $.Values.tolerations -}}
+{{- $given = or $given (and (eq (default $key .key) $key) (eq (default "NoExecute" .effect) "NoExecute")) -}}
+{{- end -}}
+{{- if not $given -}}
+{{- $all = append $all (dict "key" $key "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10) -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $all -}}
+{{- end -}}
+
 {{/* What the operator may do with the objects of clusters, in each namespace that it tends. Where the API server runs the
 admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing an object's owner needs the right to delete it. */}}
 {{- define "dynamo-operator.rules" -}}

@@ -107,18 +107,22 @@ spec:
         {{- else }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
             - weight: 100
               podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
+                topologyKey: {{ . }}
                 labelSelector:
                   matchLabels:
-                    {{- include "dynamo-operator.selector" . | nindent 20 }}
+                    {{- include "dynamo-operator.selector" $ | nindent 20 }}
+                {{- /* In an upgrade, the old pods must not push both new ones onto one machine. */}}
+                {{- if semverCompare ">=1.31.0-0" $.Capabilities.KubeVersion.Version }}
+                matchLabelKeys: [pod-template-hash]
+                {{- end }}
+            {{- end }}
         {{- end }}
       {{- if .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
         {{- include "dynamo-operator.topologySpread" . | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations }}
       tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "dynamo-operator.tolerations" . | nindent 8 }}

@@ -55,7 +55,7 @@ fn of_kind<'a>(all: &'a [Value], kind: &str) -> Vec<&'a Value> {
 
 /// Each value of `charts/dynamo-operator`, with a setting that is not its default.
 const OPERATOR_VALUES: &[(&str, &str)] = &[
-    ("replicas", "2"),
+    ("replicas", "1"),
     ("image.repository", r#""elsewhere/operator""#),
     ("image.tag", r#""9.9.9""#),
     ("image.pullPolicy", r#""Always""#),
@@ -193,6 +193,36 @@ fn a_constraint_counts_the_operator_s_pods_unless_it_says_which() {
     let constraints = &deployment["spec"]["template"]["spec"]["topologySpreadConstraints"];
     assert_eq!(constraints[0]["labelSelector"], deployment["spec"]["selector"]);
     assert_eq!(constraints[1]["labelSelector"], json!({}));
+}
+
+#[test]
+fn a_second_operator_stands_by_elsewhere_and_one_machine_is_enough() {
+    let Some(helm) = Helm::find("a_second_operator_stands_by_elsewhere") else { return };
+    let spec = |values: &[&str]| of_kind(&helm.template(OPERATOR, values).unwrap(), "Deployment")[0]["spec"].clone();
+    let usual = spec(&[]);
+    assert_eq!(usual["replicas"], 2);
+    let pod = &usual["template"]["spec"];
+    let apart = pod["affinity"]["podAntiAffinity"].as_object().unwrap();
+    assert!(apart.len() == 1 && pod.get("topologySpreadConstraints").is_none(), "nothing is required: {pod}");
+    let terms = apart["preferredDuringSchedulingIgnoredDuringExecution"].as_array().unwrap().iter();
+    let keys: Vec<_> = terms.map(|term| &term["podAffinityTerm"]["topologyKey"]).collect();
+    assert_eq!(keys, ["kubernetes.io/hostname", "topology.kubernetes.io/zone"]);
+
+    // The user's own tolerations decide where they cover a lost machine.
+    for (own, seconds) in [
+        ("null", json!([10, 10])),
+        (r#"[{"key": "infra", "operator": "Exists"}]"#, json!([null, 10, 10])),
+        (
+            r#"[{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute", "tolerationSeconds": 99}]"#,
+            json!([99, 10]),
+        ),
+        (r#"[{"operator": "Exists"}]"#, json!([null])),
+        (r#"[{"operator": "Exists", "effect": "NoSchedule"}]"#, json!([null, 10, 10])),
+    ] {
+        let spec = spec(&[&format!("tolerations={own}")]);
+        let all = spec["template"]["spec"]["tolerations"].as_array().unwrap().iter();
+        assert_eq!(all.map(|one| one["tolerationSeconds"].clone()).collect::<Value>(), seconds, "{own}");
+    }
 }
 
 #[test]

@@ -112,6 +112,44 @@ groups:
           summary: "The operator refuses to sign certificates: {{ $labels.outcome }}"
           description: >-
             A node without a certificate does not start. The log of the operator says which pod was refused, and why.
+  # Alerts on the nodes' metrics of tables. A window is shorter than its `for`, so that one burst fires nothing.
+  - name: dynamo-tables
+    rules:
+      - alert: DynamoPartitionsWithoutLeader
+        expr: dynamo_table_partitions_leaderless > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} knows no leader for {{ $value }} partitions of tables"
+          description: >-
+            Writes and consistent reads of their items fail at this node. It reaches too few of their replicas.
+            See docs/operating/tasks/TABLES.md.
+      # Other errors are the client's own, such as a wrong key or a missing table.
+      - alert: DynamoApiCallsFail
+        expr: >-
+          sum by (namespace, pod)
+          (rate(dynamo_dynamodb_errors_total{error=~"InternalServerError|ServiceUnavailable"}[3m]))
+          / sum by (namespace, pod) (rate(dynamo_dynamodb_requests_total[3m])) > 0.01
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.pod }} fails {{ $value | humanizePercentage }} of its DynamoDB calls
+          description: >-
+            Clients get HTTP 500 or 503: replicas are missing, or disks are full or damaged.
+            See docs/operating/tasks/TABLES.md.
+      - alert: DynamoApiCallsThrottled
+        expr: >-
+          sum by (namespace, pod) (rate(dynamo_dynamodb_throttled_total[3m]))
+          / sum by (namespace, pod) (rate(dynamo_dynamodb_requests_total[3m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.pod }} throttles {{ $value | humanizePercentage }} of its DynamoDB calls
+          description: >-
+            The node lacks memory for requests, or a queue is full. These calls wrote nothing, and SDKs repeat them.
+            See docs/operating/tasks/TABLES.md.
   # Alerts on the nodes' metrics.
   - name: dynamo-nodes
     rules:

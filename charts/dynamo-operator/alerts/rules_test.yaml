@@ -168,6 +168,85 @@ tests:
               description: >-
                 A node without a certificate does not start. The log of the operator says which pod was refused, and
                 why.
+  - name: DynamoPartitionsWithoutLeader
+    interval: 1m
+    input_series:
+      - series: 'dynamo_table_partitions_leaderless{namespace="prod", pod="shop-a-0"}'
+        values: '64x30'
+      - series: 'dynamo_table_partitions_leaderless{namespace="prod", pod="shop-b-0"}'
+        values: '0x30'
+      - series: 'dynamo_table_partitions_leaderless{namespace="prod", pod="shop-c-0"}'
+        values: '0 0 9 0x27'
+    alert_rule_test:
+      - {eval_time: 1m, alertname: DynamoPartitionsWithoutLeader, exp_alerts: []}
+      - eval_time: 2m
+        alertname: DynamoPartitionsWithoutLeader
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: critical}
+            exp_annotations:
+              summary: >-
+                prod/shop-a-0 knows no leader for 64 partitions of tables
+              description: >-
+                Writes and consistent reads of their items fail at this node. It reaches too few of their replicas.
+                See docs/operating/tasks/TABLES.md.
+  - name: DynamoApiCallsFail
+    interval: 1m
+    input_series:
+      - series: 'dynamo_dynamodb_errors_total{namespace="prod", pod="shop-a-0", error="ServiceUnavailable"}'
+        values: '0+200x30'
+      - series: 'dynamo_dynamodb_errors_total{namespace="prod", pod="shop-a-0", error="InternalServerError"}'
+        values: '0+50x30'
+      - series: 'dynamo_dynamodb_errors_total{namespace="prod", pod="shop-b-0", error="ValidationException"}'
+        values: '0+500x30'
+      - series: 'dynamo_dynamodb_errors_total{namespace="prod", pod="shop-b-0", error="InternalServerError"}'
+        values: '0+1x30'
+      - series: 'dynamo_dynamodb_errors_total{namespace="prod", pod="shop-c-0", error="ServiceUnavailable"}'
+        values: '0 900x29'
+      - series: 'dynamo_dynamodb_requests_total{namespace="prod", pod="shop-a-0"}'
+        values: '0+1000x30'
+      - series: 'dynamo_dynamodb_requests_total{namespace="prod", pod="shop-b-0"}'
+        values: '0+1000x30'
+      - series: 'dynamo_dynamodb_requests_total{namespace="prod", pod="shop-c-0"}'
+        values: '0+1000x30'
+    alert_rule_test:
+      - {eval_time: 5m, alertname: DynamoApiCallsFail, exp_alerts: []}
+      - eval_time: 6m
+        alertname: DynamoApiCallsFail
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: critical}
+            exp_annotations:
+              summary: >-
+                prod/shop-a-0 fails 25% of its DynamoDB calls
+              description: >-
+                Clients get HTTP 500 or 503: replicas are missing, or disks are full or damaged.
+                See docs/operating/tasks/TABLES.md.
+  - name: DynamoApiCallsThrottled
+    interval: 1m
+    input_series:
+      - series: 'dynamo_dynamodb_throttled_total{namespace="prod", pod="shop-a-0"}'
+        values: '0+100x30'
+      - series: 'dynamo_dynamodb_throttled_total{namespace="prod", pod="shop-b-0"}'
+        values: '0+1x30'
+      - series: 'dynamo_dynamodb_throttled_total{namespace="prod", pod="shop-c-0"}'
+        values: '0 900x29'
+      - series: 'dynamo_dynamodb_requests_total{namespace="prod", pod="shop-a-0"}'
+        values: '0+1000x30'
+      - series: 'dynamo_dynamodb_requests_total{namespace="prod", pod="shop-b-0"}'
+        values: '0+1000x30'
+      - series: 'dynamo_dynamodb_requests_total{namespace="prod", pod="shop-c-0"}'
+        values: '0+1000x30'
+    alert_rule_test:
+      - {eval_time: 10m, alertname: DynamoApiCallsThrottled, exp_alerts: []}
+      - eval_time: 11m
+        alertname: DynamoApiCallsThrottled
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop-a-0 throttles 10% of its DynamoDB calls
+              description: >-
+                The node lacks memory for requests, or a queue is full. These calls wrote nothing, and SDKs repeat them.
+                See docs/operating/tasks/TABLES.md.
   - name: DynamoDiskFillsUp
     interval: 1m
     input_series:

@@ -28,6 +28,9 @@ spec:
               valueFrom: {secretKeyRef: {name: shop-connection, key: dynamodb-secret-access-key}}
             # For JavaScript, call it NODE_EXTRA_CA_CERTS. With tls.mode Plaintext, leave it out.
             - {name: AWS_CA_BUNDLE, value: /etc/dynamo/ca.crt}
+            # Retries get past a lost node. Set timeouts in the application, too: boto3 has no variable for them.
+            - {name: AWS_RETRY_MODE, value: standard}
+            - {name: AWS_MAX_ATTEMPTS, value: "10"}
             # Any region will do.
             - {name: AWS_REGION, value: us-east-1}
             - {name: AWS_DEFAULT_REGION, value: us-east-1}

@@ -2,7 +2,7 @@
 //!
 //!     cargo run -p dynamo-client --example connect -- /etc/dynamo
 
-use std::{error::Error, fs, path::PathBuf};
+use std::{error::Error, fs, path::PathBuf, time::Duration};
 
 use dynamo_client::{CallerFiles, Client, Config, Put};
 
@@ -17,6 +17,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         token: None,
         server_name: None,
     });
+    config.connect_timeout = Duration::from_secs(2);
+    config.timeout = Duration::from_secs(10); // for a request with all its retries
     let client = Client::connect(config).await?;
 
     let found = client.get("default", "greeting", None).await?;

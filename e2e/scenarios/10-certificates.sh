@@ -47,7 +47,7 @@ ks wait --for=delete pod -l app.kubernetes.io/name=dynamo-operator --timeout=60s
 k delete pod shop-b-0 >/dev/null
 wait_for 120 "shop-b-0 is ready" ready statefulset/shop-b 1
 is "$(asked shop-b-0 get after)" rotation "what shop-b-0 says"
-ks scale deployment dynamo-operator --replicas=1 >/dev/null
+ks scale deployment dynamo-operator --replicas=2 >/dev/null
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 
 client_ends

@@ -23,7 +23,7 @@ ks wait --for=delete pod -l app.kubernetes.io/name=dynamo-operator --timeout=60s
 k delete pods -l dynamo-k8s.io/cluster=shop >/dev/null
 for zone in a b c; do wait_for 180 "shop-$zone-0 is ready" ready "statefulset/shop-$zone" 1; done
 client_writes 100
-ks scale deployment dynamo-operator --replicas=1 >/dev/null
+ks scale deployment dynamo-operator --replicas=2 >/dev/null
 wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 
 client_ends

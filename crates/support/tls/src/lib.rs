@@ -8,9 +8,9 @@
 //! - [`Caller`]: the credentials of a client
 //! - [`refusal()`]: why a handshake failed, as a message for users
 //!
-//! This crate has no gRPC, and no threads or tasks. It does not decide what a caller may do. It speaks TLS 1.3 only,
-//! without session resumption. So each connection shows its certificate, and certificates of an authority that is no
-//! longer trusted are refused from the next connection on.
+//! This crate has no gRPC, and no threads or tasks. It does not decide what a caller may do. It speaks TLS 1.3, and
+//! 1.2 only in [`server::http1_config`]. It resumes no sessions. So each connection shows its certificate, and
+//! certificates of an authority that is no longer trusted are refused from the next connection on.
 
 #![forbid(unsafe_code)]
 

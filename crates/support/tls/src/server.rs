@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use rustls::{
-    ServerConfig,
+    ServerConfig, SupportedProtocolVersion,
     server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
-    version::TLS13,
+    version::{TLS12, TLS13},
 };
 
 use crate::{HTTP2, Material, provider};
@@ -30,20 +30,26 @@ pub fn config(material: &Material, certificates: Certificates) -> Result<ServerC
         Certificates::Asked => verifier.allow_unauthenticated().build(),
     }
     .map_err(|error| error.to_string())?;
-    build(material, verifier, HTTP2)
+    build(material, verifier, HTTP2, &[&TLS13])
 }
 
-/// The configuration for a port that speaks HTTP/1.1, and asks for no certificates.
+/// The configuration for a port that speaks HTTP/1.1, and asks for no certificates. It also takes TLS 1.2, which is
+/// all that some SDKs and load balancers speak.
 ///
 /// # Errors
 /// As for [`config`].
 pub fn http1_config(material: &Material) -> Result<ServerConfig, String> {
-    build(material, WebPkiClientVerifier::no_client_auth(), b"http/1.1")
+    build(material, WebPkiClientVerifier::no_client_auth(), b"http/1.1", &[&TLS13, &TLS12])
 }
 
-fn build(material: &Material, verifier: Arc<dyn ClientCertVerifier>, protocol: &[u8]) -> Result<ServerConfig, String> {
+fn build(
+    material: &Material,
+    verifier: Arc<dyn ClientCertVerifier>,
+    protocol: &[u8],
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<ServerConfig, String> {
     let mut config = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
+        .with_protocol_versions(versions)
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(verifier)
         .with_single_cert(material.chain.clone(), material.key.clone_key())

@@ -33,6 +33,8 @@ pub struct Call<'a> {
     pub region: &'a str,
     /// The `Host` header, for `DescribeEndpoints`.
     pub host: &'a str,
+    /// Whether the node's configuration declares this. Otherwise no description of a table shows an encryption.
+    pub volumes_encrypted: bool,
 }
 
 /// The result of a call.

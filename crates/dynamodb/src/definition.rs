@@ -42,6 +42,8 @@ pub(crate) struct IndexDefinition {
 }
 
 /// Settings without effect. They are kept so that tools find what they have set. Pairs are for reads and writes.
+///
+/// A node ignores the fields here that it does not know, and drops them when it changes the definition.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Billing {
     /// `None` means `PAY_PER_REQUEST`.
@@ -49,6 +51,18 @@ pub(crate) struct Billing {
     pub on_demand: [Option<i64>; 2],
     pub warm: [Option<i64>; 2],
     pub class: Option<String>,
+    /// When the table last changed to `PAY_PER_REQUEST`, unless that was at its creation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_demand_since_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+}
+
+/// An `SSESpecification` that is enabled.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Encryption {
+    /// The id, alias or ARN of the key that the client has named.
+    pub kms_key: Option<String>,
 }
 
 /// A table, as its entry in the catalog describes it.

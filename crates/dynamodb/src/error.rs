@@ -54,8 +54,10 @@ pub(crate) enum ErrorKind {
     InvalidSignature,
     UnknownKey,
     AccessDenied,
+    Forbidden,
     ConditionFailed,
     NotFound,
+    TableNotFound,
     InUse,
     LimitExceeded,
     Throttling,
@@ -88,6 +90,16 @@ impl ApiError {
     /// The request's body is over the limit.
     pub fn too_large() -> Self {
         Self::new(ErrorKind::TooLarge, "the request is too large: nothing was read or written; send less in one call")
+    }
+
+    /// The request's body can't be read.
+    pub fn serialization(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Serialization, message)
+    }
+
+    /// The port does not serve this sender, whatever its access key is.
+    pub fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Forbidden, message)
     }
 
     /// The node does not know the access key.
@@ -126,9 +138,18 @@ impl ApiError {
         if is_bare { self.prefixed(DETECTED) } else { self }
     }
 
+    /// The opposite of [`Self::detected`].
+    pub(crate) fn bare(mut self) -> Self {
+        if self.message.starts_with(DETECTED) {
+            self.message.drain(..DETECTED.len());
+        }
+        self
+    }
+
     /// The HTTP status.
     pub fn status(&self) -> u16 {
         match self.kind {
+            ErrorKind::Forbidden => 403,
             ErrorKind::TooLarge => 413,
             ErrorKind::Internal => 500,
             ErrorKind::Unavailable => 503,
@@ -159,9 +180,10 @@ impl ApiError {
             ErrorKind::IncompleteSignature => (SERVICE, "IncompleteSignatureException"),
             ErrorKind::InvalidSignature => (SERVICE, "InvalidSignatureException"),
             ErrorKind::UnknownKey => (SERVICE, "UnrecognizedClientException"),
-            ErrorKind::AccessDenied => (DYNAMODB, "AccessDeniedException"),
+            ErrorKind::AccessDenied | ErrorKind::Forbidden => (DYNAMODB, "AccessDeniedException"),
             ErrorKind::ConditionFailed => (DYNAMODB, "ConditionalCheckFailedException"),
             ErrorKind::NotFound => (DYNAMODB, "ResourceNotFoundException"),
+            ErrorKind::TableNotFound => (DYNAMODB, "TableNotFoundException"),
             ErrorKind::InUse => (DYNAMODB, "ResourceInUseException"),
             ErrorKind::LimitExceeded => (DYNAMODB, "LimitExceededException"),
             ErrorKind::Throttling => (AVAILABILITY, "ThrottlingException"),

@@ -2,12 +2,14 @@
 
 use std::{fmt, marker::PhantomData, ops::Deref, ops::RangeInclusive};
 
-use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use crate::error::{ApiError, ErrorKind, Result};
+use crate::error::{ApiError, ErrorKind, Result, refuse};
 
 /// Marks a `ValidationException` on its way through serde, whose errors are only texts.
 const VALIDATION: char = '\u{1}';
+/// DynamoDB reports no more faults of one request.
+const FAULTS_MAX: usize = 10;
 
 pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
     // serde would also read a structure from an array.
@@ -34,8 +36,11 @@ fn too_many<E: de::Error>(limit: usize) -> E {
     to_serde(&format!("Too many items in a list or map: Member must have length less than or equal to {limit}"))
 }
 
-/// A JSON array. Reading ends at the limit, so that a body of tiny elements can't fill the memory.
+/// A JSON array with a limit, so that a body of tiny elements can't fill the memory.
 pub(crate) struct List<T, const MAX: usize>(Vec<T>);
+
+/// A JSON array whose reader reports the limit. It keeps at most one element too many, and skips the others.
+pub(crate) struct Clipped<T, const MAX: usize>(pub Vec<T>);
 
 /// A JSON object with a limit, in the order of the request.
 pub(crate) struct Members<T, const MAX: usize>(Vec<(String, T)>);
@@ -58,8 +63,8 @@ impl<T, const MAX: usize> Deref for Members<T, MAX> {
 
 struct Reader<T>(PhantomData<T>);
 
-impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<List<T, MAX>> {
-    type Value = List<T, MAX>;
+impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<Clipped<T, MAX>> {
+    type Value = Clipped<T, MAX>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an array")
@@ -68,7 +73,8 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<List<T,
     fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
         let elements = std::iter::from_fn(|| input.next_element().transpose());
         let elements = elements.take(MAX + 1).collect::<Result<Vec<_>, _>>()?;
-        if elements.len() > MAX { Err(too_many(MAX)) } else { Ok(List(elements)) }
+        while elements.len() > MAX && input.next_element::<IgnoredAny>()?.is_some() {}
+        Ok(Clipped(elements))
     }
 }
 
@@ -88,6 +94,13 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<Members
 
 impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MAX> {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        let Clipped::<T, MAX>(elements) = Clipped::deserialize(input)?;
+        if elements.len() > MAX { Err(too_many(MAX)) } else { Ok(List(elements)) }
+    }
+}
+
+impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Clipped<T, MAX> {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         input.deserialize_seq(Reader::<Self>(PhantomData))
     }
 }
@@ -95,6 +108,16 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MA
 impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Members<T, MAX> {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         input.deserialize_map(Reader::<Self>(PhantomData))
+    }
+}
+
+/// Reports the faults of several parameters in one error, as DynamoDB does.
+pub(crate) fn all(checks: impl IntoIterator<Item = Result<()>>) -> Result<()> {
+    let faults = checks.into_iter().filter_map(Result::err).take(FAULTS_MAX);
+    match &faults.map(|fault| fault.bare().message).collect::<Vec<_>>()[..] {
+        [] => Ok(()),
+        [fault] => Err(ApiError::validation(fault).detected()),
+        faults => refuse!("{} validation errors detected: {}", faults.len(), faults.join("; ")),
     }
 }
 
@@ -126,14 +149,21 @@ pub(crate) fn within(value: Option<i64>, at: &str, range: RangeInclusive<i64>) -
     }
 }
 
+/// Checks a `measure`, which is "value" or "length". DynamoDB's newer messages do not repeat the value.
+pub(crate) fn check_bounds(number: Option<i64>, at: &str, measure: &str, range: RangeInclusive<i64>) -> Result<()> {
+    let Some(bound) = number.and_then(|number| broken_bound(number, range)) else { return Ok(()) };
+    let message = format!("Value at '{at}' failed to satisfy constraint: Member must have {measure} {bound}");
+    Err(ApiError::validation(message).detected())
+}
+
 pub(crate) fn check_text(text: &str, at: &str, lengths: RangeInclusive<i64>) -> Result<()> {
     let broken = broken_bound(text.chars().count() as i64, lengths);
     broken.map_or(Ok(()), |bound| Err(violation(Some(text), at, &format!("have length {bound}"))))
 }
 
-pub(crate) fn check_count(count: usize, at: &str, range: RangeInclusive<i64>) -> Result<()> {
-    let (broken, shown) = (broken_bound(count as i64, range), if count == 0 { "[]" } else { "[...]" });
-    broken.map_or(Ok(()), |bound| Err(violation(Some(shown), at, &format!("have length {bound}"))))
+pub(crate) fn check_list(elements: &[String], at: &str, lengths: RangeInclusive<i64>) -> Result<()> {
+    let Some(bound) = broken_bound(elements.len() as i64, lengths) else { return Ok(()) };
+    Err(violation(Some(&format!("[{}]", elements.join(", "))), at, &format!("have length {bound}")))
 }
 
 /// Checks the name of a table or an index.

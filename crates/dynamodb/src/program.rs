@@ -123,11 +123,9 @@ impl Program {
         Ok(match &self.change {
             Change::Put { value, index_keys } => Decision::Put { value: value.clone(), index_keys: index_keys.clone() },
             Change::Delete => Decision::Delete,
+            Change::Update { update, .. } if old.is_none() && update.only_removes() => Decision::Keep,
             Change::Update { key, sort_key, update } => {
                 let new = update.apply(&old.cloned().map_or_else(|| Document::open(key.clone()), Ok)?)?;
-                if old.is_none() && update.only_removes() {
-                    return Ok(Decision::Keep);
-                }
                 Decision::Put { value: new.bytes().clone(), index_keys: index_keys(&self.indexes, &new, sort_key)? }
             }
         })

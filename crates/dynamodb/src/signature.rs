@@ -3,7 +3,7 @@
 use aws_lc_rs::{constant_time, digest, hmac};
 use http::request::Parts;
 use parking_lot::RwLock;
-use time::Date;
+use time::{Date, OffsetDateTime, UtcOffset, format_description::well_known::Rfc2822};
 
 use crate::error::{ApiError, ErrorKind, Result};
 
@@ -76,12 +76,15 @@ impl Signed {
         }
         let (algorithm, fields) = authorization.split_once(' ').unwrap_or((authorization, ""));
         let mut missing = Vec::new();
+        // Some clients put only spaces between the fields. Others have a space in their key's id.
+        let separators: &[char] = if fields.matches(',').count() >= 2 { &[','] } else { &[',', ' '] };
         let [credential, signature, headers] = ["Credential", "Signature", "SignedHeaders"].map(|name| {
-            let value = fields.split(',').find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='));
+            let value = fields.split(separators).find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='));
             missing.extend(value.is_none().then(|| format!("Authorization header requires '{name}' parameter.")));
             value.unwrap_or_default().to_owned()
         });
-        let date = header("x-amz-date").or_else(|| header("date")).unwrap_or_default().to_owned();
+        let date = header("x-amz-date").or_else(|| header("date")).unwrap_or_default();
+        let date = from_rfc_2822(date).unwrap_or_else(|| date.to_owned());
         if date.is_empty() {
             missing.push("Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.".into());
         }
@@ -126,7 +129,7 @@ impl Signed {
         }
         Err(invalid(
             "The request signature we calculated does not match the signature you provided. Check the secret access \
-             key, and that no proxy changes the Host header.",
+             key, and that no proxy changes the Host header or the path.",
         ))
     }
 
@@ -168,7 +171,7 @@ impl Signed {
     fn canonical(&self, request: &Parts, body: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(512);
         let query = canonical_query(request.uri.query().unwrap_or_default());
-        for text in [request.method.as_str(), "\n", request.uri.path(), "\n", &query, "\n"] {
+        for text in [request.method.as_str(), "\n", &canonical_path(request.uri.path()), "\n", &query, "\n"] {
             out.extend_from_slice(text.as_bytes());
         }
         for name in self.headers.split(';') {
@@ -191,11 +194,39 @@ impl Signed {
     }
 }
 
+/// The path without empty and relative segments, and percent-encoded once more.
+fn canonical_path(path: &str) -> String {
+    let mut segments = Vec::new();
+    for segment in path.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => drop(segments.pop()),
+            _ => segments.push(segment),
+        }
+    }
+    let end = if path.ends_with('/') && !segments.is_empty() { "/" } else { "" };
+    let mut encoded = String::from("/");
+    for byte in segments.join("/").bytes().chain(end.bytes()) {
+        match byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
+            true => encoded.push(byte.into()),
+            false => encoded += &format!("%{byte:02X}"),
+        }
+    }
+    encoded
+}
+
 fn canonical_query(query: &str) -> String {
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
     let mut pairs: Vec<_> = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect();
     pairs.sort_unstable();
     pairs.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
+}
+
+/// Turns `Fri, 25 Dec 2026 06:00:00 GMT` into `20261225T060000Z`, which is the form that clients sign.
+fn from_rfc_2822(date: &str) -> Option<String> {
+    let date = OffsetDateTime::parse(date, &Rfc2822).ok()?.checked_to_offset(UtcOffset::UTC)?;
+    let ((year, month, day), (hour, minute, second)) = (date.to_calendar_date(), date.to_hms());
+    Some(format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month)))
 }
 
 /// Reads `20261225T060000Z`.

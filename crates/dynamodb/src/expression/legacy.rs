@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     error::{INVALID, Result, ensure, refuse},
-    parameters::{List, check_count, one_of},
+    parameters::{List, check_list, one_of},
     value::{Literal, Type},
 };
 
@@ -112,7 +112,7 @@ pub(crate) fn update(clauses: &[(String, Clause)]) -> Result<Update> {
 }
 
 pub(crate) fn projection(names: &[String]) -> Result<Projection> {
-    check_count(names.len(), "attributesToGet", 1..=i64::MAX)?;
+    check_list(names, "attributesToGet", 1..=i64::MAX)?;
     Projection::new(names.iter().map(|name| path(name)).collect::<Result<_>>()?)
 }
 

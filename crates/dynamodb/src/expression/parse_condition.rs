@@ -176,7 +176,8 @@ impl Operator {
 }
 
 fn checked_test(name: &str, operator: Operator, operands: Vec<Operand>) -> Result<Step> {
-    for operand in &operands {
+    // `attribute_type` tests a value of any type.
+    for operand in &operands[usize::from(operator == Operator::HasType)..] {
         match operand {
             Operand::Literal(Literal { kind, .. }) => check_type(name, *kind, operator.takes(*kind))?,
             Operand::Size(_) => check_type(name, Type::Number, operator.takes(Type::Number))?,

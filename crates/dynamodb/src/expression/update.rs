@@ -69,7 +69,7 @@ impl Update {
         self.0.iter().any(|(path, _)| path.attribute() == attribute)
     }
 
-    /// Such an update does not create a missing item.
+    /// Such an update does nothing to a missing item, whatever its paths are.
     pub fn only_removes(&self) -> bool {
         !self.0.is_empty() && self.0.iter().all(|(_, action)| matches!(action, Action::Remove | Action::Delete(_)))
     }

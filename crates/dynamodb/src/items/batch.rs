@@ -19,13 +19,13 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     expression::{Condition, Projection},
-    parameters::{List, Members, check_count, parse, required},
+    parameters::{Clipped, Members, all, check_bounds, parse, required},
     program::{Wanted, Written},
     rights::Access,
     value::{Document, JsonWriter},
 };
 
-const GETS_MAX: usize = 100;
+pub(super) const GETS_MAX: usize = 100;
 const WRITES_MAX: usize = 25;
 const GETS_IN_FLIGHT: usize = 20;
 const ITEM_BYTES_MAX: usize = 16_000_000;
@@ -85,14 +85,13 @@ pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
     let input: BatchInput<Input> = parse(&context.call.body)?;
     let tables = required(input.request_items.as_deref(), "requestItems")?;
     let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
-    let counts: Vec<_> = tables.iter().map(|(_, input)| input.keys.as_deref().map_or(0, <[_]>::len)).collect();
-    check_counts(&counts, GETS_MAX, "BatchGetItem")?;
+    check_key_counts(tables)?;
     let projections = tables.iter().map(|(_, input)| input.only_projection()).collect::<Result<Vec<_>>>()?;
 
     let mut batch = Batch::default();
     for (name, input) in tables {
         let table = batch.begin_part(name, context.table(Some(name), Access::Read).await?);
-        for key in input.keys.as_deref().unwrap_or_default() {
+        for key in input.keys() {
             let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
             batch.add(key, false, request)?;
         }
@@ -106,16 +105,18 @@ pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
 }
 
 pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
-    let input: BatchInput<List<WriteRequest, WRITES_MAX>> = parse(&context.call.body)?;
+    let input: BatchInput<Clipped<WriteRequest, WRITES_MAX>> = parse(&context.call.body)?;
     let tables = required(input.request_items.as_deref(), "requestItems")?;
-    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
-    let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
-    check_counts(&tables.iter().map(|(_, writes)| writes.len()).collect::<Vec<_>>(), WRITES_MAX, "BatchWriteItem")?;
+    ensure!(!tables.is_empty(), "The requestItems parameter is required for BatchWriteItem");
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref());
+    let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref());
+    all([check_write_counts(tables), detail.clone().map(drop), wants_collections.clone().map(drop)])?;
+    let (detail, wants_collections) = (detail?, wants_collections?);
 
     let (mut batch, wanted) = (Batch::default(), Wanted { units: detail != Detail::None, ..Wanted::default() });
     for (name, writes) in tables {
         let table = batch.begin_part(name, context.table(Some(name), Access::Write).await?);
-        for WriteRequest { put_request, delete_request } in writes.iter() {
+        for WriteRequest { put_request, delete_request } in &writes.0 {
             let (subject, kind) = match (put_request, delete_request) {
                 (Some(put), None) => (required(put.item.as_ref(), "putRequest.item")?, WriteKind::Put),
                 (None, Some(delete)) => (required(delete.key.as_ref(), "deleteRequest.key")?, WriteKind::Delete),
@@ -136,10 +137,31 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
     Ok(batch.finish(detail, json))
 }
 
-fn check_counts(counts: &[usize], limit: usize, operation: &str) -> Result<()> {
-    check_count(counts.iter().copied().min().unwrap_or(0), "requestItems", 1..=limit as i64)?;
-    ensure!(counts.iter().sum::<usize>() <= limit, "Too many items requested for the {operation} call");
+fn check_key_counts(tables: &[(String, Input)]) -> Result<()> {
+    check_bounds(Some(tables.len() as i64), "RequestItems", "length", 1..=i64::MAX)?;
+    for (name, input) in tables {
+        let at = format!("RequestItems.{name:.1024}.member.Keys");
+        check_bounds(Some(input.keys().len() as i64), &at, "length", 1..=GETS_MAX as i64)?;
+    }
+    let keys: usize = tables.iter().map(|(_, input)| input.keys().len()).sum();
+    ensure!(keys <= GETS_MAX, "Too many items requested for the BatchGetItem call");
     Ok(())
+}
+
+fn check_write_counts(tables: &[(String, Clipped<WriteRequest, WRITES_MAX>)]) -> Result<()> {
+    let counts = || tables.iter().map(|(_, writes)| writes.0.len());
+    if counts().all(|count| count > 0) && counts().sum::<usize>() <= WRITES_MAX {
+        return Ok(());
+    }
+    // DynamoDB repeats all the writes here.
+    let shown =
+        tables.iter().map(|(name, writes)| format!("{name:.255}=[{}]", if writes.0.is_empty() { "" } else { "..." }));
+    refuse!(
+        "Value '{{{:.1024}}}' at 'requestItems' failed to satisfy constraint: Map value must satisfy constraint: \
+         [Member must have length less than or equal to {WRITES_MAX}, Member must have length greater than or equal \
+         to 1]",
+        Vec::from_iter(shown).join(", ")
+    );
 }
 
 fn item_of(request: &Request) -> Option<(TableId, &Key)> {

@@ -2,13 +2,14 @@
 
 use serde::Deserialize;
 
+use super::batch::GETS_MAX;
 use crate::{
     error::{Result, ensure},
     expression::{
         Condition, Placeholders, Projection,
         legacy::{self, Clause},
     },
-    parameters::{List, Members},
+    parameters::{Clipped, List, Members, check_bounds},
     value::{Document, Literal},
 };
 
@@ -24,7 +25,7 @@ pub(super) struct Input {
     pub index_name: Option<String>,
     pub item: Option<Document>,
     pub key: Option<Document>,
-    pub keys: Option<List<Document, 100>>,
+    keys: Option<Clipped<Document, GETS_MAX>>,
     pub consistent_read: Option<bool>,
 
     pub condition_expression: Option<String>,
@@ -90,6 +91,20 @@ impl Input {
             listed(&newer)
         );
         Ok(())
+    }
+
+    pub fn check_limit(&self) -> Result<()> {
+        check_bounds(self.limit, "Limit", "value", 1..=i64::MAX)
+    }
+
+    /// DynamoDB reports an empty name before the other faults of a name, and in other words.
+    pub fn check_has_name(&self) -> Result<()> {
+        check_bounds(self.table_name.as_ref().map(|name| name.len() as i64), "TableName", "length", 1..=i64::MAX)
+    }
+
+    /// The keys of a batch.
+    pub fn keys(&self) -> &[Document] {
+        self.keys.as_ref().map_or(&[], |keys| &keys.0)
     }
 
     pub fn is_consistent(&self) -> bool {

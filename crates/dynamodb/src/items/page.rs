@@ -11,7 +11,7 @@ use crate::{
     definition::Table,
     error::{ApiError, Result, ensure, refuse},
     expression::{Condition, Placeholders, Projection},
-    parameters::{check_name, one_of, within},
+    parameters::{check_name, one_of},
     schema::{Index, MISMATCH},
     value::{Document, JsonWriter},
 };
@@ -37,6 +37,7 @@ pub(super) struct Selection {
 }
 
 impl Selection {
+    /// The input has passed [`Input::check_limit`].
     pub fn parse<'a>(input: &'a Input, older: Option<&Clauses>, placeholders: &mut Placeholders<'a>) -> Result<Self> {
         let choices = ["SPECIFIC_ATTRIBUTES", "COUNT", "ALL_ATTRIBUTES", "ALL_PROJECTED_ATTRIBUTES"];
         let select = one_of(input.select.as_deref(), "select", &choices)?;
@@ -52,7 +53,7 @@ impl Selection {
             projection,
             only_counts: select == Some("COUNT"),
             all_attributes: select == Some("ALL_ATTRIBUTES"),
-            limit: within(input.limit, "limit", 1..=i64::MAX)?.map_or(usize::MAX, |limit| limit as usize),
+            limit: input.limit.map_or(usize::MAX, |limit| limit as usize),
             consistent: input.is_consistent(),
             detail: Detail::parse(input.return_consumed_capacity.as_deref())?,
         })

@@ -12,7 +12,7 @@ use crate::{
     backend::ResponseExt,
     error::{ApiError, INVALID, Result, ensure, refuse},
     expression::{Condition, Operand, Operator, Step, legacy},
-    parameters::parse,
+    parameters::{all, parse},
     rights::Access,
     schema::{KeyAttribute, escaped, index_order},
     value::{Document, Literal, text},
@@ -22,8 +22,9 @@ const UNSUPPORTED: &str = "Query key condition not supported";
 
 pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     let input: Input = parse(&context.call.body)?;
+    all([input.check_limit(), input.check_has_name()])?;
     let (selection, key_condition) = expressions(&input)?;
-    let tests = key_tests(&key_condition)?;
+    let tests = key_tests(&key_condition, input.key_condition_expression.is_some())?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
     let mut range = range(&tests, &page, input.scan_index_forward == Some(false))?;
@@ -64,20 +65,34 @@ struct KeyTest<'a> {
     high: &'a Literal,
 }
 
-fn key_tests(condition: &Condition) -> Result<Vec<KeyTest<'_>>> {
+fn key_tests(condition: &Condition, is_expression: bool) -> Result<Vec<KeyTest<'_>>> {
     let mut tests: Vec<KeyTest<'_>> = Vec::with_capacity(2);
     for step in &condition.0 {
-        let test = match step {
-            Step::And => continue,
-            Step::Or => refuse!("Invalid operator used in KeyConditionExpression: OR"),
-            Step::Not => refuse!("Invalid operator used in KeyConditionExpression: NOT"),
-            Step::Test { operator, operands } => key_test(*operator, operands)?,
-        };
+        if let Some(name) = forbidden_operator(step) {
+            ensure!(is_expression, "Attempted conditional constraint is not an indexable operation");
+            refuse!("Invalid operator used in KeyConditionExpression: {name}");
+        }
+        let Step::Test { operator, operands } = step else { continue };
+        let test = key_test(*operator, operands)?;
         let is_new = tests.iter().all(|other| other.attribute != test.attribute);
         ensure!(is_new, "KeyConditionExpressions must only contain one condition per key");
         tests.push(test);
     }
     Ok(tests)
+}
+
+fn forbidden_operator(step: &Step) -> Option<&'static str> {
+    match step {
+        Step::Or => Some("OR"),
+        Step::Not => Some("NOT"),
+        Step::Test { operator: Operator::NotEqual, .. } => Some("<>"),
+        Step::Test { operator: Operator::In, .. } => Some("IN"),
+        Step::Test { operator: Operator::Exists, .. } => Some("attribute_exists"),
+        Step::Test { operator: Operator::NotExists, .. } => Some("attribute_not_exists"),
+        Step::Test { operator: Operator::HasType, .. } => Some("attribute_type"),
+        Step::Test { operator: Operator::Contains, .. } => Some("contains"),
+        Step::And | Step::Test { .. } => None,
+    }
 }
 
 fn key_test(operator: Operator, operands: &[Operand]) -> Result<KeyTest<'_>> {

@@ -18,7 +18,7 @@ use crate::{
     api::Context,
     backend::{CONCURRENCY, ResponseExt},
     error::{Result, ensure, refuse},
-    parameters::{parse, within},
+    parameters::{all, check_bounds, parse},
     rights::Access,
 };
 
@@ -27,6 +27,12 @@ const SMALL_BYTES: u32 = 16 << 10;
 
 pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
     let (input, backend) = (parse::<Input>(&context.call.body)?, context.backend);
+    all([
+        input.check_limit(),
+        check_bounds(input.segment, "Segment", "value", 0..=999_999),
+        check_bounds(input.total_segments, "TotalSegments", "value", 1..=1_000_000),
+        input.check_has_name(),
+    ])?;
     let mut partitions = segment(&input, backend.partitions().get())?;
     let mut placeholders = input.placeholders()?;
     let selection = Selection::parse(&input, input.scan_filter.as_ref(), &mut placeholders)?;
@@ -47,9 +53,8 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
 }
 
 fn segment(input: &Input, partitions: u32) -> Result<Range<u32>> {
-    let segment = within(input.segment, "segment", 0..=999_999)?;
     let missing = "parameter is required but was not present in the request when";
-    let (segment, total) = match (segment, within(input.total_segments, "totalSegments", 1..=1_000_000)?) {
+    let (segment, total) = match (input.segment, input.total_segments) {
         (None, None) => (0, 1),
         (Some(segment), Some(total)) => (segment, total),
         (Some(_), None) => refuse!("The TotalSegments {missing} Segment parameter is present"),

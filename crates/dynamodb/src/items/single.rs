@@ -13,7 +13,7 @@ use crate::{
     backend::{ResponseExt, get_request, write_request},
     error::{ApiError, INVALID, Result, ensure, refuse},
     expression::{Condition, Update, legacy},
-    parameters::{one_of, parse, required},
+    parameters::{all, one_of, parse, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
     rights::Access,
     schema::{Schema, index_keys},
@@ -22,6 +22,7 @@ use crate::{
 
 pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     let input: Input = parse(&context.call.body)?;
+    input.check_has_name()?;
     let (key, detail) =
         (required(input.key.as_ref(), "key")?, Detail::parse(input.return_consumed_capacity.as_deref())?);
     let projection = input.only_projection()?;
@@ -39,6 +40,7 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
 
 pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     let input: Input = parse(&context.call.body).map_err(ApiError::detected)?;
+    check_members(context.call.operation, &input)?;
     let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
     let wants_collection = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
     let write = Write::parse(context.call.operation, &input, detail).map_err(ApiError::detected)?;
@@ -61,6 +63,37 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     Ok(consumed.finish(&table, detail, json))
 }
 
+/// Checks each parameter of a write by itself. The order and the words are DynamoDB's, with its `UPDATE_NEW`.
+fn check_members(operation: Operation, input: &Input) -> Result<()> {
+    input.check_has_name()?;
+    let name = table_name(input.table_name.as_deref()).map(drop);
+    let subject = subject(operation, input).map(drop);
+    let capacity = Detail::parse(input.return_consumed_capacity.as_deref()).map(drop);
+    let values = match input.return_values.as_deref() {
+        None | Some("NONE" | "ALL_OLD" | "UPDATED_OLD" | "ALL_NEW" | "UPDATED_NEW") => Ok(()),
+        Some(_) => Err(ApiError::validation(
+            "Failed to satisfy constraint: Member must satisfy enum value set: [ALL_OLD, UPDATED_OLD, ALL_NEW, \
+             UPDATE_NEW, NONE]",
+        )),
+    };
+    let metrics = Collection::is_wanted(input.return_item_collection_metrics.as_deref()).map(drop);
+    let on_failure = input.return_values_on_condition_check_failure.as_deref();
+    let on_failure = one_of(on_failure, "returnValuesOnConditionCheckFailure", &["ALL_OLD", "NONE"]).map(drop);
+    if operation != Operation::UpdateItem {
+        return all([name, subject, capacity, values, metrics, on_failure]);
+    }
+    // An update reports only its first fault.
+    name.and(subject).and(values).map_err(ApiError::detected)?;
+    on_failure.map_err(ApiError::bare).and(metrics).and(capacity.map_err(ApiError::bare))
+}
+
+fn subject(operation: Operation, input: &Input) -> Result<&Document> {
+    match operation {
+        Operation::PutItem => required(input.item.as_ref(), "item"),
+        _ => required(input.key.as_ref(), "key"),
+    }
+}
+
 /// A write that has not been checked against its table yet.
 pub(super) struct Write<'a> {
     /// The item of a put, or else the key.
@@ -78,10 +111,7 @@ pub(super) enum WriteKind {
 
 impl<'a> Write<'a> {
     fn parse(operation: Operation, input: &'a Input, detail: Detail) -> Result<Self> {
-        let subject = match operation {
-            Operation::PutItem => required(input.item.as_ref(), "item")?,
-            _ => required(input.key.as_ref(), "key")?,
-        };
+        let subject = subject(operation, input)?;
         let (wanted, mut placeholders) = (wanted(operation, input, detail)?, input.placeholders()?);
         let kind = match (operation, &input.update_expression) {
             (Operation::PutItem, _) => WriteKind::Put,
@@ -121,8 +151,7 @@ impl<'a> Write<'a> {
 }
 
 fn wanted(operation: Operation, input: &Input, detail: Detail) -> Result<Wanted> {
-    let choices = ["ALL_NEW", "UPDATED_OLD", "ALL_OLD", "NONE", "UPDATED_NEW"];
-    let values = match one_of(input.return_values.as_deref(), "returnValues", &choices)? {
+    let values = match input.return_values.as_deref() {
         None | Some("NONE") => ReturnValues::None,
         Some("ALL_OLD") => ReturnValues::AllOld,
         _ if operation != Operation::UpdateItem => refuse!("ReturnValues can only be ALL_OLD or NONE"),
@@ -131,6 +160,5 @@ fn wanted(operation: Operation, input: &Input, detail: Detail) -> Result<Wanted>
         Some(_) => ReturnValues::UpdatedNew,
     };
     let on_failure = input.return_values_on_condition_check_failure.as_deref();
-    let on_failure = one_of(on_failure, "returnValuesOnConditionCheckFailure", &["ALL_OLD", "NONE"])?;
     Ok(Wanted { values, item_on_failure: on_failure == Some("ALL_OLD"), units: detail != Detail::None })
 }

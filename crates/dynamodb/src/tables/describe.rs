@@ -5,10 +5,12 @@ use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
 use crate::{
-    Backend,
+    Backend, Call,
     backend::{CONCURRENCY, ResponseExt, eventual, send_all},
-    definition::{Billing, Definition, IndexDefinition, Table},
+    definition::{Definition, Encryption, IndexDefinition, Table},
 };
+
+const ACCOUNT: &str = "000000000000";
 
 /// Sums the partitions' counts. It stops at the first failure, so partitions that are down cost one deadline in all.
 pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Count {
@@ -21,9 +23,9 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Count {
     sum
 }
 
-pub(super) fn table(table: &Table, count: Count, region: &str) -> Json {
-    let (definition, id) = (&table.definition, table.id.0);
-    let arn = format!("arn:aws:dynamodb:{region}:000000000000:table/{}", table.name);
+pub(super) fn table(table: &Table, count: Count, call: &Call<'_>) -> Json {
+    let (definition, id, region) = (&table.definition, table.id.0, call.region);
+    let arn = format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{}", table.name);
     let mut description = json!({
         "TableName": *table.name,
         "TableArn": arn,
@@ -39,7 +41,21 @@ pub(super) fn table(table: &Table, count: Count, region: &str) -> Json {
     if !definition.indexes.is_empty() {
         description["LocalSecondaryIndexes"] = definition.indexes.iter().map(|its| index(table, its, &arn)).collect();
     }
-    add_billing(&definition.billing, &mut description);
+    if let Some(wanted) = definition.billing.encryption.as_ref().filter(|_| call.volumes_encrypted) {
+        description["SSEDescription"] = encryption(wanted, region);
+    }
+    add_billing(definition, &mut description);
+    description
+}
+
+fn encryption(wanted: &Encryption, region: &str) -> Json {
+    let mut description = json!({ "Status": "ENABLED", "SSEType": "KMS" });
+    if let Some(key) = &wanted.kms_key {
+        let kind = if key.starts_with("alias/") { "" } else { "key/" };
+        let arn =
+            if key.starts_with("arn:") { key.clone() } else { format!("arn:aws:kms:{region}:{ACCOUNT}:{kind}{key}") };
+        description["KMSMasterKeyArn"] = arn.into();
+    }
     description
 }
 
@@ -72,12 +88,14 @@ fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
     })
 }
 
-fn add_billing(billing: &Billing, description: &mut Json) {
+fn add_billing(Definition { billing, created_ms, .. }: &Definition, description: &mut Json) {
     let [read, write] = billing.provisioned.unwrap_or_default();
     description["ProvisionedThroughput"] =
         json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": read, "WriteCapacityUnits": write });
     if billing.provisioned.is_none() {
-        description["BillingModeSummary"] = json!({ "BillingMode": "PAY_PER_REQUEST" });
+        let since = billing.on_demand_since_ms.unwrap_or(*created_ms) as f64 / 1000.0;
+        description["BillingModeSummary"] =
+            json!({ "BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": since });
     }
     // Always there, because Terraform waits for this status. The defaults are DynamoDB's.
     let [read, write] = billing.provisioned.unwrap_or([12_000, 4_000]);

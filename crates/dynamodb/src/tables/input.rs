@@ -27,7 +27,7 @@ pub(super) struct Input {
     pub table_class: Option<String>,
     pub deletion_protection_enabled: Option<bool>,
     #[serde(rename = "SSESpecification")]
-    pub sse_specification: Option<IgnoredAny>,
+    pub sse_specification: Option<SseSpecification>,
     pub time_to_live_specification: Option<Switch>,
     pub tags: Few<Tag>,
     pub tag_keys: Few<String>,
@@ -40,6 +40,7 @@ pub(super) struct Input {
     vector_indexes: Few<IgnoredAny>,
     vector_index_updates: Few<IgnoredAny>,
     replica_updates: Few<IgnoredAny>,
+    global_table_source_arn: Option<IgnoredAny>,
     pub stream_specification: Option<Switch>,
     point_in_time_recovery_specification: Option<Switch>,
 }
@@ -85,6 +86,14 @@ pub(super) struct Switch {
 }
 
 #[derive(Deserialize)]
+pub(super) struct SseSpecification {
+    #[serde(rename = "Enabled")]
+    pub enabled: Option<bool>,
+    #[serde(rename = "KMSMasterKeyId")]
+    pub kms_key: Option<String>,
+}
+
+#[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Tag {
     pub key: Option<String>,
@@ -119,7 +128,7 @@ impl Input {
         let features = [
             (has_global_indexes, "global secondary indexes"),
             (has(&self.vector_indexes) || has(&self.vector_index_updates), "vector indexes"),
-            (has(&self.replica_updates), "global tables"),
+            (has(&self.replica_updates) || self.global_table_source_arn.is_some(), "global tables"),
             (is_on(&self.stream_specification), "streams"),
             (is_on(&self.point_in_time_recovery_specification), "continuous backups"),
         ];

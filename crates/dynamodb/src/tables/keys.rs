@@ -4,17 +4,48 @@ use super::input::{Attribute, IndexProjection, Input, LocalIndex};
 use crate::{
     definition::{Definition, INDEXES_MAX, IndexDefinition},
     error::{INVALID, Result, ensure, refuse},
-    parameters::{check_count, check_name, check_text, one_of, required},
+    parameters::{all, check_list, check_name, check_text, one_of, required},
 };
 
-/// A definition that has only the keys and indexes.
+/// Checks each member of the table's keys and attributes by itself.
+pub(super) fn check_members(input: &Input) -> Vec<Result<()>> {
+    let mut checks = check_key_schema(input.key_schema.as_deref());
+    checks.push(required(input.attribute_definitions.as_deref(), "attributeDefinitions").map(drop));
+    for (number, attribute) in (1..).zip(input.attribute_definitions.as_deref().unwrap_or_default()) {
+        let at = format!("attributeDefinitions.{number}.member");
+        checks.extend(check_element(attribute, &at, ("attributeType", &attribute.attribute_type), &["B", "N", "S"]));
+    }
+    checks
+}
+
+fn check_key_schema(elements: Option<&[Attribute]>) -> Vec<Result<()>> {
+    let Some(elements) = elements else { return vec![required(None, "keySchema")] };
+    let shown = elements.iter().map(|Attribute { attribute_name, key_type, .. }| {
+        let [name, kind] = [attribute_name, key_type].map(|text| text.as_deref().unwrap_or_default());
+        format!("KeySchemaElement(attributeName={name:.255}, keyType={kind:.255})")
+    });
+    let mut checks = vec![check_list(&Vec::from_iter(shown), "keySchema", 1..=2)];
+    for (number, element) in (1..).zip(elements) {
+        let at = format!("keySchema.{number}.member");
+        checks.extend(check_element(element, &at, ("keyType", &element.key_type), &["HASH", "RANGE"]));
+    }
+    checks
+}
+
+fn check_element(element: &Attribute, at: &str, kind: (&str, &Option<String>), kinds: &[&str]) -> [Result<()>; 2] {
+    let (name_at, kind_at, kind) = (&format!("{at}.attributeName"), &format!("{at}.{}", kind.0), kind.1.as_deref());
+    [
+        required(element.attribute_name.as_deref(), name_at).and_then(|name| check_text(name, name_at, 1..=255)),
+        required(kind, kind_at).and(one_of(kind, kind_at, kinds)).map(drop),
+    ]
+}
+
+/// A definition that has only the keys and indexes. The input has passed [`check_members`].
 pub(super) fn define(input: &Input) -> Result<Definition> {
     let (partition_key, sort_key) = key_schema(input.key_schema.as_deref())?;
     let mut definition = Definition { partition_key, sort_key, ..Definition::default() };
-    for attribute in required(input.attribute_definitions.as_deref(), "attributeDefinitions")? {
-        let at = "attributeDefinitions.member.attributeType";
-        let kind = required(one_of(attribute.attribute_type.as_deref(), at, &["B", "N", "S"])?, at)?;
-        definition.attributes.push((name_of(attribute)?, kind.to_owned()));
+    for attribute in input.attribute_definitions.as_deref().unwrap_or_default() {
+        definition.attributes.push((name_of(attribute), attribute.attribute_type.clone().unwrap_or_default()));
     }
     if let Some(indexes) = input.local_secondary_indexes.as_deref() {
         ensure!(!indexes.is_empty(), "{INVALID} List of LocalSecondaryIndexes is empty");
@@ -29,23 +60,19 @@ pub(super) fn define(input: &Input) -> Result<Definition> {
     check_attributes(&definition).map(|()| definition)
 }
 
-fn name_of(attribute: &Attribute) -> Result<String> {
-    let name = required(attribute.attribute_name.as_deref(), "attributeName")?;
-    check_text(name, "attributeName", 1..=255).map(|()| name.to_owned())
+fn name_of(attribute: &Attribute) -> String {
+    attribute.attribute_name.clone().unwrap_or_default()
 }
 
 /// The names of the partition key and the sort key.
 fn key_schema(elements: Option<&[Attribute]>) -> Result<(String, Option<String>)> {
-    let elements = required(elements, "keySchema")?;
-    check_count(elements.len(), "keySchema", 1..=2)?;
-    for (number, element) in (1..).zip(elements) {
-        one_of(element.key_type.as_deref(), &format!("keySchema.{number}.member.keyType"), &["HASH", "RANGE"])?;
-    }
+    all(check_key_schema(elements))?;
+    let elements = elements.unwrap_or_default();
     for (element, (position, kind)) in elements.iter().zip([("first", "HASH"), ("second", "RANGE")]) {
         let fits = element.key_type.as_deref() == Some(kind);
         ensure!(fits, "Invalid KeySchema: The {position} KeySchemaElement is not a {kind} key type");
     }
-    let (partition_key, sort_key) = (name_of(&elements[0])?, elements.get(1).map(name_of).transpose()?);
+    let (partition_key, sort_key) = (name_of(&elements[0]), elements.get(1).map(name_of));
     ensure!(
         sort_key.as_ref() != Some(&partition_key),
         "Both the Hash Key and the Range Key element in the KeySchema have the same name"
@@ -80,7 +107,7 @@ fn projected(projection: &IndexProjection) -> Result<Option<Vec<String>>> {
         (Some("ALL"), None) => Ok(None),
         (Some("KEYS_ONLY"), None) => Ok(Some(Vec::new())),
         (Some("INCLUDE"), Some(names)) => {
-            check_count(names.len(), "nonKeyAttributes", 1..=20)?;
+            check_list(names, "nonKeyAttributes", 1..=20)?;
             names.iter().try_for_each(|name| check_text(name, "nonKeyAttributes.member", 1..=255))?;
             Ok(Some(names.to_vec()))
         }

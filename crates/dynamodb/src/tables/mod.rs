@@ -20,7 +20,7 @@ use crate::{
     catalog::{self, Catalog},
     definition::{Definition, Table},
     error::{ApiError, ErrorKind, Result, ensure},
-    parameters::{check_name, parse, table_name, within},
+    parameters::{all, check_name, parse, table_name, within},
     rights::Access,
 };
 
@@ -31,7 +31,6 @@ const ATTEMPTS_MAX: usize = 16;
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
     let input: &Input = &parse(&context.call.body)?;
-    let region = context.call.region;
     let answer = match context.call.operation {
         Operation::CreateTable => create(context, input).await?,
         Operation::DeleteTable => delete(context, input).await?,
@@ -39,21 +38,22 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         Operation::DescribeTable => {
             let table = find(context, input, Access::Describe).await?;
             let count = describe::count(context.backend, &table).await;
-            json!({ "Table": describe::table(&table, count, region) })
+            json!({ "Table": describe::table(&table, count, &context.call) })
         }
         Operation::UpdateTable => {
-            let table = change(context, input, settings::update).await?;
+            let wall_ms = context.backend.wall_ms();
+            let table = change(context, input, &move |input, table| settings::update(input, table, wall_ms)).await?;
             let count = describe::count(context.backend, &table).await;
-            json!({ "TableDescription": describe::table(&table, count, region) })
+            json!({ "TableDescription": describe::table(&table, count, &context.call) })
         }
         Operation::UpdateTimeToLive => {
             let (enabled, attribute) = input.time_to_live()?;
-            change(context, input, settings::time_to_live).await?;
+            change(context, input, &settings::time_to_live).await?;
             json!({ "TimeToLiveSpecification": { "Enabled": enabled, "AttributeName": attribute } })
         }
         Operation::DescribeTimeToLive => describe::time_to_live(&*find(context, input, Access::Describe).await?),
-        Operation::TagResource => change(context, input, settings::tag).await.map(|_| json!({}))?,
-        Operation::UntagResource => change(context, input, settings::untag).await.map(|_| json!({}))?,
+        Operation::TagResource => change(context, input, &settings::tag).await.map(|_| json!({}))?,
+        Operation::UntagResource => change(context, input, &settings::untag).await.map(|_| json!({}))?,
         Operation::ListTagsOfResource => describe::tags(&*find(context, input, Access::Describe).await?),
         Operation::DescribeContinuousBackups => {
             find(context, input, Access::Describe).await.map(|_| describe::backups())?
@@ -75,8 +75,11 @@ fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> B
     Box::pin(async move {
         let name = input.name(context.call.operation)?;
         context.call.rights.check(access, name)?;
-        let table = context.catalog.read(context.backend, name).await?.ok_or_else(|| {
-            ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found"))
+        let table = context.catalog.read(context.backend, name).await?.ok_or_else(|| match context.call.operation {
+            Operation::DescribeContinuousBackups | Operation::UpdateContinuousBackups => {
+                ApiError::new(ErrorKind::TableNotFound, format!("Table not found: {name}"))
+            }
+            _ => ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found")),
         })?;
         context.used = vec![table.name.clone()];
         Ok(table)
@@ -86,7 +89,7 @@ fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> B
 async fn change(
     context: &mut Context<'_>,
     input: &Input,
-    edit: fn(&Input, &mut Definition) -> Result<()>,
+    edit: &(dyn Fn(&Input, &mut Definition) -> Result<()> + Sync),
 ) -> Result<Arc<Table>> {
     for _ in 0..ATTEMPTS_MAX {
         let table = find(context, input, Access::Manage).await?;
@@ -110,11 +113,12 @@ async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
     };
     context.used.push(table.name.clone());
-    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), context.call.region) }))
+    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), &context.call) }))
 }
 
 fn define(input: &Input) -> Result<Definition> {
     input.check_supported()?;
+    all(settings::check_billing(input).into_iter().chain(keys::check_members(input)))?;
     let mut definition = keys::define(input)?;
     settings::initial(input, &mut definition).map(|()| definition)
 }
@@ -148,10 +152,10 @@ pub(crate) async fn find_or_create(
 }
 
 async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let table = change(context, input, begin_deletion).await?;
+    let table = change(context, input, &begin_deletion).await?;
     // The deletion is decided. If a partition is down, the table stays DELETING until a janitor finishes the work.
     catalog::finish_deletion(context.backend, &table).await.ok();
-    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), context.call.region) }))
+    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), &context.call) }))
 }
 
 fn begin_deletion(_: &Input, definition: &mut Definition) -> Result<()> {

@@ -2,9 +2,9 @@
 
 use super::input::{Input, Throughput};
 use crate::{
-    definition::Definition,
+    definition::{Definition, Encryption},
     error::{INVALID, Result, ensure, refuse},
-    parameters::{check_text, one_of, required, within},
+    parameters::{all, check_text, one_of, required, within},
 };
 
 const TAGS_MAX: usize = 50;
@@ -14,8 +14,9 @@ pub(super) fn initial(input: &Input, definition: &mut Definition) -> Result<()> 
     if input.tags.is_some() { tag(input, definition) } else { Ok(()) }
 }
 
-pub(super) fn update(input: &Input, definition: &mut Definition) -> Result<()> {
+pub(super) fn update(input: &Input, definition: &mut Definition, wall_ms: u64) -> Result<()> {
     input.check_supported()?;
+    all(check_billing(input))?;
     let throughputs = [&input.provisioned_throughput, &input.on_demand_throughput, &input.warm_throughput];
     let has_change = throughputs.into_iter().any(Option::is_some)
         || input.billing_mode.is_some()
@@ -28,14 +29,32 @@ pub(super) fn update(input: &Input, definition: &mut Definition) -> Result<()> {
         "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates or \
          SSESpecification or ReplicaUpdates is required"
     );
-    apply(input, definition.billing.provisioned.is_some(), definition)
+    let was_provisioned = definition.billing.provisioned.is_some();
+    apply(input, was_provisioned, definition)?;
+    if was_provisioned && definition.billing.provisioned.is_none() {
+        definition.billing.on_demand_since_ms = Some(wall_ms);
+    }
+    Ok(())
+}
+
+/// Checks the billing mode and the throughput, each by itself.
+pub(super) fn check_billing(input: &Input) -> Vec<Result<()>> {
+    let mode = one_of(input.billing_mode.as_deref(), "billingMode", &["PROVISIONED", "PAY_PER_REQUEST"]);
+    let mut checks = vec![mode.map(drop)];
+    if let Some(Throughput { read, write }) = input.provisioned_throughput {
+        for (units, at) in [(write, "writeCapacityUnits"), (read, "readCapacityUnits")] {
+            let at = &format!("provisionedThroughput.{at}");
+            checks.push(required(units, at).and(within(units, at, 1..=i64::MAX)).map(drop));
+        }
+    }
+    checks
 }
 
 fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definition) -> Result<()> {
     let billing = &mut definition.billing;
-    let mode = one_of(input.billing_mode.as_deref(), "billingMode", &["PROVISIONED", "PAY_PER_REQUEST"])?;
+    let mode = input.billing_mode.as_deref();
     match (mode.map_or(provisioned_by_default, |mode| mode == "PROVISIONED"), &input.provisioned_throughput) {
-        (true, Some(throughput)) => billing.provisioned = Some(capacity_units(throughput)?),
+        (true, Some(units)) => billing.provisioned = units.read.zip(units.write).map(Into::into),
         (true, None) => ensure!(
             billing.provisioned.is_some(),
             "{INVALID} ReadCapacityUnits and WriteCapacityUnits must both be specified when BillingMode is PROVISIONED"
@@ -53,14 +72,13 @@ fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definitio
     billing.warm = merged(&input.warm_throughput, billing.warm);
     let class = one_of(input.table_class.as_deref(), "tableClass", &["STANDARD", "STANDARD_INFREQUENT_ACCESS"])?;
     billing.class = class.map(str::to_owned).or(billing.class.take());
+    if let Some(wanted) = &input.sse_specification {
+        let kms_key = wanted.kms_key.clone().filter(|key| !key.is_empty());
+        kms_key.iter().try_for_each(|key| check_text(key, "sSESpecification.kMSMasterKeyId", 1..=2048))?;
+        billing.encryption = (wanted.enabled == Some(true)).then_some(Encryption { kms_key });
+    }
     definition.deletion_protection = input.deletion_protection_enabled.unwrap_or(definition.deletion_protection);
     Ok(())
-}
-
-fn capacity_units(throughput: &Throughput) -> Result<[i64; 2]> {
-    let units = |units, at| required(within(units, at, 1..=i64::MAX)?, at);
-    let read = units(throughput.read, "provisionedThroughput.readCapacityUnits")?;
-    Ok([read, units(throughput.write, "provisionedThroughput.writeCapacityUnits")?])
 }
 
 pub(super) fn time_to_live(input: &Input, definition: &mut Definition) -> Result<()> {

@@ -81,7 +81,9 @@ fn index(table: &Definition, index: &IndexDefinition) -> Json {
     json!({ "IndexName": index.name, "KeySchema": keys, "Projection": describe::projection(index) })
 }
 
-fn add_billing(Billing { provisioned, on_demand, warm, class }: &Billing, template: &mut Json) {
+fn add_billing(billing: &Billing, template: &mut Json) {
+    // A copy has its own history, and lies on other volumes.
+    let Billing { provisioned, on_demand, warm, class, on_demand_since_ms: _, encryption: _ } = billing;
     template["BillingMode"] = if provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" }.into();
     let provisioned = provisioned.map_or([None; 2], |units| units.map(Some));
     for (setting, names, units) in [

@@ -18,7 +18,7 @@ pub fn node_with_sample() -> Node {
 pub fn request(parameter: &str, expression: &str) -> Json {
     let mut values = parsed(
         r#"{":1": {"N": "1.0"}, ":3": {"N": "3"}, ":a": {"S": "a"}, ":M": {"S": "M"}, ":l": {"L": [{"S": "z"}]},
-        ":bc": {"SS": ["c", "b"]}, ":ca": {"SS": ["c", "a"]}}"#,
+        ":N": {"S": "N"}, ":S": {"S": "S"}, ":bc": {"SS": ["c", "b"]}, ":ca": {"SS": ["c", "a"]}}"#,
     );
     values.as_object_mut().unwrap().retain(|name, _| expression.contains(name));
     let values = Some(values).filter(|values| *values != json!({}));
@@ -38,6 +38,8 @@ fn conditions_hold_as_in_dynamodb() {
         ("NOT n = :1 AND n = :3", false),
         ("(size(t)) = :3 AND ((n) = size(m))", true),
         ("contains(t, :a) AND contains(ss, :a) AND contains(l, :1) AND begins_with(t, m.y)", true),
+        ("attribute_type(:1, :M)", false),
+        ("attribute_type(:1, :N) AND attribute_type(:a, :S)", true),
         ("attribute_type(m, :M) AND attribute_exists(l[2]) AND attribute_not_exists(l[3].x)", true),
     ] {
         assert_eq!(node.ok("Scan", request("FilterExpression", condition))["Count"] == 1, holds, "{condition}");
@@ -73,6 +75,7 @@ fn a_wrong_update_says_why_and_changes_nothing() {
         ("SET m.x = :1 REMOVE m", "overlap"),
         ("REMOVE m.x, m[0]", "conflict"),
         ("SET n = :1, nothing.x = :1", "invalid for update"),
+        ("REMOVE nothing.x", "invalid for update"),
         ("SET n = nothing", "does not exist in the item"),
         ("ADD t :1", "incorrect data type"),
         ("SET n = size(t)", "function is not allowed"),
@@ -87,7 +90,9 @@ fn a_wrong_update_says_why_and_changes_nothing() {
 #[test]
 fn an_update_that_only_removes_creates_no_item() {
     let node = Node::with_table("N");
-    node.ok("UpdateItem", request("UpdateExpression", "REMOVE n"));
+    for update in ["REMOVE n", "REMOVE profile.phone", "REMOVE l[0]"] {
+        node.ok("UpdateItem", request("UpdateExpression", update));
+    }
     assert_eq!(node.get(key("a", 1)), Json::Null);
     node.ok("UpdateItem", json!({"Key": key("a", 1)}));
     assert_eq!(node.get(key("a", 1)), key("a", 1));

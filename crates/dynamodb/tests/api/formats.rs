@@ -88,6 +88,23 @@ fn a_definition_has_these_fields_and_a_node_refuses_others() {
     node.peer().refuses("PutItem", json!({"Item": key("a", 1)}), "upgrade all nodes");
 }
 
+/// Release 0.2 refuses unknown fields everywhere but in `billing`.
+#[test]
+fn the_settings_that_older_nodes_do_not_know_are_where_they_ignore_them() {
+    let node = Node::with_table("N");
+    let stored = || {
+        let entry = node.state().items.values().next().unwrap().values().next().unwrap().value.clone();
+        serde_json::from_slice::<Json>(&entry).unwrap()
+    };
+    let mut expected = stored();
+    let units = json!({"ReadCapacityUnits": 1, "WriteCapacityUnits": 1});
+    node.ok("UpdateTable", json!({"BillingMode": "PROVISIONED", "ProvisionedThroughput": units}));
+    node.ok("UpdateTable", json!({"BillingMode": "PAY_PER_REQUEST", "SSESpecification": {"Enabled": true}}));
+    expected["billing"]["on_demand_since_ms"] = expected["created_ms"].clone();
+    expected["billing"]["encryption"] = json!({"kms_key": null});
+    assert_eq!(stored(), expected);
+}
+
 #[test]
 fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
     let node = Node::with_table("N");

@@ -6,6 +6,7 @@ mod formats;
 mod items;
 mod janitor;
 mod memory;
+mod messages;
 mod ranges;
 mod rubbish;
 mod signatures;

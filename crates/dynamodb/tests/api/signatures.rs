@@ -62,6 +62,32 @@ fn a_changed_request_is_refused() {
 }
 
 #[test]
+fn the_fields_may_stand_between_commas_or_spaces() {
+    for headers in [HEADERS.replace(", ", " "), HEADERS.replace(", ", ","), HEADERS.replacen(", ", "  ", 1)] {
+        assert_eq!(check(&headers, "{}", "secret", START_SECONDS), "app here", "{headers}");
+    }
+    assert_eq!(check(&HEADERS.replace("=app", "=my app"), "{}", "secret", START_SECONDS), "my app here");
+}
+
+#[test]
+fn a_date_of_rfc_2822_is_signed_in_the_basic_format() {
+    let headers = "host: node:1\nx-amz-target: DynamoDB_20120810.ListTables\nauthorization: AWS4-HMAC-SHA256 \
+        Credential=app/20270115/here/dynamodb/aws4_request, SignedHeaders=host;x-amz-target, \
+        Signature=0f28b9fa934e15cd80e298535e9fa0005f3d25ed1c4d023ec77f9e0e456a6fd5";
+    for (date, text) in [
+        ("Fri, 15 Jan 2027 08:00:00 GMT", "app here"),
+        ("Fri, 15 Jan 2027 08:00:00 -0000", "app here"),
+        ("Thu, 14 Jan 2027 23:00:00 -0900", "app here"),
+        ("Fri, 15 Jan 2027 08:00:01 GMT", "does not match"),
+        ("Fri, 15 Jan 2027 09:00:00 GMT", "not yet current"),
+        ("Fri, 31 Dec 9999 23:59:59 -2359", "ISO-8601"),
+    ] {
+        let result = check(&format!("date: {date}\n{headers}"), "{}", "secret", START_SECONDS);
+        assert!(result.contains(text), "{date}: {result}");
+    }
+}
+
+#[test]
 fn a_cached_signing_key_serves_only_its_own_scope() {
     let there = |signature: &str| HEADERS[..HEADERS.len() - 64].replace("/here", "/there") + signature;
     let with_its_key = there("68c375662d3177398bdc2ea38bc53dd8653a31453097be3c99e4e8b1f94dd599");

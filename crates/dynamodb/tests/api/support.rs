@@ -16,6 +16,7 @@ pub const MINUTE_MS: u64 = 60_000;
 
 pub struct Node {
     pub rights: Rights,
+    pub volumes_encrypted: bool,
     memory: Arc<Memory>,
     api: Api,
     janitor: Janitor,
@@ -57,7 +58,13 @@ pub fn key(partition: &str, sort: usize) -> Json {
 
 impl Node {
     pub fn empty() -> Node {
-        Node { rights: Rights::all(), memory: Arc::default(), api: Api::default(), janitor: Janitor::default() }
+        Node {
+            rights: Rights::all(),
+            volumes_encrypted: false,
+            memory: Arc::default(),
+            api: Api::default(),
+            janitor: Janitor::default(),
+        }
     }
 
     pub fn with_table(sort_type: &str) -> Node {
@@ -81,7 +88,14 @@ impl Node {
 
     pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
         let operation = Operation::from_target(&format!("DynamoDB_20120810.{operation}"))?;
-        let call = Call { operation, body: body.into(), rights: &self.rights, region: "here", host: "node:1" };
+        let call = Call {
+            operation,
+            body: body.into(),
+            rights: &self.rights,
+            region: "here",
+            host: "node:1",
+            volumes_encrypted: self.volumes_encrypted,
+        };
         finish(self.api.call(&*self.memory, call)).result.map(|answer| serde_json::from_slice(&answer).unwrap())
     }
 

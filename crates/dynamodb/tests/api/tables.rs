@@ -2,18 +2,25 @@
 
 use dynamo_item::Error;
 
-use crate::{memory::PARTITIONS, support::*};
+use crate::{
+    memory::{PARTITIONS, START_SECONDS},
+    support::*,
+};
 
 #[test]
 fn only_a_valid_create_table_switches_tables_on() {
     let node = Node::empty();
     assert_eq!(node.ok("ListTables", json!({})), json!({"TableNames": []}));
     node.refuses("DescribeTable", json!({}), "Requested resource not found: Table: things not found");
+    for operation in ["DescribeContinuousBackups", "UpdateContinuousBackups"] {
+        node.refuses(operation, json!({}), "TableNotFoundException: Table not found: things");
+    }
     node.refuses("TransactWriteItems", json!({}), "UnknownOperationException");
     for (change, text) in [
         (r#"{"TableName": "a b"}"#, "1 validation error detected: Value 'a b' at 'tableName' failed"),
         (r#"{"GlobalSecondaryIndexes": [{}]}"#, "global secondary indexes are not supported"),
         (r#"{"StreamSpecification": {"StreamEnabled": true}}"#, "streams are not supported"),
+        (r#"{"GlobalTableSourceArn": "arn:aws:dynamodb:there:1:table/things"}"#, "global tables are not supported"),
         (r#"{"LocalSecondaryIndexes": null}"#, "does not exactly match"),
         (r#"{"AttributeDefinitions": []}"#, "not defined"),
         (r#"{"KeySchema": []}"#, "keySchema"),
@@ -47,6 +54,45 @@ fn settings_and_tags_reach_other_nodes_at_once() {
     node.ok("TagResource", json!({"ResourceArn": arn, "Tags": [tag("a"), tag("b")]}));
     node.peer().ok("UntagResource", json!({"ResourceArn": arn, "TagKeys": ["a"]}));
     assert_eq!(node.ok("ListTagsOfResource", json!({"ResourceArn": arn})), json!({"Tags": [tag("b")]}));
+}
+
+#[test]
+fn a_table_on_demand_says_since_when() {
+    let node = Node::with_table("N");
+    let since = || {
+        node.ok("DescribeTable", json!({}))["Table"]["BillingModeSummary"]["LastUpdateToPayPerRequestDateTime"].take()
+    };
+    let change = |settings| {
+        node.state().now_ms += MINUTE_MS;
+        node.ok("UpdateTable", settings);
+    };
+    change(json!({"BillingMode": "PAY_PER_REQUEST"}));
+    assert_eq!(since(), START_SECONDS as f64);
+    let units = json!({"ReadCapacityUnits": 1, "WriteCapacityUnits": 2});
+    change(json!({"BillingMode": "PROVISIONED", "ProvisionedThroughput": units}));
+    change(json!({"BillingMode": "PAY_PER_REQUEST"}));
+    assert_eq!(since(), (START_SECONDS + 180) as f64);
+}
+
+#[test]
+fn a_description_shows_an_encryption_only_if_the_table_asks_for_it_and_the_node_declares_it() {
+    let (plain, wanted) = (Node::empty(), |specification| json!({"SSESpecification": specification}));
+    let mut declared = plain.peer();
+    declared.volumes_encrypted = true;
+    let shown = |node: &Node| node.ok("DescribeTable", json!({}))["Table"]["SSEDescription"].take();
+    plain.ok("CreateTable", with(definition("N"), wanted(json!({"Enabled": true}))));
+    plain.ok("UpdateTable", json!({"DeletionProtectionEnabled": true}));
+    assert_eq!([shown(&plain), shown(&declared)], [Json::Null, json!({"Status": "ENABLED", "SSEType": "KMS"})]);
+    for (key, arn) in [
+        ("1234", "arn:aws:kms:here:000000000000:key/1234"),
+        ("alias/mine", "arn:aws:kms:here:000000000000:alias/mine"),
+        ("arn:aws:kms:there:7:key/1234", "arn:aws:kms:there:7:key/1234"),
+    ] {
+        plain.ok("UpdateTable", wanted(json!({"Enabled": true, "SSEType": "KMS", "KMSMasterKeyId": key})));
+        assert_eq!(shown(&declared)["KMSMasterKeyArn"], arn);
+    }
+    plain.ok("UpdateTable", wanted(json!({"Enabled": false})));
+    assert_eq!(shown(&declared), Json::Null);
 }
 
 #[test]

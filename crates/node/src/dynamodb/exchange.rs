@@ -95,7 +95,8 @@ impl Port {
         match self.budget.calls.reserve(operation.memory_bytes(body.len())).await {
             Ok(reservation) => {
                 drop(for_body);
-                (self.api.call(Call { operation, body, rights: &rights, region: &region, host }).await, reservation)
+                let call = Call { operation, body, rights: &rights, region: &region, host, volumes_encrypted: false };
+                (self.api.call(call).await, reservation)
             }
             Err(error) => {
                 let tables = self.api.metrics.known_tables_in(&body);

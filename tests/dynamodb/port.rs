@@ -22,6 +22,11 @@ fn address(cluster: &Cluster, node: usize) -> String {
     endpoints(cluster)[node].strip_prefix("http://").unwrap().to_owned()
 }
 
+/// The first node's port for metrics and probes.
+fn http_address(cluster: &Cluster) -> String {
+    format!("127.0.0.1:{}", cluster.endpoint[10..].parse::<u16>().unwrap() + 2000)
+}
+
 /// The headers of a call. A local cluster takes any signature of the right form.
 fn head(operation: &str, more: &str) -> String {
     format!(
@@ -49,7 +54,11 @@ struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     fn to(cluster: &Cluster, node: usize) -> Self {
-        let stream = TcpStream::connect(address(cluster, node)).unwrap();
+        Self::at(&address(cluster, node))
+    }
+
+    fn at(address: &str) -> Self {
+        let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_write_timeout(Some(PATIENCE)).unwrap();
         Self(BufReader::new(stream))
@@ -107,6 +116,10 @@ fn one_connection_serves_many_requests_also_after_errors() {
         (HEALTH.to_owned(), 200, "healthy"),
         (HEALTH.replace("/ ", "/other "), 404, "UnknownOperationException"),
         (request("CreateBackup", &json!({ "long": "x".repeat(1 << 20) })), 400, "UnknownOperationException"),
+        (request("ListTables", &json!({})).replace("POST / ", "POST /behind/ingress "), 200, "TableNames"),
+        (head("ListTables", "Content-Encoding: amz-1.0\r\nContent-Length: 2") + "{}", 200, "TableNames"),
+        (head("ListTables", "Content-Encoding: gzip\r\nContent-Length: 2") + "{}", 200, "TableNames"),
+        (head("ListTables", "Content-Encoding: gzip\r\nContent-Length: 2") + "no", 400, "not compressed as"),
         (head("ListTables", "Content-Length: 1") + "{", 400, "SerializationException"),
         (head("ListTables", "Transfer-Encoding: chunked") + "1\r\n{\r\n1\r\n}\r\n0\r\n\r\n", 200, "TableNames"),
     ] {
@@ -117,6 +130,42 @@ fn one_connection_serves_many_requests_also_after_errors() {
         assert!(id.len() == 52 && *id != last_id, "{id}");
         last_id.clone_from(id);
     }
+}
+
+#[test]
+fn a_port_without_keys_serves_any_host_but_only_the_web_pages_that_are_allowed() {
+    let cluster = cluster(1, &["--allow-origin=http://localhost:3000", "--allow-origin=https://Shop.example:443"]);
+    let mut connection = Connection::to(&cluster, 0);
+    let call = |more: &str| {
+        head("ListTables", &format!("{more}Content-Length: 2")).replace("Host: localhost", "Host: page.example") + "{}"
+    };
+    let preflight = |more: &str| {
+        format!(
+            "OPTIONS / HTTP/1.1\r\nHost: localhost\r\n{more}\
+             Access-Control-Request-Headers: authorization,x-amz-target\r\n\r\n"
+        )
+    };
+    assert_eq!(connection.ask(&call("")).status, 200);
+    for origin in ["http://page.example", "null", "http://localhost:30000", "http://shop.example", ""] {
+        let origin = format!("Origin: {origin}\r\n");
+        for answer in [call(&origin), preflight(&origin)].map(|request| connection.ask(&request)) {
+            assert!(answer.status == 403 && answer.body.contains("dynamodb.allowed_origins"), "{answer:?}");
+            assert!(!answer.headers.contains_key("access-control-allow-origin"), "{answer:?}");
+        }
+    }
+    for origin in ["http://localhost:3000", "https://shop.example"] {
+        let line = format!("Origin: {origin}\r\n");
+        let requests = [preflight(&line), call(&line), call(&line).replace("ListTables", "Scan")];
+        let answers = requests.map(|request| connection.ask(&request));
+        assert_eq!(answers[0].headers["access-control-allow-headers"], "authorization,x-amz-target");
+        for (answer, status) in answers.iter().zip([200, 200, 400]) {
+            assert!(answer.status == status && answer.headers["access-control-allow-origin"] == origin, "{answer:?}");
+        }
+    }
+
+    let mut probes = Connection::at(&http_address(&cluster));
+    let prestop = "POST /prestop?seconds=0 HTTP/1.1\r\nHost: localhost\r\nOrigin: http://page.example\r\n\r\n";
+    assert_eq!((probes.ask(prestop).status, connection.ask(HEALTH).status), (403, 200));
 }
 
 #[test]
@@ -135,7 +184,7 @@ fn a_connection_over_the_limit_is_closed_until_another_ends() {
     let mut first = Connection::to(&cluster, 0);
     assert_eq!(first.ask(HEALTH).status, 200);
     Connection::to(&cluster, 0).until_closed();
-    let metrics = format!("127.0.0.1:{}", cluster.endpoint[10..].parse::<u16>().unwrap() + 2000);
+    let metrics = http_address(&cluster);
     assert_eq!(http::gauge(&metrics, r#"dynamo_connections_refused_total{port="dynamodb"}"#), 1);
     drop(first);
     let is_served = || http::get(&address(&cluster, 0), "/").is_ok_and(|answer| answer.contains("healthy"));
@@ -168,6 +217,24 @@ fn a_client_that_stalls_in_its_body_or_reads_no_answers_is_disconnected() {
 }
 
 #[test]
+fn an_old_connection_ends_with_an_answer_and_never_while_it_is_idle() {
+    let cluster = cluster(1, &["--set=dynamodb.max_age_ms=200"]);
+    let (mut idle, list) = (Connection::to(&cluster, 0), request("ListTables", &json!({})));
+    // By the end of the second of these, the idle one has its age too.
+    for _ in 0..2 {
+        let mut busy = Connection::to(&cluster, 0);
+        cluster.until("an answer is the last", || {
+            let answer = busy.ask(&list);
+            assert_eq!(answer.status, 200);
+            answer.headers.contains_key("connection")
+        });
+        busy.until_closed();
+    }
+    let answer = idle.ask(&list);
+    assert!(answer.status == 200 && answer.headers["connection"] == "close", "{answer:?}");
+}
+
+#[test]
 fn a_call_goes_on_to_its_end_without_its_client() {
     let cluster = cluster(1, &[]);
     let batch = table_and_batch(&cluster);
@@ -176,17 +243,20 @@ fn a_call_goes_on_to_its_end_without_its_client() {
 }
 
 #[test]
-fn a_node_that_stops_finishes_the_calls_that_have_begun() {
-    let cluster = cluster(3, &["--set=timeouts.drain_ms=60000"]);
+fn a_node_that_stops_finishes_the_calls_that_have_begun_and_takes_one_more_on_each_connection() {
+    let cluster = cluster(3, &["--set=timeouts.drain_ms=25000"]);
     let batch = table_and_batch(&cluster).to_string();
-    let (idle, mut busy) = (Connection::to(&cluster, 1), Connection::to(&cluster, 1));
+    let [idle, mut late, mut busy] = [(); 3].map(|()| Connection::to(&cluster, 1));
+    assert_eq!(late.ask(HEALTH).status, 200);
     let begin = head("BatchWriteItem", &format!("Expect: 100-continue\r\nContent-Length: {}", batch.len()));
     assert_eq!(busy.ask(&begin).status, 100);
     ok(Command::new("kill").args(["-TERM", &cluster.pid("node-2").to_string()]));
-    idle.until_closed();
     cluster.until("the port is closed", || TcpStream::connect(address(&cluster, 1)).is_err());
-    let answer = busy.ask(&batch);
-    assert!(answer.status == 200 && answer.headers["connection"] == "close", "{answer:?}");
+    let last = late.ask(&request("ListTables", &json!({})));
+    idle.until_closed();
+    for answer in [last, busy.ask(&batch)] {
+        assert!(answer.status == 200 && answer.headers["connection"] == "close", "{answer:?}");
+    }
     assert_eq!(count(&cluster), 25);
 }
 

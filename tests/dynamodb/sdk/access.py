@@ -1,8 +1,13 @@
 """Signatures, rights, the rotation of keys, and TLS."""
 
+import gzip
+import socket
+import ssl
+import zlib
+
 from botocore import UNSIGNED
 
-from support import CLUSTER, FILES, client, create, expect, key, metric, outcome, until
+from support import CLUSTER, FILES, NODES, client, create, expect, key, metric, outcome, until
 
 SECRET = "hunter2/hunter2+hunter2"
 UNKNOWN, INVALID, DENIED = "UnrecognizedClientException", "InvalidSignatureException", "AccessDeniedException"
@@ -42,6 +47,44 @@ def signatures():
     expect(INVALID, changed.list_tables, Limit=1)
     unsigned.meta.events.register("choose-signer", lambda **_: UNSIGNED)
     expect("MissingAuthenticationTokenException", unsigned.list_tables)
+
+    for path in ["/dynamodb", "/dynamodb/", "/a%20b/c:d//e/../f"]:
+        expect("ok", user("admin", path=path).list_tables)
+    # With this header, botocore signs the time in it, in the form of RFC 2822.
+    expect("ok", sending({"Date": ""}).list_tables)
+    compressed_bodies()
+    for origin, allowed in [("https://shop.example", "https://shop.example"), ("https://other.example", None)]:
+        headers = sending({"Origin": origin}).list_tables()["ResponseMetadata"]["HTTPHeaders"]
+        assert headers.get("access-control-allow-origin") == allowed, headers
+
+
+def sending(headers, pack=bytes, event="before-sign"):
+    """The administrator's client, which adds headers to each request and packs its body."""
+
+    def change(request, **_):
+        for name, value in headers.items():
+            request.headers[name] = value
+        if event == "before-sign":
+            request.data = pack(request.data)
+        else:
+            request.body = pack(request.body)
+            request.headers["Content-Length"] = str(len(request.body))
+
+    db = user("admin")
+    db.meta.events.register(event, change)
+    return db
+
+
+def compressed_bodies():
+    create(user("admin"))
+    packers = [("gzip", gzip.compress), ("deflate", zlib.compress), ("deflate", lambda body: zlib.compress(body)[2:-4])]
+    for number, (name, pack) in enumerate(packers):
+        db, item = sending({"Content-Encoding": name}, pack), {**key(number), "v": {"S": "x" * 400_000}}
+        db.put_item(TableName="things", Item=item)
+        assert db.get_item(TableName="things", Key=key(number), ConsistentRead=True)["Item"] == item
+        expect("RequestEntityTooLargeException", db.put_item, TableName="things", Item={"v": {"S": "x" * (16 << 20)}})
+        # A signature covers the bytes as they are sent.
+        expect(INVALID, sending({"Content-Encoding": name}, pack, "before-send").list_tables)
 
 
 def rights():
@@ -95,6 +138,23 @@ def cluster_certificate():
     assert db.get_item(TableName="things", Key=key(), ConsistentRead=True)["Item"] == item
     expect("SSLError", client(attempts=1).list_tables)
 
+    api, clients = (int(NODES[0][name].rpartition(":")[2]) for name in ["dynamodb", "endpoint"])
+    for port, older in [(api, "TLSv1.2"), (clients, None), (clients + 1000, None)]:
+        assert handshake(port, ssl.TLSVersion.TLSv1_3, CLUSTER / "tls/ca.pem") == "TLSv1.3", port
+        assert handshake(port, ssl.TLSVersion.TLSv1_2, CLUSTER / "tls/ca.pem") == older, port
+
+
+def handshake(port, newest, authority):
+    """The version of TLS that the port agrees to, or None if it has none up to `newest`."""
+    context = ssl.create_default_context(cafile=authority)
+    context.maximum_version = newest
+    try:
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname="127.0.0.1") as tls:
+            return tls.version()
+    except ssl.SSLError as error:
+        assert error.reason == "TLSV1_ALERT_PROTOCOL_VERSION", error
+        return None
+
 
 def own_certificate():
     def trusting(authority):
@@ -104,6 +164,8 @@ def own_certificate():
     save("old.pem", "half written")
     until("the broken file is noticed", lambda: metric("unusable_files") == 1)
     becomes("ok", trusting("old"))
+    port = int(NODES[0]["dynamodb"].rpartition(":")[2])
+    assert handshake(port, ssl.TLSVersion.TLSv1_2, FILES / "old-ca.pem") == "TLSv1.2"
     (FILES / "new.pem").replace(FILES / "old.pem")
     becomes("ok", trusting("new"))
     expect("SSLError", trusting("old").list_tables)

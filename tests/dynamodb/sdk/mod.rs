@@ -29,7 +29,7 @@ const KEYS: &[&str] = &["--set=dynamodb.keys_dir=$FILES", RELOAD];
 
 #[test]
 fn only_a_request_that_a_known_key_has_signed_is_served() {
-    check("access.signatures", 1, KEYS, no_files);
+    check("access.signatures", 1, &[KEYS, &["--allow-origin=https://shop.example"]].concat(), no_files);
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn keys_are_rotated_and_revoked_without_a_restart_and_no_secret_is_logged() {
 }
 
 #[test]
-fn a_cluster_with_tls_shows_the_nodes_certificate() {
+fn a_cluster_with_tls_shows_the_nodes_certificate_and_takes_tls_1_2_only_on_this_port() {
     check("access.cluster_certificate", 1, &["--tls"], no_files);
 }
 
@@ -84,6 +84,11 @@ fn items_expire_and_the_others_stay() {
 #[test]
 fn conditional_counters_count_right_while_a_node_is_killed() {
     check("items.counters", 3, &[], no_files);
+}
+
+#[test]
+fn no_call_fails_in_a_rolling_restart_behind_a_service_that_lags() {
+    check("restarts.rolling", 3, &["--set=dynamodb.quiet_ms=3000"], no_files);
 }
 
 /// `other.json` describes a second cluster, of another shape.

@@ -16,9 +16,9 @@ NODES = json.loads((CLUSTER / "cluster.json").read_text())["nodes"]
 PATIENCE_S = 120
 
 
-def client(node=0, attempts=10, **more):
+def client(node=0, attempts=10, path="", **more):
     config = Config(retries={"total_max_attempts": attempts, "mode": "standard"})
-    return boto3.client("dynamodb", endpoint_url=NODES[node]["dynamodb"], config=config, **more)
+    return boto3.client("dynamodb", endpoint_url=NODES[node]["dynamodb"] + path, config=config, **more)
 
 
 def create(db, TableName="things"):

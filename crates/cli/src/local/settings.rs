@@ -266,6 +266,8 @@ pub struct Flags {
     pub durability: String,
     /// `--dynamodb-port`
     pub dynamodb_port: Option<u16>,
+    /// `--allow-origin`
+    pub allowed_origins: Vec<String>,
     /// `--set`: `section.key=value`
     pub sets: Vec<String>,
 }
@@ -305,7 +307,10 @@ pub fn node_yaml(
             "name": plan.id, "zone": plan.zone, "data_dir": plan.dir.join("data"),
             "client_listen": plan.client(), "peer_listen": plan.peer(), "http_listen": plan.http(),
         },
-        "dynamodb": { "listen": address(dynamodb_port) },
+        // A local cluster stands in for AWS, so its tables show the encryption that a tool has asked for.
+        "dynamodb": {
+            "listen": address(dynamodb_port), "allowed_origins": flags.allowed_origins, "volumes_encrypted": true,
+        },
         "storage": { "durability": flags.durability },
         "runtime": { "threads": Machine::here().threads_each(present.len()) },
         "log": { "format": "text", "level": "info" },
@@ -435,13 +440,8 @@ mod tests {
 
     fn written(layout: &Layout, settings: &Settings, plan: &NodePlan, sets: &[&str]) -> Result<Value, Failure> {
         let sets = sets.iter().map(|&set| set.to_owned()).collect();
-        let text = node_yaml(
-            settings,
-            layout,
-            plan,
-            61_400,
-            &Flags { durability: "fsync".into(), dynamodb_port: None, sets },
-        )?;
+        let text =
+            node_yaml(settings, layout, plan, 61_400, &Flags { durability: "fsync".into(), sets, ..Flags::default() })?;
         Ok(serde_yaml::from_str(&text).unwrap())
     }
 

@@ -127,6 +127,8 @@ impl Config {
             ("dynamodb.connections", dynamodb.connections as u64, 0..=MANY),
             ("dynamodb.idle_ms", dynamodb.idle_ms, 10..=MS),
             ("dynamodb.transfer_ms", dynamodb.transfer_ms, 10..=MS),
+            ("dynamodb.max_age_ms", dynamodb.max_age_ms, 10..=MS),
+            ("dynamodb.quiet_ms", dynamodb.quiet_ms, 0..=MS),
         ]
     }
 

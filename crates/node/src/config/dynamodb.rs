@@ -38,6 +38,14 @@ pub struct DynamoDbConfig {
     pub idle_ms: u64,
     /// Milliseconds that a client may take to send a request's body, and again to read the answer.
     pub transfer_ms: u64,
+    /// Milliseconds after which a connection ends with its next answer. Each gets between half and all of them.
+    pub max_age_ms: u64,
+    /// Milliseconds without a call after which `prestop` takes it that load balancers have turned away.
+    pub quiet_ms: u64,
+    /// The origins of the web pages that may call the API from a browser.
+    pub allowed_origins: Vec<String>,
+    /// Declares that the volumes are encrypted, so that descriptions of tables show their `SSESpecification`.
+    pub volumes_encrypted: bool,
 }
 
 impl Default for DynamoDbConfig {
@@ -52,11 +60,18 @@ impl Default for DynamoDbConfig {
             connections: 0,
             idle_ms: 120_000,
             transfer_ms: 30_000,
+            max_age_ms: 60_000,
+            quiet_ms: 5000,
+            allowed_origins: Vec::new(),
+            volumes_encrypted: false,
         }
     }
 }
 
 impl DynamoDbConfig {
+    /// The keys that nodes of release 0.2 refuse.
+    pub(super) const NEWER_KEYS: [&str; 4] = ["max_age_ms", "quiet_ms", "allowed_origins", "volumes_encrypted"];
+
     pub(super) fn check(&self, found: &mut Problems) {
         let Some(listen) = &self.listen else { return };
         found.demand_address("dynamodb.listen", listen, "[::]:8000 or 127.0.0.1:8000");
@@ -76,7 +91,24 @@ impl DynamoDbConfig {
         let (certificate, key) = (self.certificate_file.is_some(), self.key_file.is_some());
         found.demand(key || !certificate, "dynamodb.key_file", "give the key of dynamodb.certificate_file");
         found.demand(certificate || !key, "dynamodb.certificate_file", "give the certificate of dynamodb.key_file");
+        for origin in &self.allowed_origins {
+            let (is_valid, advice) = match origin.as_str() {
+                "*" => {
+                    (self.auth == DynamoDbAuth::Keys, "needs access keys, or every web page could change all tables")
+                }
+                _ => (is_origin(origin), "is no origin: write it as http://localhost:3000, without a path"),
+            };
+            found.demand(is_valid, "dynamodb.allowed_origins", format!("{origin:?} {advice}"));
+        }
     }
+}
+
+/// Whether the text has the form `scheme://host` or `scheme://host:port`.
+fn is_origin(text: &str) -> bool {
+    let is_made_of = |part: &str, signs: &str| {
+        !part.is_empty() && part.chars().all(|letter| letter.is_ascii_alphanumeric() || signs.contains(letter))
+    };
+    text.split_once("://").is_some_and(|(scheme, host)| is_made_of(scheme, "+.-") && is_made_of(host, ".:_-[]"))
 }
 
 #[cfg(test)]
@@ -100,6 +132,12 @@ mod tests {
             ("listen: 'a:1', auth: none, keys_dir: /k", Some("auth")),
             ("listen: 'a:1', auth: none, certificate_file: /c", Some("key_file")),
             ("listen: 'a:1', auth: none, key_file: /c", Some("certificate_file")),
+            ("listen: 'a:1', auth: none, allowed_origins: ['https://a.example', 'http://[::1]:3000']", None),
+            ("listen: 'a:1', auth: none, allowed_origins: ['https://a.example/']", Some("allowed_origins")),
+            ("listen: 'a:1', auth: none, allowed_origins: ['localhost:3000']", Some("allowed_origins")),
+            ("listen: 'a:1', auth: none, allowed_origins: ['null']", Some("allowed_origins")),
+            ("listen: 'a:1', auth: none, allowed_origins: ['*']", Some("allowed_origins")),
+            ("listen: 'a:1', keys_dir: /k, allowed_origins: ['*']", None),
             ("listen: 8000, auth: none", Some("listen")),
         ] {
             let problems = config(section).problems();
@@ -115,5 +153,7 @@ mod tests {
             assert_eq!((config.dynamodb.memory_mib, config.dynamodb.connections), sizes);
             assert_eq!(config.to_yaml().contains("dynamodb"), !section.is_empty());
         }
+        let printed = config("listen: 'a:1', quiet_ms: 7").to_yaml();
+        assert!(printed.contains("quiet_ms: 7") && !printed.contains("max_age_ms"), "{printed}");
     }
 }

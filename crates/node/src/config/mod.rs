@@ -449,10 +449,16 @@ impl Config {
     }
 
     /// As YAML, the secret hidden. An unused section `dynamodb` is left out, because release 0.1 would refuse it.
+    /// So are its unused keys that release 0.2 would refuse.
     pub fn to_yaml(&self) -> String {
         let mut shown = self.clone();
         shown.cluster.secret = shown.cluster.secret.map(|_| HIDDEN.into());
         let mut shown = serde_yaml::to_value(shown).expect("plain data can be converted");
+        let defaults = serde_yaml::to_value(DynamoDbConfig::default()).expect("plain data can be converted");
+        if let Some(section) = shown["dynamodb"].as_mapping_mut() {
+            let is_newer = |key: &serde_yaml::Value| DynamoDbConfig::NEWER_KEYS.iter().any(|newer| key == newer);
+            section.retain(|key, value| !is_newer(key) || *value != defaults[key]);
+        }
         if let Some(sections) = shown.as_mapping_mut().filter(|_| self.dynamodb == DynamoDbConfig::default()) {
             sections.shift_remove("dynamodb");
         }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use super::budget::{Pool, Reservation};
 
 /// DynamoDB's limit for a request.
-const BYTES_MAX: usize = 16 << 20;
+pub(super) const BYTES_MAX: usize = 16 << 20;
 /// A body up to this size counts as a buffer of its connection, so large uploads never keep small calls out.
 const SMALL_BYTES: usize = 8 << 10;
 

@@ -35,6 +35,7 @@ impl Budget {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Pool {
     free: Arc<Semaphore>,
     units: usize,

@@ -1,6 +1,6 @@
 //! Answers one HTTP request: checks its caller, reserves its memory, and runs its call.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_dynamodb::{ApiError, Call, Operation, Outcome, Rights, signature::Signed};
@@ -13,7 +13,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use tokio::time::Instant;
 
-use super::{body::Body, budget::Reservation, port::Port};
+use super::{body::Body, budget::Reservation, compression::Compression, origins, port::Port};
 use crate::system::clock::Clock;
 
 const JSON: &str = "application/x-amz-json-1.0";
@@ -31,17 +31,25 @@ struct Admitted {
 }
 
 impl Port {
-    pub(super) async fn exchange(&self, request: Request<Incoming>) -> Answer {
+    /// An answer after `expires` is the last of its connection.
+    pub(super) async fn exchange(&self, request: Request<Incoming>, expires: Instant) -> Answer {
         let (head, incoming) = request.into_parts();
         let mut body = Body { incoming, deadline: Instant::now() + self.transfer };
-        let mut answer = match (&head.method, head.uri.path()) {
-            (&Method::POST, "/") => self.post(&head, &mut body).await,
-            (&Method::GET | &Method::HEAD, "/") => self.health(),
+        let origin = self.origins.check(&head);
+        let mut answer = match (&origin, &head.method, head.uri.path()) {
+            (Err(error), ..) => self.refuse(error),
+            (_, &Method::POST, _) => self.post(&head, &mut body).await,
+            (_, &Method::GET | &Method::HEAD, "/") => self.health(),
+            (Ok(Some(_)), &Method::OPTIONS, _) => answer(200, TEXT, Bytes::new()),
             _ => answer(404, TEXT, "<UnknownOperationException/>\n".into()),
         };
+        if let Ok(Some(origin)) = origin {
+            origins::allow(origin, &head, answer.headers_mut());
+        }
         let is_too_large = answer.status() == StatusCode::PAYLOAD_TOO_LARGE;
-        // While the node hands over, a client's next connection should go to another node.
-        if is_too_large || !self.api.is_serving() || Instant::now() >= body.deadline {
+        // An answer is the only way to end a connection at which no request can be on its way. The client's next
+        // connection may go to another node.
+        if is_too_large || !self.api.is_serving() || Instant::now() >= body.deadline.min(expires) {
             answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         if is_too_large {
@@ -50,6 +58,11 @@ impl Port {
             body.discard().await;
         }
         answer
+    }
+
+    fn refuse(&self, error: &ApiError) -> Answer {
+        self.api.metrics.answered(None, &Outcome { result: Err(error.clone()), tables: Vec::new() }, Duration::ZERO);
+        answer(error.status(), JSON, error.to_json())
     }
 
     fn health(&self) -> Answer {
@@ -61,6 +74,7 @@ impl Port {
 
     async fn post(&self, head: &Parts, body: &mut Body) -> Answer {
         let began = Instant::now();
+        self.note_call(began);
         let operation = Operation::from_target(header(head, "x-amz-target"));
         let name = operation.as_ref().ok().map(|operation| operation.name());
         let (outcome, reservation) = match self.admit(head, operation, body).await {
@@ -87,6 +101,10 @@ impl Port {
         let claim = self.credentials.claim(signed.key_id())?;
         let (body, reservation) = body.read(&self.budget.bodies).await?;
         let rights = claim.prove(|secret| signed.verify(head, &body, secret, Clock::wall_ms()))?;
+        let (body, reservation) = match Compression::of(header(head, "content-encoding"), &body) {
+            Some(compression) => compression.unpack(body, reservation, self.budget.bodies.clone()).await?,
+            None => (body, reservation),
+        };
         Ok(Admitted { operation, region: signed.region().to_owned(), rights, body, reservation })
     }
 
@@ -95,7 +113,8 @@ impl Port {
         match self.budget.calls.reserve(operation.memory_bytes(body.len())).await {
             Ok(reservation) => {
                 drop(for_body);
-                let call = Call { operation, body, rights: &rights, region: &region, host, volumes_encrypted: false };
+                let volumes_encrypted = self.volumes_encrypted;
+                let call = Call { operation, body, rights: &rights, region: &region, host, volumes_encrypted };
                 (self.api.call(call).await, reservation)
             }
             Err(error) => {

@@ -4,7 +4,8 @@
 //! | module | what it is for |
 //! | --- | --- |
 //! | `port`, `write_deadline` | connections, and their end when the node stops |
-//! | `exchange`, `body` | one HTTP request and its answer |
+//! | `exchange`, `body`, `compression` | one HTTP request and its answer |
+//! | `origins` | which web pages may call |
 //! | `budget` | bounds the memory of all requests |
 //! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
 //! | `backend` | runs calls and the janitor on the tables |
@@ -14,12 +15,14 @@ mod access_keys;
 mod backend;
 mod body;
 mod budget;
+mod compression;
 mod credentials;
 mod exchange;
 mod key_file;
 mod observe;
+mod origins;
 mod port;
 mod write_deadline;
 
 pub use backend::NodeApi;
-pub use port::Listener;
+pub use port::{Listener, Port};

@@ -1,4 +1,7 @@
-//! The port of the DynamoDB API: HTTP/1.1 connections, with or without TLS, and their end when the node stops.
+//! The port of the DynamoDB API: HTTP/1.1 connections, with or without TLS, and their end.
+//!
+//! HTTP/1.1 can't tell an idle client that its connection will close, and a request that crosses the close fails. So
+//! the port ends a connection with an answer wherever it can: when the connection is old, and when the node stops.
 
 use std::{
     pin::pin,
@@ -13,9 +16,15 @@ use dynamo_dynamodb::ApiError;
 use futures_util::{FutureExt, Stream, StreamExt};
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::{net::TcpListener, sync::watch, task::JoinSet};
+use parking_lot::Mutex;
+use tokio::{
+    net::TcpListener,
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until},
+};
 
-use super::{NodeApi, budget::Budget, credentials::Credentials, write_deadline::WriteDeadline};
+use super::{NodeApi, budget::Budget, credentials::Credentials, origins::Origins, write_deadline::WriteDeadline};
 use crate::{
     config::Config,
     net::{
@@ -70,6 +79,12 @@ impl Listener {
             credentials: credentials.clone(),
             idle: Duration::from_millis(config.dynamodb.idle_ms),
             transfer: Duration::from_millis(config.dynamodb.transfer_ms),
+            origins: Origins::new(&config.dynamodb),
+            volumes_encrypted: config.dynamodb.volumes_encrypted,
+            max_age: Duration::from_millis(config.dynamodb.max_age_ms),
+            quiet: Duration::from_millis(config.dynamodb.quiet_ms),
+            grace: Duration::from_millis(config.timeouts.drain_ms) / 5,
+            last_call: Mutex::new(Instant::now()),
             is_open: AtomicBool::new(false),
             closing: watch::Sender::new(false),
         });
@@ -92,7 +107,15 @@ pub struct Port {
     pub(super) budget: Budget,
     pub(super) credentials: Arc<Credentials>,
     pub(super) transfer: Duration,
+    pub(super) origins: Origins,
+    pub(super) volumes_encrypted: bool,
     idle: Duration,
+    max_age: Duration,
+    quiet: Duration,
+    /// How long a connection may still begin a call after the port has closed.
+    grace: Duration,
+    /// When the last call began while the node was not serving.
+    last_call: Mutex<Instant>,
     handshakes: Handshakes,
     is_open: AtomicBool,
     /// Turns true when the node stops. Each connection and each call holds a receiver.
@@ -105,9 +128,23 @@ impl Port {
         self.is_open.store(true, Ordering::Relaxed);
     }
 
-    /// Takes no more connections and calls. Waits until the calls that have begun are finished and answered.
+    /// Waits until no call has begun for `dynamodb.quiet_ms`, from now on. The node is handing over.
+    pub async fn until_quiet(&self) {
+        let mut until = Instant::now() + self.quiet;
+        while Instant::now() < until {
+            sleep_until(until).await;
+            until = *self.last_call.lock() + self.quiet;
+        }
+    }
+
+    pub(super) fn note_call(&self, began: Instant) {
+        if !self.api.is_serving() {
+            *self.last_call.lock() = began;
+        }
+    }
+
+    /// Takes no more connections, and one more call on each open one. Waits until all calls are answered.
     pub async fn close(&self, patience: Duration) {
-        self.is_open.store(false, Ordering::Relaxed);
         self.closing.send_replace(true);
         if tokio::time::timeout(patience, self.closing.closed()).await.is_err() {
             tracing::warn!(
@@ -118,14 +155,14 @@ impl Port {
     }
 
     pub(super) fn check_open(&self) -> Result<(), ApiError> {
-        let why = "the node is starting or stopping: nothing was read or written; try again, or ask another node";
+        let why = "the node is starting: nothing was read or written; try again, or ask another node";
         if self.is_open.load(Ordering::Relaxed) { Ok(()) } else { Err(ApiError::unavailable(why)) }
     }
 
     async fn sample_memory(&self) {
         loop {
             self.api.metrics.reserved.set(self.budget.reserved_bytes() as f64);
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            sleep(Duration::from_secs(1)).await;
         }
     }
 
@@ -141,14 +178,21 @@ impl Port {
                 () = closing.wait_for(|closing| *closing).map(drop) => break,
             }
         }
+        // Closing the socket resets the connections that wait in it, and their clients may have sent a call.
+        while let Some(Some(connection)) = incoming.next().now_or_never() {
+            connections.spawn(self.clone().serve(connection, closing.clone()));
+        }
         drop((incoming, closing));
         while connections.join_next().await.is_some() {}
     }
 
     async fn serve(self: Arc<Self>, connection: Connection, mut closing: watch::Receiver<bool>) {
+        // Clients that have connected together do not come back together.
+        let expires = Instant::now() + self.max_age.mul_f64(rand::random_range(0.5..=1.0));
+        let mut grace_ends = pin!(closing.wait_for(|closing| *closing).map(drop).then(|()| sleep(self.grace)));
         let connection = tokio::select! {
             connection = self.handshakes.shake(connection) => connection,
-            _ = closing.wait_for(|closing| *closing) => None,
+            () = &mut grace_ends => None,
         };
         let Some(connection) = connection else { return };
         let service = service_fn(|request| {
@@ -156,7 +200,7 @@ impl Port {
             // A task of its own outlives the connection, so a client that leaves does not cut a batch in half.
             tokio::spawn(async move {
                 let _begun = begun;
-                port.exchange(request).await
+                port.exchange(request, expires).await
             })
         });
         let mut http = http1::Builder::new();
@@ -168,7 +212,7 @@ impl Port {
         let ended = tokio::select! {
             biased;
             ended = &mut served => ended,
-            () = closing.wait_for(|closing| *closing).map(drop) => {
+            () = grace_ends => {
                 served.as_mut().graceful_shutdown();
                 served.await
             }

@@ -12,9 +12,9 @@ use std::{
 
 use dynamo_gossip::Phase;
 use dynamo_request::Standing;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::{cluster::membership::Membership, local_node::LocalNode, service::http::Readiness};
+use crate::{cluster::membership::Membership, dynamodb::Port, local_node::LocalNode, service::http::Readiness};
 
 /// How often the node checks whether it is done.
 const LOOK: Duration = Duration::from_millis(20);
@@ -33,6 +33,8 @@ pub struct Drain {
     pub membership: Arc<Membership>,
     /// To tell load balancers.
     pub readiness: Arc<Readiness>,
+    /// The port of the DynamoDB API, if the node has it.
+    pub dynamodb: Option<Arc<Port>>,
 }
 
 impl Drain {
@@ -45,6 +47,10 @@ impl Drain {
         self.node.tables.hand_over(until).await;
         while self.deliverable() > 0 && Instant::now() < until {
             sleep(LOOK).await;
+        }
+        // SDKs know only a load balancer, which goes on to send them here for a while.
+        if let Some(port) = &self.dynamodb {
+            let _ = timeout_at(until, port.until_quiet()).await;
         }
         let mut quiet_since = Instant::now();
         while quiet_since.elapsed() < QUIET && Instant::now() < until {

@@ -314,7 +314,12 @@ impl Assembly {
         ));
         // Served from the first moment, because kubelet checks at once whether the process answers.
         let metrics = tls.is_none().then_some(metrics);
-        let drain_hook = Drain { node: node.clone(), membership: membership.clone(), readiness: readiness.clone() };
+        let drain_hook = Drain {
+            node: node.clone(),
+            membership: membership.clone(),
+            readiness: readiness.clone(),
+            dynamodb: dynamodb.clone(),
+        };
         let http = http::serve(listeners.http, metrics, drain_hook, end.clone());
         tasks.spawn(async move {
             http.await

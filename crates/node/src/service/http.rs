@@ -4,7 +4,7 @@
 //! The port is always in plaintext and without authentication, because kubelet has no credentials to show. With TLS,
 //! the metrics move to the clients' port, and only the two probes remain here.
 //!
-//! `POST /prestop` drains the node before a stop. Only callers on this machine may use it.
+//! `POST /prestop` drains the node before a stop. Only callers on this machine may use it, and no web pages.
 //!
 //! Readiness never depends on peers. If nodes waited for a quorum before they are ready, there would never be one.
 
@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 use axum::{
     Router,
     extract::{ConnectInfo, RawQuery, connect_info::Connected},
-    http::{StatusCode, header},
+    http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
     routing::{get, post},
     serve::IncomingStream,
@@ -117,7 +117,16 @@ impl Connected<IncomingStream<'_, TcpListener>> for Ends {
 }
 
 /// Drains the node, if the caller is on this machine.
-async fn prestop(drain_hook: Arc<Drain>, ends: Ends, query: Option<String>) -> (StatusCode, String) {
+async fn prestop(
+    drain_hook: Arc<Drain>,
+    ends: Ends,
+    query: Option<String>,
+    headers: HeaderMap,
+) -> (StatusCode, String) {
+    // A browser on this machine would send the request for any page.
+    if headers.contains_key(header::ORIGIN) {
+        return (StatusCode::FORBIDDEN, "a web page may not ask for this: nothing was done\n".to_owned());
+    }
     match patience(ends, query.as_deref()) {
         Ok(patience) => (StatusCode::OK, drain_hook.run(patience).await),
         Err(refused) => refused,
@@ -147,7 +156,9 @@ pub async fn serve(
     mut stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
     let (readiness, drain_hook) = (drain_hook.readiness.clone(), Arc::new(drain_hook));
-    let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery| prestop(drain_hook, ends, query);
+    let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery, headers: HeaderMap| {
+        prestop(drain_hook, ends, query, headers)
+    };
     let app = Router::new()
         .route("/metrics", get(move || std::future::ready(figures(metrics.as_ref()))))
         .route("/healthz", get(|| std::future::ready("ok\n")))

@@ -43,6 +43,7 @@ fn every_key_can_be_given_by_variable_and_by_flag() {
             Value::Null => "a:1".to_owned(),
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
+            Value::Bool(truth) => truth.to_string(),
             Value::Sequence(_) => "[]".to_owned(),
             other => panic!("{key} is {other:?}"),
         };

@@ -68,6 +68,10 @@ pub struct Command {
     /// Port of the first node's DynamoDB API [default: 61400, or another one above 61000 with --port]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     dynamodb_port: Option<u16>,
+    /// Lets web pages of this origin, such as http://localhost:3000, call the DynamoDB API; may be given often
+    #[arg(long = "allow-origin", value_name = "ORIGIN")]
+    #[allow(rustdoc::bare_urls, reason = "this text is the flag's help")]
+    allowed_origins: Vec<String>,
     /// When a write is acknowledged
     #[arg(long, value_enum, default_value_t)]
     durability: Durability,
@@ -175,8 +179,12 @@ impl Command {
         let settings = Settings::open(&layout, &asked)?;
         check_ports(&settings.present(&layout))?;
         settings.save(&layout)?;
-        let flags =
-            Flags { durability: self.durability.name().to_owned(), dynamodb_port: self.dynamodb_port, sets: self.sets };
+        let flags = Flags {
+            durability: self.durability.name().to_owned(),
+            dynamodb_port: self.dynamodb_port,
+            allowed_origins: self.allowed_origins,
+            sets: self.sets,
+        };
         // Before the first node starts, so that a signal during the start leaves no nodes behind.
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let (port, replicas) = (settings.port, settings.replication);

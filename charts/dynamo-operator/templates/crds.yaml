@@ -496,6 +496,17 @@ spec:
                   a generated access key. Turning it on or off restarts the nodes. Nodes of release 0.1 do not start with it, so
                   set `version` in the same edit or before.
                 properties:
+                  allowedOrigins:
+                    description: |-
+                      The origins of the web pages that may call the API from a browser, such as `https://shop.example`, or `*` for
+                      all. The pages still need an access key. Default: none. Changing the list restarts the nodes. It needs release
+                      0.3.
+                    items:
+                      maxLength: 300
+                      pattern: ^(\*|[A-Za-z0-9+.-]+://[A-Za-z0-9.:_\[\]-]+)$
+                      type: string
+                    maxItems: 64
+                    type: array
                   certificateSecretName:
                     description: |-
                       A Secret in this namespace with a `tls.crt` and a `tls.key` for this port. Default: the node's certificate, or
@@ -526,6 +537,12 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                  volumesEncrypted:
+                    description: |-
+                      Declares that the storage class encrypts the volumes. Only then does DescribeTable show the server-side
+                      encryption that a table was given. The nodes themselves encrypt nothing. Default: false. Changing it restarts
+                      them. It needs release 0.3.
+                    type: boolean
                 type: object
               image:
                 description: |-
@@ -3428,6 +3445,9 @@ spec:
             - fieldPath: .version
               message: 'nodes of release 0.1 have no DynamoDB API and would not start: set version to 0.2.0 or later, or leave dynamodb out'
               rule: '!has(self.dynamodb) || !has(self.version) || !self.version.startsWith(''0.1.'')'
+            - fieldPath: .version
+              message: 'nodes of release 0.2 would not start with dynamodb.allowedOrigins or dynamodb.volumesEncrypted: set version to 0.3.0 or later, or leave these out'
+              rule: '!has(self.dynamodb) || !has(self.version) || !self.version.startsWith(''0.2.'') || ((!has(self.dynamodb.allowedOrigins) || size(self.dynamodb.allowedOrigins) == 0) && (!has(self.dynamodb.volumesEncrypted) || !self.dynamodb.volumesEncrypted))'
             - fieldPath: .config
               message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, spec.slo.p99Ms instead of background.p99_target_ms, and spec.dynamodb for the port, keys and certificate of the DynamoDB API'
               rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'', ''dynamodb.listen'', ''dynamodb.auth'', ''dynamodb.keys_dir'', ''dynamodb.certificate_file'', ''dynamodb.key_file'']))'

@@ -105,6 +105,7 @@ use crate::{
     validation = rules::PARTITIONS_ARE_FIXED,
     validation = rules::IMAGE_OR_VERSION,
     validation = rules::DYNAMODB_NEEDS_ITS_RELEASE,
+    validation = rules::DYNAMODB_FIELDS_NEED_THEIR_RELEASE,
     validation = rules::CONFIG_OF_OTHERS
 )]
 #[x_kube(

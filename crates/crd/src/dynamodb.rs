@@ -3,7 +3,9 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// The access keys and the certificate of the DynamoDB API.
+const ORIGIN: &str = r"^(\*|[A-Za-z0-9+.-]+://[A-Za-z0-9.:_\[\]-]+)$";
+
+/// The access keys, the certificate and the other settings of the DynamoDB API.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DynamoDb {
@@ -25,6 +27,29 @@ pub struct DynamoDb {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub certificate_secret_name: Option<String>,
+    /// The origins of the web pages that may call the API from a browser, such as `https://shop.example`, or `*` for
+    /// all. The pages still need an access key. Default: none. Changing the list restarts the nodes. It needs release
+    /// 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), inner(length(max = 300), regex(pattern = ORIGIN)))]
+    pub allowed_origins: Option<Vec<String>>,
+    /// Declares that the storage class encrypts the volumes. Only then does DescribeTable show the server-side
+    /// encryption that a table was given. The nodes themselves encrypt nothing. Default: false. Changing it restarts
+    /// them. It needs release 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volumes_encrypted: Option<bool>,
+}
+
+impl DynamoDb {
+    /// The allowed origins, if there are any.
+    pub fn origins(&self) -> Option<&[String]> {
+        self.allowed_origins.as_deref().filter(|origins| !origins.is_empty())
+    }
+
+    /// `Some(true)` if the volumes are declared as encrypted, and otherwise `None`.
+    pub fn encryption(&self) -> Option<bool> {
+        self.volumes_encrypted.filter(|encrypted| *encrypted)
+    }
 }
 
 fn one_key() -> Vec<String> {

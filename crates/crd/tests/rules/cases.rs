@@ -309,6 +309,22 @@ fn images() -> Vec<Case> {
         .keeps(&[CONFIG_OF_OTHERS, DYNAMODB_NEEDS_ITS_RELEASE]),
         new("the DynamoDB API on old nodes", json!({ "version": "0.1.0", "dynamodb": {} }))
             .breaks(DYNAMODB_NEEDS_ITS_RELEASE),
+        new("origins on old nodes", json!({ "version": "0.2.0", "dynamodb": { "allowedOrigins": ["*"] } }))
+            .breaks(DYNAMODB_FIELDS_NEED_THEIR_RELEASE),
+        new("encryption on old nodes", json!({ "version": "0.2.0", "dynamodb": { "volumesEncrypted": true } }))
+            .breaks(DYNAMODB_FIELDS_NEED_THEIR_RELEASE),
+        new(
+            "neither on old nodes",
+            json!({ "version": "0.2.0", "dynamodb": { "allowedOrigins": [], "volumesEncrypted": false } }),
+        )
+        .keeps(&[DYNAMODB_FIELDS_NEED_THEIR_RELEASE]),
+        new(
+            "origins and encryption",
+            json!({ "version": "0.3.0", "dynamodb": {
+                "allowedOrigins": ["https://shop.example", "http://[::1]:3000"], "volumesEncrypted": true,
+            } }),
+        )
+        .keeps(&[DYNAMODB_FIELDS_NEED_THEIR_RELEASE]),
         new("the engine", json!({ "config": { "storage.engine": "memory" } })).breaks(CONFIG_OF_OTHERS),
         change(
             "the durability in other words, where there was no key",

@@ -103,6 +103,11 @@ struct DynamoDb {
     certificate_file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_file: Option<String>,
+    /// Nodes of release 0.2 refuse this key and the next.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    allowed_origins: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    volumes_encrypted: Option<bool>,
 }
 
 fn node(basis: &Basis<'_>) -> Node {
@@ -175,6 +180,8 @@ fn dynamodb(wanted: &dynamo_crd::DynamoDb) -> DynamoDb {
         keys_dir: pod::DYNAMODB_KEYS_DIR,
         certificate_file: folder.map(|folder| format!("{folder}/tls.crt")),
         key_file: folder.map(|folder| format!("{folder}/tls.key")),
+        allowed_origins: wanted.origins().map(<[_]>::to_vec),
+        volumes_encrypted: wanted.encryption(),
     }
 }
 

@@ -316,6 +316,10 @@ fn the_dynamodb_api_is_not_written_into_the_configuration_of_older_pods() {
     assert_ne!(off.rendered(Kind::ConfigMap)[0].name, on.rendered(Kind::ConfigMap)[0].name);
     assert!(!json!(off.all()).to_string().contains("dynamodb"));
     assert_eq!(node_yaml(&on)["dynamodb"], json!({"listen": "[::]:8000", "keys_dir": "/etc/dynamo/dynamodb-keys"}));
+    assert_eq!(Sample::of(json!({"dynamodb": {"allowedOrigins": [], "volumesEncrypted": false}})).all(), on.all());
+    let newer = node_yaml(&Sample::of(json!({"dynamodb": {"allowedOrigins": ["*"], "volumesEncrypted": true}})));
+    assert_eq!(newer["dynamodb"]["allowed_origins"], json!(["*"]));
+    assert_eq!(newer["dynamodb"]["volumes_encrypted"], true);
 }
 
 #[test]

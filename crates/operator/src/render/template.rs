@@ -77,10 +77,17 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         replace: _,
     } = maintenance;
     let Clients { advertise, service_type: _, service_annotations: _ } = clients;
-    let dynamodb =
-        dynamodb.as_ref().map(|DynamoDb { keys_secret_name, certificate_secret_name, generated_keys: _ }| {
-            [keys_secret_name, certificate_secret_name]
-        });
+    let secrets = dynamodb.as_ref().map(|dynamodb| {
+        let DynamoDb {
+            keys_secret_name,
+            certificate_secret_name,
+            generated_keys: _,
+            // These are parts of their own, so that a template without them keeps its name.
+            allowed_origins: _,
+            volumes_encrypted: _,
+        } = dynamodb;
+        [keys_secret_name, certificate_secret_name]
+    });
     BTreeMap::from([
         ("durability", value(durability)),
         ("image", value(image)),
@@ -93,7 +100,9 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         ("maintenance.restartRequestedAt", value(restart_requested_at)),
         ("slo", value(slo)),
         ("clients.advertise", value(advertise)),
-        ("dynamodb", value(dynamodb)),
+        ("dynamodb", value(secrets)),
+        ("dynamodb.allowedOrigins", value(dynamodb.as_ref().and_then(DynamoDb::origins))),
+        ("dynamodb.volumesEncrypted", value(dynamodb.as_ref().and_then(DynamoDb::encryption))),
         ("podTemplate", value(pod_template)),
         ("config", value(config)),
     ])
@@ -213,6 +222,8 @@ mod tests {
             json!({"dynamodb": {}}),
             json!({"dynamodb": {"keysSecretName": "theirs"}}),
             json!({"dynamodb": {"certificateSecretName": "theirs"}}),
+            json!({"dynamodb": {"allowedOrigins": ["*"]}}),
+            json!({"dynamodb": {"volumesEncrypted": true}}),
             json!({"clients": {"advertise": "{pod}.example:7400"}}),
             json!({"podTemplate": {"labels": {"team": "shop"}}}),
             json!({"podTemplate": {"annotations": {"team": "shop"}}}),

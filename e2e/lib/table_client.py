@@ -2,6 +2,8 @@
 
 The SDK's retries are off, so each call is one write: acknowledged, refused by its condition, or of unknown outcome.
 The last line of the log is the verdict.
+
+On SIGUSR2 a second round begins. Its writers keep their connections, and none of their writes may fail.
 """
 
 import itertools
@@ -18,6 +20,7 @@ from botocore import exceptions
 from botocore.config import Config
 
 WRITERS = 3
+STEADY_WRITERS = 10
 COUNTERS = 16
 TABLE = "e2e"
 
@@ -30,9 +33,11 @@ def connect(attempts):
 once, patient = connect(1), connect(10)
 # Each write has its own connection. Otherwise all might go to a node that is never killed.
 once.meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
-stop = threading.Event()
+stop, second_round = threading.Event(), threading.Event()
 # (key, outcome, value). The value is the writer of a claim, or a counter's value after the write.
 history = []
+# Why the outcomes are unknown.
+errors = []
 
 
 def item(key):
@@ -44,22 +49,24 @@ def read(key):
     return int(found["n"]["N"]) if found else 0
 
 
-def write(key, update, value, **condition):
+def write(key, update, value, db=once, **condition):
     values = {":n": {"N": str(value)}}
     try:
-        answer = once.update_item(
+        answer = db.update_item(
             **item(key), UpdateExpression=update, ExpressionAttributeValues=values, ReturnValues="ALL_NEW", **condition
         )
         outcome, value = "acknowledged", int(answer["Attributes"]["n"]["N"])
-    except once.exceptions.ConditionalCheckFailedException:
+    except db.exceptions.ConditionalCheckFailedException:
         outcome = "refused"
     except exceptions.ClientError as error:
         is_throttled = error.response["Error"]["Code"] == "ThrottlingException"
         if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500 and not is_throttled:
             raise
         outcome = "unknown"
-    except (exceptions.ConnectionError, exceptions.HTTPClientError):
+        errors.append(repr(error))
+    except (exceptions.ConnectionError, exceptions.HTTPClientError) as error:
         outcome = "unknown"
+        errors.append(repr(error))
     history.append((key, outcome, value))
 
 
@@ -70,6 +77,13 @@ def run(writer):
         key = f"swapped-{turn % COUNTERS}"
         write(key, "SET n = :n", read(key) + 1, ConditionExpression="attribute_not_exists(n) OR n < :n")
         if stop.wait(0.1):
+            return
+
+
+def run_steadily(db):
+    for turn in itertools.count():
+        write(f"added-{turn % COUNTERS}", "ADD n :n", 1, db)
+        if stop.wait(0.5):
             return
 
 
@@ -95,8 +109,18 @@ def check():
     return f"{len(by_key)} items, writes {dict(outcomes)}"
 
 
-def main():
-    signal.signal(signal.SIGUSR1, lambda *_: stop.set())
+def until_stopped(work, arguments):
+    with ThreadPoolExecutor(len(arguments)) as pool:
+        writers = [pool.submit(work, argument) for argument in arguments]
+        while not any(writer.done() for writer in writers):
+            print(sum(outcome == "acknowledged" for _, outcome, _ in history), "writes,", len(history), "sent")
+            time.sleep(2)
+        stop.set()
+    for writer in writers:
+        writer.result()
+
+
+def race():
     try:
         patient.create_table(
             TableName=TABLE,
@@ -106,20 +130,25 @@ def main():
         )
     except patient.exceptions.ResourceInUseException:
         print("an attempt without an answer has created the table")
-    with ThreadPoolExecutor(WRITERS) as pool:
-        writers = [pool.submit(run, writer + 1) for writer in range(WRITERS)]
-        while not any(writer.done() for writer in writers):
-            print(sum(outcome == "acknowledged" for _, outcome, _ in history), "writes,", len(history), "sent")
-            time.sleep(2)
-        stop.set()
-    for writer in writers:
-        writer.result()
+    until_stopped(run, range(1, WRITERS + 1))
     return check()
 
 
-try:
-    print("verdict: good,", main())
-except Exception as error:
-    print(f"{traceback.format_exc()}verdict: BAD, {error!r}")
+def keep_connections():
+    second_round.wait()
+    stop.clear()
+    errors.clear()
+    until_stopped(run_steadily, [connect(1) for _ in range(STEADY_WRITERS)])
+    assert not errors, f"{len(errors)} writes have failed: {errors[:5]}"
+    return check()
+
+
+signal.signal(signal.SIGUSR1, lambda *_: stop.set())
+signal.signal(signal.SIGUSR2, lambda *_: second_round.set())
+for play in [race, keep_connections]:
+    try:
+        print("verdict: good,", play())
+    except Exception as error:
+        print(f"{traceback.format_exc()}verdict: BAD, {error!r}")
 # Kubernetes would restart a container that ends.
 threading.Event().wait()

@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2154
 # boto3 writes with conditions and counters, while nodes are killed, the cluster grows and an access key is added.
+# Then a rolling restart fails no write of clients that keep their connections, and these spread over all nodes again.
 # subject: crates/operator/src/authority/access_keys.rs crates/node/src/dynamodb/access_keys.rs e2e/lib/table_client.py
-# subject: e2e/images/boto3
+# subject: e2e/images/boto3 crates/node/src/dynamodb/port.rs
 # Replaces the function of lib/client.sh, so that client_writes follows boto3.
 client_wrote() { (k logs deployment/web 2>/dev/null || true) | sed -n 's/^\([0-9]*\) writes, .*/\1/p' | tail -n 1; }
 
@@ -27,6 +28,35 @@ node_crashes() { # POD
   client_writes 100
   wait_for 180 "$1 is back" tells "137 true" \
     k get pod "$1" -o jsonpath='{..lastState.terminated.exitCode} {.status.containerStatuses[0].ready}'
+}
+
+client_is_told() { k exec deployment/web -- python -c "import os, signal; os.kill(1, signal.$1)"; } # SIGNAL
+
+verdict_is_good() {
+  local verdict
+  client_is_told SIGUSR1
+  wait_for 180 "there is a verdict" tells verdict: k logs deployment/web --tail=1
+  verdict=$(k logs deployment/web --tail=1)
+  [[ $verdict == "verdict: good"* ]] || fails "$verdict"
+  told "$verdict"
+}
+
+all_are_replaced() { # PODS' UIDS. For wait_for.
+  local life now
+  now=$(lives_of shop)
+  for life in $1; do [[ $now != *"$life"* ]] || { echo "not all pods were replaced"; return 1; }; done
+  has_nodes shop 5
+}
+
+# Whether a connection to the API's port (1F40) is established (01) in the pod's network. For wait_for.
+has_a_client() { # POD
+  local container machine pid
+  container=$(container_of "$1")
+  machine=$(k get pod "$1" -o jsonpath='{.spec.nodeName}')
+  pid=$(docker exec "$machine" ctr --namespace k8s.io tasks list |
+    awk -v id="${container#*://}" '$1 == id { print $2 }')
+  docker exec "$machine" sh -c "cat /proc/$pid/net/tcp*" |
+    awk '$2 ~ /:1F40$/ && $4 == "01" { found = 1 } END { exit !found }' || { echo "$1 has no client"; return 1; }
 }
 
 begins "three running nodes get the DynamoDB API"
@@ -76,11 +106,7 @@ wait_for 400 "five nodes serve, and nothing is left to do" has_nodes shop 5
 client_writes 100
 
 begins "boto3 reads everything back"
-k exec deployment/web -- python -c 'import os, signal; os.kill(1, signal.SIGUSR1)'
-wait_for 180 "there is a verdict" tells verdict: k logs deployment/web --tail=1
-verdict=$(k logs deployment/web --tail=1)
-[[ $verdict == "verdict: good"* ]] || fails "$verdict"
-told "$verdict"
+verdict_is_good
 
 begins "the second access key arrives without a restart"
 wait_for 180 "a node has loaded it" has_loaded shop-c-0 generated-key2
@@ -92,3 +118,17 @@ k patch secret shop-keys -p '{"data": {"reports": null}}' >/dev/null
 kubelet_looks shop
 wait_for 180 "it is refused" tells UnrecognizedClientException as_reports get_item
 is "$(container_of shop-c-0)" "$spared" "the container of shop-c-0"
+
+begins "all nodes restart, under clients that keep their connections and do not retry"
+client_is_told SIGUSR2
+client_writes 100
+lives=$(lives_of shop)
+cluster_edited shop '{"dynamodb": {"allowedOrigins": ["https://shop.example"], "volumesEncrypted": true}}'
+wait_for 600 "all pods are replaced, and nothing is left to do" all_are_replaced "$lives"
+
+# All clients have left the pods that restarted last. Only the age of their connections brings them back.
+begins "the clients spread over all nodes"
+for pod in $(k get pods -l dynamo-k8s.io/cluster=shop -o jsonpath='{.items[*].metadata.name}'); do
+  wait_for 300 "$pod has a client" has_a_client "$pod"
+done
+verdict_is_good

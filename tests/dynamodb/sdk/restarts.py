@@ -12,7 +12,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import boto3
 from botocore.config import Config
-
 from support import CLUSTER, NODES, PATIENCE_S, client, create, key, outcome, until
 
 # How long the Service goes on to use a pod that is being deleted.

@@ -47,6 +47,7 @@ struct Pass {
 #[derive(Default)]
 pub(super) struct Work {
     pub deleted: u64,
+    pub bytes_read: usize,
     units: u64,
 }
 
@@ -90,6 +91,7 @@ impl Expiry {
             for (key, item) in items {
                 let units = item.value.len().div_ceil(1024) as u64;
                 work.units += units;
+                work.bytes_read += item.value.len();
                 if self.time_of(&item).is_some_and(|time| expired.contains(&time)) {
                     // An item that a client has written since then stays.
                     let mutation = Mutation::Delete(Condition::Version(item.version));

@@ -25,6 +25,8 @@ const SURVEY_MS: u64 = 2000;
 const SURVEY_PER_TABLE_MS: u64 = 10;
 const CENSUS_MS: u64 = 60_000;
 const PAUSE_MIN_MS: u64 = 10;
+/// What the deletion of an item counts for in the rate of background work.
+const DELETION_BYTES: usize = 1024;
 
 /// For each table, the partitions that have items of it, and how many.
 type Census = BTreeMap<TableId, Vec<(u16, u64)>>;
@@ -45,6 +47,8 @@ pub struct Janitor {
 pub struct Swept {
     /// How long to wait before the next step.
     pub pause_ms: u64,
+    /// What the step has read and deleted, for the rate of background work.
+    pub bytes: usize,
     /// The expired items that the step has deleted, by table.
     pub expired: Vec<(Arc<str>, u64)>,
     /// An estimate of the expired items that this node has still to delete, for each table with a time to live. A
@@ -61,13 +65,14 @@ impl Janitor {
                 self.survey(api, backend, led, &mut swept).await;
                 self.survey_at_ms = backend.now_ms() + SURVEY_MS + SURVEY_PER_TABLE_MS * self.known.len() as u64;
             }
-            let mut pause_ms = self.purges.step(backend, led).await;
+            let mut pause_ms = self.purges.step(backend, led, &mut swept).await;
             // Tables take turns, so that a large one does not delay a small one.
             let turn = self.expiries.values_mut().filter(|its| its.is_running()).min_by_key(|its| its.due_ms);
             if let Some(expiry) = turn {
                 let work = expiry.step(backend, led).await;
                 swept.expired.extend((work.deleted > 0).then(|| (expiry.name.clone(), work.deleted)));
                 pause_ms += work.pause_ms();
+                swept.bytes += work.bytes_read + work.deleted as usize * DELETION_BYTES;
             }
             if self.purges.is_idle() && !self.expiries.values().any(Expiry::is_running) {
                 pause_ms = self.survey_at_ms.saturating_sub(backend.now_ms());

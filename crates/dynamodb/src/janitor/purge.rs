@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use dynamo_item::{Action, Response, TableId, codec::Codec};
 
-use super::Census;
+use super::{Census, DELETION_BYTES, Swept};
 use crate::{
     Backend,
     backend::{ResponseExt, eventual},
@@ -15,6 +15,8 @@ use crate::{
 
 /// The pause after a request that has deleted some hundred items.
 const PAUSE_MS: u64 = 25;
+/// About how many items such a request deletes.
+const STEP_ITEMS: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Purges {
@@ -48,11 +50,12 @@ impl Purges {
     }
 
     /// Returns how long to pause. The next census finds what has failed.
-    pub async fn step(&mut self, backend: &dyn Backend, led: &[u16]) -> u64 {
+    pub async fn step(&mut self, backend: &dyn Backend, led: &[u16], swept: &mut Swept) -> u64 {
         let is_led = |(partition, _): &(u16, TableId)| led.contains(partition);
         if let Some((partition, table)) = self.items.pop().filter(is_led) {
             if backend.request(eventual(partition, table, Action::Purge)).await == Ok(Response::Purged { left: true }) {
                 self.items.push((partition, table));
+                swept.bytes += STEP_ITEMS * DELETION_BYTES;
                 return PAUSE_MS;
             }
         } else if let Some((partition, marker)) = self.markers.pop().filter(is_led) {

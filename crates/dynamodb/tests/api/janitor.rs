@@ -47,6 +47,7 @@ fn many_items_expire_in_steps_that_report_the_backlog() {
     (0..1000).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
     let first = node.sweep(1).remove(0);
     assert!(first.expired[0].1 <= 512 && first.pause_ms >= 50, "{first:?}");
+    assert!(first.bytes as u64 > first.expired[0].1 * 1024, "{first:?}");
     assert_eq!(first.expired[0].1 + first.backlog[0].1, 1000);
     assert_eq!(node.sweep(5000).pop().unwrap().backlog, [("things".into(), 0)]);
     assert_eq!(node.ok("Scan", json!({}))["Count"], 0);

@@ -24,6 +24,9 @@ pub struct NodeApi {
     pub(super) metrics: ApiMetrics,
 }
 
+/// The janitor's backend. Its requests do not count as those of clients.
+struct Background<'a>(&'a NodeApi);
+
 impl NodeApi {
     /// Registers the API's metrics.
     pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Arc<Self> {
@@ -61,9 +64,14 @@ impl NodeApi {
             return sleep(IDLE).await;
         }
         let led = self.node.tables.summary().led;
-        let swept = janitor.step(&self.api, self, &led).await;
+        let swept = janitor.step(&self.api, &Background(self), &led).await;
         self.metrics.swept(&swept);
+        self.node.scans.charge(swept.bytes);
         sleep(Duration::from_millis(swept.pause_ms)).await;
+        if swept.bytes > 0 {
+            // The janitor shares the background rate of scans.
+            self.node.scans.turn(|| Ok(())).await.ok();
+        }
     }
 }
 
@@ -94,6 +102,36 @@ impl Backend for NodeApi {
 
     fn random(&self) -> u64 {
         rand::random()
+    }
+}
+
+impl Backend for Background<'_> {
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(tables::request_unmeasured(&self.0.node, request))
+    }
+
+    fn activate(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        self.0.activate()
+    }
+
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, ApiError>> {
+        self.0.are_tables_active()
+    }
+
+    fn partitions(&self) -> PartitionCount {
+        self.0.partitions()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.0.now_ms()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.0.wall_ms()
+    }
+
+    fn random(&self) -> u64 {
+        self.0.random()
     }
 }
 

@@ -143,7 +143,7 @@ mod tests {
     fn tables_beyond_the_limit_share_one_label() {
         let recorder = PrometheusBuilder::new().build_recorder();
         let tables: Vec<_> = (0..TABLES_MAX + 7).map(|number| (format!("table-{number}").into(), 1)).collect();
-        let swept = Swept { pause_ms: 0, expired: tables.clone(), backlog: tables };
+        let swept = Swept { bytes: 0, pause_ms: 0, expired: tables.clone(), backlog: tables };
         metrics::with_local_recorder(&recorder, || ApiMetrics::new().swept(&swept));
         let text = recorder.handle().render();
         assert_eq!(text.matches("expired_items_total{table=\"table-").count(), TABLES_MAX);

@@ -1,5 +1,5 @@
 //! Makes scans yield to requests (§6.5). While this node has clients, its pages keep to their share of the background
-//! rate. Otherwise they go at the highest rate.
+//! rate. Otherwise they go at the highest rate. A step of the janitor of tables counts as a page.
 //!
 //! Only a page's coordinator waits, before it asks any peer. So a low rate never makes a peer look lost.
 
@@ -18,7 +18,7 @@ use crate::config::BackgroundConfig;
 const DELAY_MAX: Duration = Duration::from_secs(10);
 /// How often the first waiting page checks the allowance.
 const LOOK: Duration = Duration::from_millis(5);
-/// A node has no clients if it has answered at most one request in this time. The janitor of tables makes that one.
+/// A node has no clients if it has answered at most one request in this time. A page may make that one itself.
 /// The controller of the background rate needs up to twelve seconds to notice such a silence.
 const QUIET: Duration = Duration::from_secs(1);
 /// The allowance grows to this many seconds of the lowest rate, so a small listing never waits.
@@ -83,7 +83,7 @@ impl Throttle {
 
     /// Waits until a page may be read, or until `check` fails. While scans yield, the result keeps the next page
     /// waiting: the size of a page is known only afterwards, so all of them would otherwise begin at once.
-    pub(super) async fn turn(
+    pub(crate) async fn turn(
         &self,
         check: impl Fn() -> Result<(), Refused>,
     ) -> Result<Option<MutexGuard<'_, ()>>, Refused> {
@@ -108,7 +108,7 @@ impl Throttle {
     }
 
     /// This many bytes were read for a page.
-    pub(super) fn charge(&self, bytes: usize) {
+    pub(crate) fn charge(&self, bytes: usize) {
         let mut allowance = self.allowance.lock();
         let now = allowance.refill();
         let taken = (bytes as f64).min(allowance.bytes + DEBT_MAX);

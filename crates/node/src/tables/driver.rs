@@ -20,11 +20,13 @@ pub(super) struct Driver {
     pub places: Slab<(u64, OwnedPermit<ReplicaReply>)>,
 }
 
+pub(super) type Reply = Box<dyn FnOnce(Result<Response, Error>) + Send>;
+
 pub(super) struct Caller {
-    pub reply: Box<dyn FnOnce(Result<Response, Error>) + Send>,
+    pub reply: Reply,
     pub write: bool,
-    /// 0 if the request does not count in the latencies.
-    pub began_us: u64,
+    /// `None` if the request does not count in the latencies.
+    pub began_us: Option<u64>,
 }
 
 /// What is done after the lock is released, because it may take long and its order does not matter.
@@ -49,11 +51,10 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
     for later in later {
         match later {
             Later::Reply(Caller { reply, write, began_us }, result) => {
-                match (&result, write) {
-                    (Ok(Response::Counts(_) | Response::Purged { .. }) | Err(_), _) => {}
-                    _ if began_us == 0 => {}
-                    (Ok(_), true) => node.metrics.put(now - began_us),
-                    (Ok(_), false) => node.metrics.got(now - began_us),
+                match (&result, began_us) {
+                    (Ok(Response::Counts(_)) | Err(_), _) | (_, None) => {}
+                    (Ok(_), Some(began_us)) if write => node.metrics.put(now - began_us),
+                    (Ok(_), Some(began_us)) => node.metrics.got(now - began_us),
                 }
                 reply(result);
             }

@@ -35,7 +35,7 @@ pub use self::{
     driver::on_stored,
 };
 use self::{
-    driver::{Caller, Driver, drive},
+    driver::{Caller, Driver, Reply, drive},
     observe::TableMetrics,
 };
 use crate::local_node::LocalNode;
@@ -88,29 +88,32 @@ impl NodeTables {
 
 /// Begins a client's request. `reply` gets the result on any thread, and must not block.
 pub fn begin(node: &Arc<LocalNode>, request: Request, reply: impl FnOnce(Result<Response, Error>) + Send + 'static) {
-    let (reply, write) = (Box::new(reply), request.is_write());
-    drive(node, |driver, now| {
-        let caller = driver.callers.insert(Caller { reply, write, began_us: now });
-        driver.machine.begin(caller as u64, request, now);
-    });
+    start(node, request, true, Box::new(reply));
 }
 
-/// Makes a request, and waits for its result.
+/// Makes a client's request, and waits for its result.
 pub async fn request(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
-    let (reply, result) = oneshot::channel();
-    begin(node, request, |result| drop(reply.send(result)));
-    result.await.unwrap_or(Err(Error::MayBeWritten))
+    result_of(node, request, true).await
 }
 
-/// The same for a read of background work. It does not count in the latencies, which that work would yield to.
+/// The same for background work. It does not count in the latencies, which that work would yield to.
 pub async fn request_unmeasured(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
+    result_of(node, request, false).await
+}
+
+async fn result_of(node: &Arc<LocalNode>, request: Request, measured: bool) -> Result<Response, Error> {
+    let lost = if request.is_write() { Error::MayBeWritten } else { Error::NotReady };
     let (reply, result) = oneshot::channel();
-    let reply = Box::new(|result| drop(reply.send(result)));
+    start(node, request, measured, Box::new(|result| drop(reply.send(result))));
+    result.await.unwrap_or(Err(lost))
+}
+
+fn start(node: &Arc<LocalNode>, request: Request, measured: bool, reply: Reply) {
+    let write = request.is_write();
     drive(node, |driver, now| {
-        let caller = driver.callers.insert(Caller { reply, write: false, began_us: 0 });
+        let caller = driver.callers.insert(Caller { reply, write, began_us: measured.then_some(now) });
         driver.machine.begin(caller as u64, request, now);
     });
-    result.await.unwrap_or(Err(Error::NotReady))
 }
 
 /// Gives the machine an event and the time.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use dynamo_maintenance::Maintenance;
-use dynamo_storage::tables::TableRead;
+use dynamo_storage::tables::{Detail, TableRead};
 
 use crate::{
     node::{Node, Waiter},
@@ -13,7 +13,7 @@ use crate::{
 
 /// The chunks that are compared at once. Each takes a few MiB of memory at most.
 const CHUNKS_MAX: usize = 8;
-/// The pause between two pages of the scrubber, which makes about 1 MiB a second, and that between two passes.
+/// The shortest pause between two pages of the scrubber, which makes about 1 MiB a second, and that between two passes.
 const SCRUB_PAGE_US: u64 = 250_000;
 const SCRUB_PASS_US: u64 = 60_000_000;
 
@@ -68,6 +68,8 @@ pub(crate) struct Scrubber {
     partition: u16,
     after: Option<Bytes>,
     not_before: u64,
+    /// The bytes and the damaged items of the last page, until maintenance is told of them.
+    unreported: Option<(u64, u64)>,
 }
 
 impl Scrubber {
@@ -83,8 +85,19 @@ impl Scrubber {
         node.read(partition, TableRead::Scrub(self.after.take()), Waiter::Scrub);
     }
 
-    pub fn on_page(&mut self, go_on: Option<Bytes>, now: u64) {
-        self.partition += u16::from(go_on.is_none());
-        (self.after, self.not_before) = (go_on, now + SCRUB_PAGE_US);
+    /// If the page could not be read, the scrubber goes on with the next partition.
+    pub fn on_page(&mut self, page: Option<&Detail>) {
+        (self.after, self.unreported) = match page {
+            Some(Detail::Scrubbed { damaged, go_on, bytes }) => (go_on.clone(), Some((*bytes, damaged.len() as u64))),
+            _ => (None, Some((0, 0))),
+        };
+        self.partition += u16::from(self.after.is_none());
+    }
+
+    /// Pauses until the last page is paid for. It leaves half of the rate to the scrubber of buckets.
+    pub fn pace(&mut self, maintenance: &mut Maintenance, now: u64) {
+        let Some((bytes, damaged)) = self.unreported.take() else { return };
+        let pause_us = if bytes > 0 { 2_000_000 * bytes / maintenance.items_scrubbed(bytes, damaged, now) } else { 0 };
+        self.not_before = now + pause_us.max(SCRUB_PAGE_US);
     }
 }

@@ -11,7 +11,7 @@ use dynamo_request::{Class, Lost};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_storage::{
     StoreError,
-    tables::{Detail, ReplicaState, TableOutcome},
+    tables::{ReplicaState, TableOutcome},
 };
 
 use crate::{
@@ -94,6 +94,7 @@ impl Tables {
         let changed = (node.fitness, node.sealing) != (fitness, sealing);
         (node.fitness, node.sealing) = (fitness, sealing);
         node.copies.pace(maintenance, node.now);
+        self.scrubber.pace(maintenance, node.now);
         if self.adopt(&config) || changed {
             self.visit_replicas();
         }
@@ -247,11 +248,7 @@ impl Tables {
         self.set_time(now);
         let Some(ticket) = self.node.close_ticket(number) else { return };
         if let Waiter::Scrub = ticket.waiter {
-            let go_on = match &result {
-                Ok(TableOutcome { detail: Detail::Scrubbed { go_on, .. }, .. }) => go_on.clone(),
-                _ => None,
-            };
-            self.scrubber.on_page(go_on, self.node.now);
+            self.scrubber.on_page(result.as_ref().ok().map(|outcome| &outcome.detail));
         }
         let Some(replica) = self.replicas.get_mut(&ticket.partition) else { return };
         if let (Ok(outcome), Some(_)) = (&result, ticket.submitted) {

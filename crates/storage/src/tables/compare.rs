@@ -72,8 +72,10 @@ impl Reader<'_> {
     pub fn scrub(&self, after: Option<&[u8]>) -> Result<Detail, Failure> {
         let Page { entries, end } = self.page(after, CHUNK_ITEMS)?;
         let go_on = entries.last().filter(|_| !end).map(|(slot, _)| Bytes::copy_from_slice(slot));
+        let bytes = entries.iter().map(|(slot, stored)| (slot.len() + stored.len()) as u64).sum();
         let damaged = entries.into_iter().filter(|(slot, stored)| checked(slot, stored.clone()).is_err());
-        Ok(Detail::Scrubbed { damaged: damaged.map(|(slot, _)| found_damage(self.live, &slot)).collect(), go_on })
+        let damaged = damaged.map(|(slot, _)| found_damage(self.live, &slot)).collect();
+        Ok(Detail::Scrubbed { damaged, go_on, bytes })
     }
 
     fn page(&self, after: Option<&[u8]>, limit: usize) -> Result<Page, Failure> {

@@ -187,6 +187,8 @@ pub enum Detail {
         damaged: Vec<u32>,
         /// The last slot, if there are more.
         go_on: Option<Bytes>,
+        /// The bytes that were read.
+        bytes: u64,
     },
     /// Items were deleted.
     Forgot {

@@ -249,7 +249,7 @@ fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
 
         let get = |store| serve(store, TABLE, Action::Get(key(b"k", b"")));
         assert_eq!(get(&follower), Err(Error::Damaged));
-        let Detail::Scrubbed { damaged, go_on: None } = read(&follower, TableRead::Scrub(None)) else { panic!() };
+        let Detail::Scrubbed { damaged, go_on: None, .. } = read(&follower, TableRead::Scrub(None)) else { panic!() };
         assert_eq!(copy(&leader, &follower, &damaged), 1);
         assert_eq!((get(&follower), leaves(&follower)), (get(&leader), leaves(&leader)));
     }

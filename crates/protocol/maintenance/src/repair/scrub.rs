@@ -30,8 +30,8 @@ pub(crate) struct Scrub {
     after: Option<Bytes>,
     reading: bool,
     not_before: u64,
-    /// Damaged records found since the start.
-    damaged: u64,
+    /// Damaged records found since the start, with the items of tables.
+    pub(crate) damaged: u64,
     /// Completed passes over the whole disk.
     passes: u64,
 }

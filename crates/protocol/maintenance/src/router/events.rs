@@ -328,6 +328,13 @@ impl Maintenance {
         self.slices.paced(Class::Transfers, bytes, now)
     }
 
+    /// The scrubber of tables has read this many bytes, and found this many damaged items. Returns how many bytes both
+    /// scrubbers may read in a second.
+    pub fn items_scrubbed(&mut self, bytes: u64, damaged: u64, now: u64) -> u64 {
+        self.scrub.damaged += damaged;
+        self.slices.paced(Class::Scrub, bytes, now)
+    }
+
     /// This many bytes of hints were delivered since the last call, and there are more to deliver. Returns how many
     /// bytes may be delivered in a second.
     pub fn hints_moved(&mut self, bytes: u64, now: u64) -> u64 {

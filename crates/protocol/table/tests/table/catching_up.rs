@@ -80,3 +80,18 @@ fn a_leader_whose_engine_was_reopened_steps_down_so_that_followers_can_catch_up(
     cluster.run(2_000);
     cluster.request(0, put("x", "new")).unwrap();
 }
+
+#[test]
+fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
+    let mut cluster = Cluster::new(3);
+    cluster.request(0, put("x", "v".repeat(4 << 20).leak())).unwrap();
+    let ((slot, record), mut damage) = (cluster.nodes[2].items().remove(0), Batch::new());
+    damage.put(Space::Data, slot, vec![0; record.len()].into());
+    cluster.nodes[2].engine.commit(damage).unwrap();
+    // The first pass has left the partition behind, and the second one begins a minute later.
+    (0..3).for_each(|_| cluster.run(25_000));
+    assert!(cluster.nodes[2].items() == cluster.nodes[0].items());
+    let maintenance = &cluster.nodes[2].maintenance;
+    assert_eq!(maintenance.scrubbing().0, 1);
+    assert!(maintenance.slices(0).classes.iter().any(|class| class.taken_bytes > 4 << 20));
+}

@@ -1,18 +1,27 @@
-//! One node's disk is full. Writes go to other nodes, reads work everywhere, and the node catches up when there is
-//! space again.
+//! One node's disk is full: writes go to other nodes, reads work everywhere, and the node catches up when there is
+//! space again. All disks are full: deletions go on.
 
 use std::{
     path::{Path, PathBuf},
     process::Command,
 };
 
-use crate::cluster::{Cluster, DYNAMO};
+use serde_json::{Value, json};
+
+use crate::{
+    cluster::{Cluster, DYNAMO},
+    http,
+};
 
 const MIB: u64 = 1 << 20;
 
 /// Starts the cluster in its own namespace, with node-1's folder on a file system of 300 MiB.
 pub fn on_a_small_disk(dir: &Path) -> Command {
-    let script = "mkdir -p \"$0/nodes/node-1\" && mount -t tmpfs -o size=300m tmpfs \"$0/nodes/node-1\" && exec \"$@\"";
+    with_a_small_disk_at(&dir.join("nodes/node-1"))
+}
+
+fn with_a_small_disk_at(dir: &Path) -> Command {
+    let script = "mkdir -p \"$0\" && mount -t tmpfs -o size=300m tmpfs \"$0\" && exec \"$@\"";
     let mut command = Command::new("unshare");
     command.args(["-rm", "sh", "-c", script]).arg(dir).arg(DYNAMO);
     command
@@ -68,6 +77,84 @@ fn a_node_whose_disk_is_full_refuses_writes_serves_reads_and_catches_up() {
         let read = cluster.run(&["get", "meanwhile", "-r", "1", "--endpoint", &node_1]);
         read.status.success() && read.stdout.starts_with(b"w")
     });
+}
+
+/// Calls the DynamoDB API of node-1 about the table `things`. Returns the answer, with its status line.
+fn call(cluster: &Cluster, operation: &str, mut parameters: Value) -> String {
+    parameters["TableName"] = "things".into();
+    let url = cluster.described()["nodes"][0]["dynamodb"].as_str().unwrap().to_owned();
+    // A local cluster takes any signature of the right form.
+    let headers = format!(
+        "X-Amz-Target: DynamoDB_20120810.{operation}\r\nX-Amz-Date: 20260101T000000Z\r\nAuthorization: \
+         AWS4-HMAC-SHA256 Credential=local/20260101/us-east-1/dynamodb/aws4_request, \
+         SignedHeaders=host;x-amz-date;x-amz-target, Signature={:064}\r\n",
+        0
+    );
+    http::post(url.strip_prefix("http://").unwrap(), &headers, &parameters.to_string()).unwrap()
+}
+
+/// The sum of a metric over all nodes.
+fn total(cluster: &Cluster, metric: &str) -> u64 {
+    let http_port = |endpoint: &String| endpoint.rsplit(':').next().unwrap().parse::<u16>().unwrap() + 2000;
+    cluster.endpoints().iter().map(|endpoint| http::gauge(&format!("127.0.0.1:{}", http_port(endpoint)), metric)).sum()
+}
+
+#[test]
+fn with_all_disks_at_their_reserve_deletions_succeed_and_puts_do_not() {
+    if !can_mount() {
+        return;
+    }
+    let flags = ["--partitions", "8", "--set", "storage.reserve_mib=32"];
+    let cluster = Cluster::start_prepared(3, &flags, |dir| with_a_small_disk_at(&dir.join("nodes")));
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    let until_ok = |line| cluster.until(line, || cluster.run(&words(line)).status.success());
+    let api = |operation, parameters: Value| {
+        cluster.until(operation, || call(&cluster, operation, parameters.clone()).starts_with("HTTP/1.1 200"));
+    };
+    let key = |name: &str| json!({ "k": { "S": name } });
+    let holds =
+        |items: u64| call(&cluster, "Scan", json!({ "ConsistentRead": true })).contains(&format!("\"Count\":{items},"));
+    let mut definition = json!({ "BillingMode": "PAY_PER_REQUEST", "DeletionProtectionEnabled": true });
+    definition["AttributeDefinitions"] = json!([{ "AttributeName": "k", "AttributeType": "S" }]);
+    definition["KeySchema"] = json!([{ "AttributeName": "k", "KeyType": "HASH" }]);
+    api("CreateTable", definition.clone());
+    ["single", "batch", "purged"].iter().for_each(|name| api("PutItem", json!({ "Item": key(name) })));
+    let past = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - 60;
+    api("PutItem", json!({ "Item": { "k": { "S": "expired" }, "t": { "N": past.to_string() } } }));
+    ["bucket create table --mode table", "bucket create strict --strict"].into_iter().for_each(until_ok);
+    ["put k v", "put k v --bucket table", "put k v --bucket strict -w 3", "put other v --bucket table"]
+        .into_iter()
+        .for_each(until_ok);
+
+    fill_node_1(&cluster);
+    cluster.until("all disks are full", || {
+        cluster.json(&["status"])["nodes"].as_array().unwrap().iter().all(|node| node["disk"] == "full")
+    });
+    let is_refused = |operation, parameters| call(&cluster, operation, parameters).contains("full or failing disk");
+    cluster.until("a put is refused", || is_refused("PutItem", json!({ "Item": key("single") })));
+    for put in ["put new v", "put new v --bucket table"] {
+        assert_eq!(cluster.run(&words(put)).status.code(), Some(3), "{put}");
+    }
+
+    // The janitor's work is not that of a client.
+    let puts = || total(&cluster, "dynamo_request_seconds_count{operation=\"put\"}");
+    let before = puts();
+    api("UpdateTimeToLive", json!({ "TimeToLiveSpecification": { "Enabled": true, "AttributeName": "t" } }));
+    cluster.until("the item expires", || holds(3));
+    assert!(before > 0 && puts() == before + 1);
+    api("DeleteItem", json!({ "Key": key("single"), "ConditionExpression": "attribute_exists(k)" }));
+    api("BatchWriteItem", json!({ "RequestItems": { "things": [{ "DeleteRequest": { "Key": key("batch") } }] } }));
+    assert!(holds(1));
+    ["delete k", "delete k --bucket table", "delete k --bucket strict -w 3", "bucket delete table --yes"]
+        .into_iter()
+        .for_each(until_ok);
+    assert_eq!(cluster.run(&words("get k")).status.code(), Some(1));
+
+    cluster.kill("node-2");
+    api("UpdateTable", json!({ "DeletionProtectionEnabled": false }));
+    api("DeleteTable", json!({}));
+    cluster.until("the name is free", || call(&cluster, "DescribeTable", json!({})).contains("ResourceNotFound"));
+    assert!(is_refused("CreateTable", definition));
 }
 
 /// Fills the small disk with a file, and returns its path.

@@ -40,5 +40,5 @@ pub use error::ApiError;
 pub use futures_util::future::BoxFuture;
 pub use janitor::{Janitor, Swept};
 pub use operation::Operation;
-pub use program::evaluate;
+pub use program::{evaluate, is_deletion};
 pub use rights::Rights;

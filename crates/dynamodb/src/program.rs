@@ -85,12 +85,20 @@ enum_codec!(Answer { 1 => Written(written), 2 => ConditionFailed(item), 3 => Inv
 
 /// Runs a [`Mutation::Program`] of this API. Anything else leaves the item as it is, and the answer says so.
 pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
-    let decoded = program.starts_with(&[VERSION]).then(|| Program::decode(program.slice(1..))).flatten();
-    match decoded.map(|program| program.run(item)) {
+    match decode(program).map(|program| program.run(item)) {
         Some(Ok(evaluated)) => evaluated,
         Some(Err(error)) if error.kind == ErrorKind::Validation => keep(&Answer::Invalid(error.message.into())),
         Some(Err(_)) | None => keep(&Answer::Unreadable),
     }
+}
+
+/// Whether a [`Mutation::Program`] is that of a `DeleteItem` or of a deletion in a batch.
+pub fn is_deletion(program: &Bytes) -> bool {
+    decode(program).is_some_and(|program| matches!(program.change, Change::Delete))
+}
+
+fn decode(program: &Bytes) -> Option<Program> {
+    program.starts_with(&[VERSION]).then(|| Program::decode(program.slice(1..))).flatten()
 }
 
 fn keep(answer: &Answer) -> Evaluated {

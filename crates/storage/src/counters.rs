@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -141,7 +141,7 @@ fn words<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
 pub enum DiskState {
     /// The store reads and writes.
     Ok = 0,
-    /// The store only reads until there is space again.
+    /// The store only reads and deletes until there is space again.
     Full = 1,
     /// The store only reads, after a disk error. It tries to reopen its files from time to time.
     Failing = 2,
@@ -161,6 +161,7 @@ pub struct Counters {
     pub(crate) syncs: AtomicU64,
     pub(crate) free: AtomicU64,
     pub(crate) disk: AtomicU64,
+    pub(crate) exhausted: AtomicBool,
     hints_by_target: ArcSwap<BTreeMap<NodeId, HintCount>>,
 }
 
@@ -173,6 +174,11 @@ impl Counters {
     /// The last commit that is known to be durable.
     pub fn synced(&self) -> u64 {
         self.synced.load(Ordering::Acquire)
+    }
+
+    /// Whether the disk has failed, or has no space left even for a deletion.
+    pub fn is_exhausted(&self) -> bool {
+        self.exhausted.load(Ordering::Relaxed)
     }
 
     /// Records, tombstones included.

@@ -48,7 +48,7 @@ pub use error::StoreError;
 pub use facts::PartitionFacts;
 pub use highwater::HighWater;
 pub use key::{KeyError, KeyParts, RecordKey, tree_hash};
-pub use space::{SpaceProbe, disk_probe};
+pub use space::{Room, SpaceProbe, disk_probe};
 pub use store::{
     Applied, Busy, Completion, Durability, HintEntry, Hinted, Identity, Op, Outcome, Read, RecordFound, ScanEntry,
     Settings, Store,

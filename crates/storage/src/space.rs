@@ -1,6 +1,17 @@
-//! Asks for free space on the disk. Tests can give their own answer.
+//! Asks for free space on the disk, and says what it is enough for. Tests can give their own answer.
 
 use std::{io, path::Path};
+
+/// What a disk has room for. Each level includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Room {
+    /// The end of the reserve is left. It is kept for elections and ring changes, so that reads go on.
+    BookKeeping,
+    /// The disk is at its reserve, which deletions may use.
+    Deletions,
+    /// More than the reserve is free.
+    Everything,
+}
 
 /// Free bytes of a file system.
 pub trait SpaceProbe: Send + 'static {

@@ -26,11 +26,11 @@ impl Membership {
         let view = self.node.cluster.view();
         self.with(|gossip| {
             Feature::BucketDeletion.check_members(&view.config, gossip, self.me())?;
-            let is_full = |member: &&Member| gossip.info(member.id).is_some_and(|info| info.disk != Disk::Ok);
-            let Some(full) = names(members(&view.config).filter(is_full)) else { return Ok(()) };
+            let fails = |member: &&Member| gossip.info(member.id).is_some_and(|info| info.disk == Disk::Failing);
+            let Some(failing) = names(members(&view.config).filter(fails)) else { return Ok(()) };
             let why = format!(
-                "deleting keys writes to the disks, and those of {full} are full or failing: nothing was changed; make \
-                 room first"
+                "deleting keys writes to the disks, and those of {failing} are failing: nothing was changed; replace \
+                 them first"
             );
             Err(Refused::new(ErrorCode::DiskFull, why))
         })

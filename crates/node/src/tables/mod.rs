@@ -141,7 +141,8 @@ pub fn on_answer(node: &Arc<LocalNode>, message: TableMessage) {
 /// See [`Tables::exchange`].
 pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary {
     let serving = node.tables.serving.load(Ordering::Relaxed);
-    let fitness = Fitness { serving, writable: node.store.counters().disk() == DiskState::Ok };
+    let counters = node.store.counters();
+    let fitness = Fitness { serving, writable: counters.disk() == DiskState::Ok, exhausted: counters.is_exhausted() };
     step(node, |machine, now| machine.exchange(maintenance, fitness, now));
     let summary = node.tables.summary();
     node.tables.metrics.sample(&summary);

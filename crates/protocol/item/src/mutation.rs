@@ -41,6 +41,9 @@ enum_codec!(Condition { 1 => Always, 2 => Absent, 3 => Version(stamp) });
 /// pure and quick, and must not panic, whatever the bytes are.
 pub type Evaluate = fn(program: &Bytes, item: Option<&Item>) -> Evaluated;
 
+/// Whether a [`Mutation::Program`] never decides on [`Decision::Put`]. It must be pure, and must not panic either.
+pub type IsDeletion = fn(program: &Bytes) -> bool;
+
 /// The result of a mutation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evaluated {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
-use crate::{Item, Mutation, Stamp, enum_codec, struct_codec};
+use crate::{Condition, IsDeletion, Item, Mutation, Stamp, enum_codec, struct_codec};
 
 /// A page ends at this size, whatever its request allows.
 pub const PAGE_BYTES_MAX: u32 = 4 << 20;
@@ -40,6 +40,11 @@ impl TableId {
     /// If this is a drop marker: the table that it marks.
     pub fn marks(self) -> Option<TableId> {
         (self.0 & Self::MARKER != 0).then_some(TableId(self.0 & !Self::MARKER))
+    }
+
+    /// Whether this is the catalog or a drop marker. Both are small, and the deletion of a table writes to them.
+    pub fn is_metadata(self) -> bool {
+        self == Self::CATALOG || self.marks().is_some()
     }
 }
 
@@ -199,6 +204,18 @@ impl Request {
     /// Whether the request may change items.
     pub fn is_write(&self) -> bool {
         matches!(self.action, Action::Write { .. } | Action::Purge)
+    }
+
+    /// Whether it is a write that may use a disk's reserve: a deletion, a drop marker, or a change to an existing
+    /// definition. Such a change begins a table's deletion, lifts its protection, or lets its items expire.
+    pub fn may_use_reserve(&self, is_deletion: IsDeletion) -> bool {
+        let Action::Write { mutation, .. } = &self.action else { return self.action == Action::Purge };
+        match mutation {
+            Mutation::Delete(_) => true,
+            Mutation::Program(program) => is_deletion(program),
+            Mutation::Put { condition: Condition::Version(_), .. } => self.table.is_metadata(),
+            Mutation::Put { .. } | Mutation::Add(_) => self.table.marks().is_some(),
+        }
     }
 
     /// Whether any home may answer it, and not only the leader.

@@ -9,7 +9,7 @@ pub enum Standing {
     Up = 0,
     /// Gets no requests. The exception: there is no majority without it, and the stream to it is open.
     Down = 1,
-    /// Its disk takes no writes.
+    /// Its disk takes only deletions, or nothing.
     ReadOnly = 2,
     /// Answered slowly of late. It gets requests only if too few other nodes are left.
     Suspect = 3,

@@ -1,7 +1,7 @@
 //! Chooses the nodes that a request may ask: the homes of its key, and the fallbacks of a sloppy quorum (§4.3, 4.6).
 
 use dynamo_quorum::{Candidate, NodeState};
-use dynamo_ring::Partition;
+use dynamo_ring::{NodeId, Partition};
 use smallvec::SmallVec;
 
 use crate::{Class, Host, Observation, PeerStatus, Standing};
@@ -49,4 +49,11 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
         host.observe(Observation::AsksDownNode);
     }
     candidates
+}
+
+/// A deletion may use a disk's reserve. So it also goes to the nodes that take no other writes, unless they have
+/// `refused` it already.
+pub(crate) fn use_reserves(candidates: &mut [Candidate], refused: &[NodeId]) {
+    let may_take = |its: &&mut Candidate| its.state == NodeState::ReadOnly && !refused.contains(&its.node);
+    candidates.iter_mut().filter(may_take).for_each(|its| its.state = NodeState::Up);
 }

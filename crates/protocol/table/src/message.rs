@@ -148,7 +148,7 @@ pub enum Health {
     Ready,
     /// It starts or is about to stop. It leads only if no other home can.
     Unwilling,
-    /// Its disk takes no items. It leads only if no other home can.
+    /// Its disk takes only deletions, or nothing. It leads only if no other home can.
     ReadOnly,
     /// Nothing: its disk stands still, or may be an old copy.
     Absent,
@@ -165,7 +165,7 @@ pub struct Status {
     pub blank: Option<u64>,
     /// Whether it takes the writes of the promised ballot.
     pub following: bool,
-    /// Whether it still compares itself with the leader.
+    /// Whether the leader can't count on it for a write: it still compares itself, or its disk takes nothing.
     pub catching_up: bool,
     /// The node that it takes for a working leader.
     pub leader: Option<NodeId>,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dynamo_item::{Ballot, Evaluate};
+use dynamo_item::{Ballot, Evaluate, IsDeletion};
 use dynamo_request::Class;
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::{Change, TableOp, TableRead};
@@ -32,6 +32,8 @@ pub struct Settings {
     pub in_flight: usize,
     /// Runs the programs in writes.
     pub evaluate: Evaluate,
+    /// Tells the programs that may use a disk's reserve.
+    pub is_deletion: IsDeletion,
 }
 
 /// Whether a node is fit to lead.
@@ -41,6 +43,8 @@ pub struct Fitness {
     pub serving: bool,
     /// Its disk takes writes.
     pub writable: bool,
+    /// Its disk takes not even deletions.
+    pub exhausted: bool,
 }
 
 /// Where the result of a client's request goes.

@@ -59,7 +59,7 @@ impl Planner<'_> {
                 (state.complete, state.applied) = (ballot.at(0), ballot.at(0));
                 (state.incarnation, state.leading) = (Some(incarnation), true);
             }
-            TableOp::Write { ballot, table, key, mutation, evaluate } => {
+            TableOp::Write { ballot, table, key, mutation, evaluate, .. } => {
                 require(state.leading && state.promised == ballot)?;
                 self.live.tables.check_not_dropped(partition, table)?;
                 return self.mutate(partition, layout::slot(partition, table, &key), &mutation, evaluate, state);
@@ -82,7 +82,7 @@ impl Planner<'_> {
                 self.take_changes(partition, &changes)?;
                 advance(state);
             }
-            TableOp::Copy { ballot, changes } => {
+            TableOp::Copy { ballot, changes, .. } => {
                 require(state.promised == ballot && state.applied.ballot == ballot)?;
                 self.take_changes(partition, &changes)?;
             }

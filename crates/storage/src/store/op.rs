@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
-use dynamo_version::{Causality, Dot, Mode, Payload, Timestamp};
+use dynamo_version::{Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
 use smallvec::SmallVec;
 
 use super::Durability;
@@ -15,6 +15,7 @@ use crate::{
     answer::RangeRead,
     error::StoreError,
     key::RecordKey,
+    space::Room,
     tables::{TableOp, TableOutcome, TableRead},
 };
 
@@ -165,14 +166,18 @@ impl Op {
         payload + 64
     }
 
-    /// Whether the operation is refused on a full disk. Operations that free space, or are tiny, are still accepted.
-    pub(super) fn takes_space(&self) -> bool {
+    /// The store refuses the operation if its disk has less room than this.
+    pub fn needs(&self) -> Room {
+        let is_deletion = |set: &Bytes| SiblingSet::decode(set.clone()).is_ok_and(|set| set.is_deleted());
         match self {
-            Op::Write { .. } | Op::Merge { .. } | Op::KeepHint { .. } => true,
-            Op::DropHint { .. } | Op::Fence { .. } | Op::Rebuild { .. } => false,
-            Op::Forget { .. } | Op::Collect { .. } | Op::Prune { .. } | Op::Mend { .. } => false,
-            Op::Table(_, op) => op.takes_space(),
-            Op::PutMeta { value, .. } => value.as_ref().is_some_and(|value| value.len() > 64 << 10),
+            // A note follows a write that the store has accepted.
+            Op::Write { payload: Payload::Tombstone, .. } | Op::KeepHint { .. } => Room::Deletions,
+            Op::Merge { set, .. } if is_deletion(set) => Room::Deletions,
+            Op::Write { .. } | Op::Merge { .. } => Room::Everything,
+            Op::Table(_, op) => op.needs(),
+            Op::PutMeta { value: Some(value), .. } if value.len() > 64 << 10 => Room::Deletions,
+            Op::PutMeta { .. } | Op::DropHint { .. } | Op::Fence { .. } | Op::Rebuild { .. } => Room::BookKeeping,
+            Op::Forget { .. } | Op::Collect { .. } | Op::Prune { .. } | Op::Mend { .. } => Room::BookKeeping,
         }
     }
 

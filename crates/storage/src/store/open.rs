@@ -43,8 +43,8 @@ pub struct Settings {
     /// When journals exceed this size, memtables are flushed so that old journals can be deleted. Bytes, at least 64
     /// MiB.
     pub journal_bytes_max: u64,
-    /// Writes are refused while fewer bytes than this are free on the disk. Flushes and compactions still need the
-    /// rest.
+    /// Writes are refused while fewer bytes than this are free on the disk. Deletions, flushes and compactions may
+    /// use the rest.
     pub reserve_bytes: u64,
     /// The store refuses hints beyond this many bytes.
     pub hints_bytes_max: u64,

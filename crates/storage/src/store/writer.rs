@@ -1,8 +1,8 @@
 //! The applying thread. It takes all operations that wait, and lets the [`Core`] commit them as one batch. If the disk
 //! is fast, this thread also syncs, together with what was committed meanwhile. Otherwise the syncing thread does.
 //!
-//! This thread also watches the disk. It refuses writes while free space is below the reserve. It reopens a broken
-//! engine, because no other thread commits.
+//! This thread also watches the disk. It refuses all writes but deletions while free space is below the reserve. It
+//! reopens a broken engine, because no other thread commits.
 
 use std::{
     path::PathBuf,
@@ -24,7 +24,7 @@ use crate::{
     engine::EngineError,
     error::StoreError,
     highwater::HighWater,
-    space::SpaceProbe,
+    space::{Room, SpaceProbe},
 };
 
 /// How often to check free space.
@@ -36,6 +36,10 @@ const PROBE_EVERY_BYTES: usize = 16 << 20;
 /// reads: 12 percent more operations a second, and 13 percent less processor time for each. Waiting up to 0.3 ms for
 /// more writes before a sync cost up to 12 percent instead.
 const SYNC_HERE_US: u64 = 2_000;
+/// Deletions leave an eighth of the reserve free, but no more than this.
+const BOOK_KEEPING_BYTES_MAX: u64 = 32 << 20;
+/// With less free space, any commit may fail.
+const EXHAUSTED_BYTES: u64 = 1 << 20;
 const REOPEN_WAIT_MIN: Duration = Duration::from_millis(500);
 const REOPEN_WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -126,10 +130,10 @@ impl<C: Completion> Writer<C> {
         if refusal.is_none() && unmarked.is_none() {
             return;
         }
-        let broken = self.core.is_broken();
+        let (broken, room) = (self.core.is_broken(), self.room());
         let waiting = ops.drain(..).zip(completions.drain(..)).collect::<Vec<_>>();
         for (op, completion) in waiting {
-            let refusal = refusal.as_ref().filter(|_| broken || op.takes_space());
+            let refusal = refusal.as_ref().filter(|_| broken || op.needs() > room);
             if let Some(error) = refusal.or(unmarked.as_ref().filter(|_| matches!(op, Op::Table(..)))) {
                 completion.0.done(Err(error.clone()));
             } else {
@@ -223,6 +227,15 @@ impl<C: Completion> Writer<C> {
         syncer::sync_all(&self.shared, std::mem::take(&mut self.held.waiting));
     }
 
+    fn room(&self) -> Room {
+        let kept = (self.shared.settings.reserve_bytes / 8).min(BOOK_KEEPING_BYTES_MAX);
+        match (self.health.full, self.shared.live.counters.free.load(Ordering::Relaxed) >= kept) {
+            (false, _) => Room::Everything,
+            (true, true) => Room::Deletions,
+            (true, false) => Room::BookKeeping,
+        }
+    }
+
     fn refusal(&self) -> Option<StoreError> {
         match (self.health.full, self.core.is_broken()) {
             (true, _) => Some(StoreError::DiskFull),
@@ -283,11 +296,13 @@ impl<C: Completion> Writer<C> {
         if full != self.health.full {
             self.health.full = full;
             if full {
-                warn!(free, reserve, "the disk is full: writes are refused");
+                warn!(free, reserve, "the disk is full: writes are refused, except deletions");
             } else {
                 info!(free, "the disk has space again");
             }
         }
+        let exhausted = self.core.is_broken() || (full && free < EXHAUSTED_BYTES);
+        self.shared.live.counters.exhausted.store(exhausted, Ordering::Relaxed);
         self.shared.live.counters.set_disk(match (self.health.full, self.core.is_broken()) {
             (true, _) => DiskState::Full,
             (false, true) => DiskState::Failing,

@@ -18,7 +18,7 @@ pub use layout::{cursor_of, key_at};
 pub use state::ReplicaState;
 
 use crate::{
-    StoreError,
+    Room, StoreError,
     engine::{EngineError, Reading, Space},
     live::Live,
     record::Record,
@@ -48,6 +48,8 @@ pub enum TableOp {
         mutation: Mutation,
         /// Runs programs.
         evaluate: Evaluate,
+        /// Whether the write may use the disk's reserve.
+        uses_reserve: bool,
     },
     /// As the leader, deletes some items of a table under the next stamp.
     Purge {
@@ -71,6 +73,8 @@ pub enum TableOp {
         ballot: Ballot,
         /// The leader's records.
         changes: Vec<Change>,
+        /// Whether clients wait for this node. It may then use the disk's reserve: their deletions need a majority.
+        urgent: bool,
     },
     /// Notes that this node has all of the leader's items. This makes the disk a voter.
     Complete {
@@ -213,14 +217,18 @@ impl TableOp {
         }
     }
 
-    /// Whether a full disk refuses the operation. Elections go on there, so that reads do.
-    pub fn takes_space(&self) -> bool {
+    /// A follower takes each deletion that its leader has begun, because some reads wait until it is chosen.
+    pub(crate) fn needs(&self) -> Room {
+        let adds_data = |change: &Change| {
+            change.record.is_some() && !layout::table_of(&change.slot).is_some_and(TableId::is_metadata)
+        };
         match self {
-            TableOp::Write { .. } => true,
-            TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } => {
-                changes.iter().any(|change| change.record.is_some())
+            TableOp::Write { uses_reserve: true, .. } | TableOp::Purge { .. } => Room::Deletions,
+            TableOp::Write { .. } => Room::Everything,
+            TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } if changes.iter().any(adds_data) => {
+                if matches!(self, TableOp::Copy { urgent: true, .. }) { Room::Deletions } else { Room::Everything }
             }
-            _ => false,
+            _ => Room::BookKeeping,
         }
     }
 }

@@ -6,6 +6,7 @@
 use crate::support::*;
 use dynamo_storage::engine::MemoryEngine;
 use dynamo_storage::{Completion, DataDir, DiskState, Op, Settings, Store, StoreError, disk_probe};
+use dynamo_version::Causality;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -18,13 +19,8 @@ fn settings() -> Settings {
     Settings { reserve_bytes: 1_000_000, memtable_bytes: 1 << 20, ..small() }
 }
 
-/// Waits until the store reports this state of the disk. The timeout only turns a hang into a failure.
 fn wait_for<C: Completion>(store: &Store<C>, state: DiskState) {
-    let since = Instant::now();
-    while store.counters().disk() != state {
-        assert!(since.elapsed() < Duration::from_secs(60), "still {:?}", store.counters().disk());
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    until(&format!("the disk is {state:?}"), || store.counters().disk() == state);
 }
 
 fn refused(store: &Store<Tell>, op: Op) -> bool {
@@ -34,12 +30,18 @@ fn refused(store: &Store<Tell>, op: Op) -> bool {
 fn goes_full_and_recovers(store: &Store<Tell>, free: &AtomicU64) {
     wait_for(store, DiskState::Ok);
     let one = applied(store, put(key("before"), "1"));
+    let old = applied(store, put(key("old"), "1"));
     applied(store, hinted(put(key("hint"), "1"), OTHER));
     free.store(999_999, Ordering::Relaxed);
     wait_for(store, DiskState::Full);
     assert!(refused(store, put(key("a"), "1")));
     assert!(refused(store, merge(key("a"), &(one.set.clone(), one.digest))));
-    assert!(refused(store, Op::KeepHint { target: OTHER, key: key("a") }));
+    let gone = applied(store, delete(key("old"), set_of(&(old.set, old.digest)).causality().clone()));
+    applied(store, merge(key("elsewhere"), &(gone.set, gone.digest)));
+    run(store, Op::KeepHint { target: OTHER, key: key("old") }).unwrap();
+    assert!(stored(store, "old").is_empty(), "deletions use the reserve");
+    free.store(124_999, Ordering::Relaxed);
+    until("the end of the reserve is kept", || refused(store, delete(key("none"), Causality::default())));
     assert_eq!(stored(store, "before"), ["1"], "reads go on");
     run(store, Op::PutMeta { key: "ring".into(), value: Some("small".into()) }).unwrap();
     run(store, Op::DropHint { target: OTHER, key: key("hint"), digest: 0 }).unwrap();
@@ -155,6 +157,17 @@ fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
     for name in &acknowledged {
         assert_eq!(stored(&store, name), [&*big], "reads go on");
     }
+    // Deletions go on until the disk refuses them, too. Their keys are long, so that this is soon.
+    let mut deleted = Vec::new();
+    loop {
+        let name = format!("{:01000}", deleted.len());
+        match run(&store, delete(key(&name), Causality::default())) {
+            Ok(_) => deleted.push(name),
+            Err(error) => break println!("small disk: {} deletions more: {error}", deleted.len()),
+        }
+        assert!(deleted.len() < 100_000, "64 MiB hold no 100 MB");
+    }
+    assert!(reserve_bytes == 0 || !deleted.is_empty());
     std::fs::remove_file(ballast).unwrap();
     let since = Instant::now();
     while let Err(error) = run(&store, put(key("after"), "space")) {
@@ -167,5 +180,6 @@ fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
     let (store, opened) = open(data, settings);
     assert!(!opened.lost_tail, "{opened:?}");
     acknowledged.iter().for_each(|name| assert_eq!(stored(&store, name), [&*big]));
+    assert!(deleted.iter().all(|name| state(&store, key(name)).is_some()));
     assert!(stored(&store, "after").contains(&"space".to_string()));
 }

@@ -34,7 +34,7 @@ fn key(partition_key: &[u8], sort_key: &[u8]) -> Key {
 
 fn write(table: TableId, key: Key, value: Option<&[u8]>) -> TableOp {
     let mutation = value.map_or(Mutation::Delete(Condition::Always), |value| Mutation::Program(value.to_vec().into()));
-    TableOp::Write { ballot: FIRST, table, key, mutation, evaluate }
+    TableOp::Write { ballot: FIRST, table, key, mutation, evaluate, uses_reserve: false }
 }
 
 fn apply(store: &Store<Tell>, op: TableOp) -> TableOutcome {
@@ -100,7 +100,8 @@ fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
         let compared = items.into_iter().filter(|(slot, _)| after.as_ref().is_none_or(|reached| slot <= reached));
         let surplus = compared.filter(|(_, sum)| difference.unmatched.contains(sum));
         let deletions = surplus.map(|(slot, _)| Change { slot, record: None }).collect();
-        apply_all(follower, [deletions, difference.changes].map(|changes| TableOp::Copy { ballot: SECOND, changes }));
+        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false };
+        apply_all(follower, [deletions, difference.changes].map(copy));
         if after.is_none() {
             return travelled;
         }

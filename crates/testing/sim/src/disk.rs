@@ -11,7 +11,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_storage::engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
+use dynamo_storage::{
+    Room,
+    engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space},
+};
 use parking_lot::Mutex;
 
 use crate::chance::Chance;
@@ -37,6 +40,7 @@ struct State {
     sync_covers: Option<u64>,
     broken: bool,
     full: bool,
+    at_reserve: bool,
     failing: bool,
 }
 
@@ -78,8 +82,8 @@ impl SimDisk {
     /// Deletes everything.
     pub fn wipe(&self) {
         let mut state = self.state.lock();
-        let State { full, failing, .. } = *state;
-        *state = State { full, failing, ..State::default() };
+        let State { full, at_reserve, failing, .. } = *state;
+        *state = State { full, at_reserve, failing, ..State::default() };
     }
 
     /// A copy of what would be left after a power failure now.
@@ -111,6 +115,19 @@ impl SimDisk {
 
     pub fn is_full(&self) -> bool {
         self.state.lock().full
+    }
+
+    /// Sets whether only the reserve is left. Commits go on.
+    pub fn set_at_reserve(&self, at_reserve: bool) {
+        self.state.lock().at_reserve = at_reserve;
+    }
+
+    pub fn room(&self) -> Room {
+        match *self.state.lock() {
+            State { full: true, .. } => Room::BookKeeping,
+            State { at_reserve: true, .. } => Room::Deletions,
+            _ => Room::Everything,
+        }
     }
 
     /// Sets whether syncs fail.

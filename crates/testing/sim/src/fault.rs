@@ -76,6 +76,11 @@ pub enum Fault {
         /// The node.
         node: u8,
     },
+    /// A node's disk has only its reserve left.
+    DiskAtReserve {
+        /// The node.
+        node: u8,
+    },
     /// A node's disk fails to sync.
     DiskFailing {
         /// The node.
@@ -145,6 +150,7 @@ impl Fault {
             | Self::Restart { node }
             | Self::Pause { node }
             | Self::DiskFull { node }
+            | Self::DiskAtReserve { node }
             | Self::DiskFailing { node }
             | Self::DiskSlow { node, .. }
             | Self::BitFlips { node, .. }

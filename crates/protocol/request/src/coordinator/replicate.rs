@@ -25,7 +25,7 @@ use crate::{
     ClientResponse, Host, Observation, Refused, Surroundings, Waiter,
     buckets::BucketSettings,
     errors::{cut_short, not_enough, refusal_of_store, refused_by_store},
-    preference_list::candidates,
+    preference_list::{candidates, use_reserves},
     waiter::Written,
 };
 
@@ -36,6 +36,7 @@ pub(super) struct Replication {
     epoch: u64,
     homes: SmallVec<[NodeId; 4]>,
     began_us: u64,
+    deletes: bool,
     /// Empty while the stage is [`Stage::Minting`].
     version: Version,
     stage: Stage,
@@ -87,10 +88,11 @@ impl Replication {
         }
         let (key, mode, context) = (target.record.clone(), target.bucket.mode, seen.clone());
         let (epoch, wall_ms, began_us) = (host.ring().epoch(), host.wall_ms(), host.now_us());
+        let deletes = matches!(payload, Payload::Tombstone);
         let op = Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync };
         host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
         let (version, stage) = (Version::default(), Stage::Minting { seen, latest });
-        Self { target, quorum, epoch, homes: homes(candidates), began_us, version, stage }
+        Self { target, quorum, epoch, homes: homes(candidates), began_us, deletes, version, stage }
     }
 
     pub fn next_time(&self) -> Option<u64> {
@@ -267,7 +269,10 @@ impl Replication {
         call.next_attempt();
         host.observe(Observation::Resent { from_record: matches!(self.stage, Stage::Reading { .. }) });
         let (bucket, now) = (&self.target.bucket, host.now_us());
-        let candidates = candidates(host, self.target.record.partition(), bucket.strict);
+        let mut candidates = candidates(host, self.target.record.partition(), bucket.strict);
+        if self.deletes {
+            use_reserves(&mut candidates, &[]);
+        }
         let quorum = put_settings(bucket, w, call.deadline_us.saturating_sub(now), host).and_then(|settings| {
             Put::again(host.me(), &candidates, settings, last.holding, now).map_err(|error| not_enough(&error))
         });

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     Host, Observation, Refused, Surroundings,
     errors::{bad_context, not_enough},
-    preference_list::candidates,
+    preference_list::{candidates, use_reserves},
 };
 
 /// A put or a delete, from a client or a peer.
@@ -117,6 +117,11 @@ impl Write {
         for candidate in candidates.iter_mut().filter(|candidate| full.contains(&candidate.node)) {
             candidate.state = NodeState::ReadOnly;
         }
+        // A home with room goes first as the coordinator, because the others may take nothing at all.
+        let deletes = request.value.is_none();
+        if deletes && !candidates.iter().any(forward::can_coordinate) {
+            use_reserves(&mut candidates, full);
+        }
         if !candidates.iter().any(|candidate| candidate.node == me && forward::can_coordinate(candidate)) {
             // A node that has left the ring also forwards writes that were forwarded to it. Their senders have not
             // heard yet that it left.
@@ -129,6 +134,9 @@ impl Write {
             if !is_member(host) {
                 return Err(no_member(host));
             }
+        }
+        if deletes {
+            use_reserves(&mut candidates, full);
         }
         let quorum = Put::new(me, &candidates, settings, true, host.now_us()).map_err(|error| {
             host.observe(Observation::WriteFailed(&error));

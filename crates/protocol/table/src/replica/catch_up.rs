@@ -176,7 +176,7 @@ impl Replica {
                 let changes = changes_of(difference, own, &written);
                 if !changes.is_empty() {
                     node.observe(self.partition, Event::Copied(changes.len()));
-                    let op = TableOp::Copy { ballot: self.promised, changes };
+                    let op = TableOp::Copy { ballot: self.promised, changes, urgent: catch_up.urgent };
                     return node.submit(self.partition, op, Waiter::CatchUp { session });
                 }
             }

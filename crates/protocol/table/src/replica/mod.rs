@@ -149,7 +149,8 @@ impl Replica {
             complete: self.durable.0.complete,
             blank: (!self.is_voter(node)).then_some(node.settings.nonce),
             following: matches!(self.role, Role::Follower(_)),
-            catching_up: matches!(&self.role, Role::Follower(follower) if follower.catch_up.is_some()),
+            catching_up: node.fitness.exhausted
+                || matches!(&self.role, Role::Follower(follower) if follower.catch_up.is_some()),
             leader: self.leader(node),
         }
     }

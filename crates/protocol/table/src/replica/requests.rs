@@ -116,11 +116,13 @@ impl Leader {
             let confirms = request.is_eventual() || self.has_majority(|other| other.vote(self.ballot) == Some(true));
             return if confirms { Ok(()) } else { later(Error::NoMajority) };
         }
-        let takes = |home| request.action == Action::Purge || node.health(home) != Health::ReadOnly;
-        if self.homes.all.iter().filter(|home| takes(**home)).count() < self.homes.majority() {
+        let has_room = |home| node.health(home) != Health::ReadOnly;
+        let takes = |home| has_room(home) || request.may_use_reserve(node.settings.is_deletion);
+        let are_most_full = self.homes.all.iter().filter(|home| has_room(**home)).count() < self.homes.majority();
+        if are_most_full && !request.may_use_reserve(node.settings.is_deletion) {
             Err(Served::failed(Error::DiskFull))
         } else if !self.has_majority(|other| other.in_sync && !node.is_absent(other.node) && takes(other.node)) {
-            later(Error::NoMajority)
+            later(if are_most_full { Error::DiskFull } else { Error::NoMajority })
         } else if !self.has_majority(|other| other.in_sync && node.peers.backlog(other.node) < BACKLOG_BUSY) {
             later(Error::Overloaded)
         } else {
@@ -130,8 +132,9 @@ impl Leader {
 
     fn begin(&mut self, request: Request, witness: Witness, origin: Origin, node: &mut Node) {
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
+        let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
-            Action::Write { key, mutation } => TableOp::Write { ballot, table, key, mutation, evaluate },
+            Action::Write { key, mutation } => TableOp::Write { ballot, table, key, mutation, evaluate, uses_reserve },
             Action::Purge => TableOp::Purge { ballot, table },
             _ if request.consistent => {
                 let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);

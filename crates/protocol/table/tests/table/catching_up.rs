@@ -1,17 +1,13 @@
 //! How a follower becomes equal to its leader.
 
-use dynamo_item::{Action, Condition, Error, Mutation};
+use dynamo_item::{Action, Error};
 use dynamo_storage::engine::{Batch, Space};
 use dynamo_table::{
     Event,
     message::{Answer, Ask},
 };
 
-use crate::cluster::{Cluster, key, put};
-
-fn delete(name: &str) -> Action {
-    Action::Write { key: key(name), mutation: Mutation::Delete(Condition::Always) }
-}
+use crate::cluster::{Cluster, delete, put};
 
 /// Node 2 misses these writes.
 fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {

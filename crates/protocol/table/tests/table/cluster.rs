@@ -14,7 +14,7 @@ use dynamo_merkle::{Shape, Tree};
 use dynamo_request::{Class, Lost};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_storage::{
-    Core, CoreSettings, Identity, Op, OpenFacts, Outcome, Read, StoreError,
+    Core, CoreSettings, Identity, Op, OpenFacts, Outcome, Read, Room, StoreError,
     engine::{Engine, MemoryEngine, Scan, Space},
     tables::TableOutcome,
 };
@@ -48,11 +48,12 @@ pub struct Node {
     pub disk_busy: bool,
     /// Reads wait while this is set.
     pub reader_busy: bool,
+    pub room: Room,
     pub events: Vec<Event>,
     pub engine: Arc<dyn Engine>,
     pub core: Core,
     tables: Tables,
-    maintenance: Maintenance,
+    pub maintenance: Maintenance,
 
     operations: Vec<(u64, Op)>,
     reads: Vec<(u64, Read)>,
@@ -94,6 +95,10 @@ pub fn put(name: &str, value: &'static str) -> Action {
     Action::Write { key: key(name), mutation: Mutation::Put { condition: Condition::Always, value: value.into() } }
 }
 
+pub fn delete(name: &str) -> Action {
+    Action::Write { key: key(name), mutation: Mutation::Delete(Condition::Always) }
+}
+
 fn maintenance(node: usize, config: &RingConfig) -> Maintenance {
     let settings = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
     Maintenance::new(id(node), 0, config, &Kept::default(), settings, (0, 0)).unwrap()
@@ -116,11 +121,13 @@ impl Node {
             deadline_us: 5_000_000,
             in_flight: 10_000,
             evaluate: |_, _| unreachable!("no test sends a program"),
+            is_deletion: |_| false,
         };
         Node {
             paused: false,
             disk_busy: false,
             reader_busy: false,
+            room: Room::Everything,
             events: Vec::new(),
             tables: Tables::new(settings, Vec::new(), now),
             maintenance: maintenance(node, config),
@@ -143,6 +150,10 @@ impl Node {
             self.tables.on_stored(ticket, Ok(table_outcome(self.core.read(&read))), now);
         }
         for (ticket, op) in self.operations.extract_if(.., |_| !self.disk_busy) {
+            if op.needs() > self.room {
+                self.tables.on_stored(ticket, Err(StoreError::DiskFull), now);
+                continue;
+            }
             let outcome = table_outcome(self.core.apply(vec![op]).remove(0));
             self.tables.on_applied(ticket, &outcome, now);
             self.tables.on_stored(ticket, Ok(outcome), now);
@@ -206,7 +217,7 @@ impl Cluster {
 
     pub fn begin(&mut self, via: usize, action: Action) -> u64 {
         self.counter += 1;
-        let request = Request { partition: 0, table: TableId::CATALOG, consistent: true, action };
+        let request = Request { partition: 0, table: TableId::of_bucket("table"), consistent: true, action };
         self.nodes[via].tables.begin(self.counter, request, self.now);
         self.counter
     }
@@ -240,7 +251,8 @@ impl Cluster {
             }
             self.now += STEP_MS * 1000;
             for node in self.nodes.iter_mut().filter(|node| !node.paused) {
-                node.tables.exchange(&mut node.maintenance, Fitness { serving: true, writable: true }, self.now);
+                let (writable, exhausted) = (node.room == Room::Everything, node.room == Room::BookKeeping);
+                node.tables.exchange(&mut node.maintenance, Fitness { serving: true, writable, exhausted }, self.now);
                 node.tables.on_time(self.now);
             }
         }

@@ -3,6 +3,7 @@
 mod catching_up;
 mod cluster;
 mod elections;
+mod full_disks;
 mod messages;
 mod model;
 mod ring_changes;

@@ -10,7 +10,7 @@ use dynamo_version::{Causality, Mode, Payload, SiblingSet, Timestamp};
 use smallvec::SmallVec;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub const ME: Identity = Identity { node: 7, incarnation: 1 };
 pub const OTHER: NodeId = NodeId(99);
@@ -45,6 +45,16 @@ pub fn end_of(told: &Receiver<Told>) -> (Option<Applied>, Result<Outcome, StoreE
                 return (applied, result);
             }
         }
+    }
+}
+
+/// Waits until something is true. The timeout only turns a hang into a failure.
+#[track_caller]
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let since = Instant::now();
+    while !holds() {
+        assert!(since.elapsed() < Duration::from_secs(60), "{what}: not in time");
+        std::thread::sleep(Duration::from_millis(5));
     }
 }
 

@@ -12,7 +12,7 @@ use dynamo_request::Waiter;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_storage::{
     Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpenFacts, Opened, Outcome,
-    Read, RecordKey, StoreError,
+    Read, RecordKey, Room, StoreError,
     engine::{Engine, Reading, Space},
     record::Record,
     tables::{Detail, ReplicaState, TableOutcome},
@@ -74,7 +74,7 @@ pub struct Store {
     unsynced: Vec<(Done, Outcome)>,
     /// The operations that wait for the sync under way, and the last commit when it began.
     syncing: Option<(Vec<(Done, Outcome)>, u64)>,
-    full: bool,
+    room: Room,
     probed_us: u64,
     reopen_at_us: u64,
     reopen_wait_us: u64,
@@ -116,7 +116,7 @@ impl Store {
             applying: false,
             unsynced: Vec::new(),
             syncing: None,
-            full: false,
+            room: Room::Everything,
             probed_us: 0,
             reopen_at_us: 0,
             reopen_wait_us: REOPEN_MIN_US,
@@ -170,7 +170,7 @@ impl Store {
         let refused = self.refusal();
         let (mut ops, mut dones) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
         for (op, done) in waiting {
-            if let Some(error) = refused.as_ref().filter(|_| self.core.is_broken() || takes_space(&op)) {
+            if let Some(error) = refused.as_ref().filter(|_| self.core.is_broken() || op.needs() > self.room) {
                 news.push(StoreNews::Done { done, result: Err(error.clone()) });
                 continue;
             }
@@ -231,7 +231,7 @@ impl Store {
     }
 
     fn refusal(&self) -> Option<StoreError> {
-        match (self.full, self.core.is_broken()) {
+        match (self.room < Room::Everything, self.core.is_broken()) {
             (true, _) => Some(StoreError::DiskFull),
             (false, true) => Some(StoreError::DiskFailing("writes are off after an earlier error".into())),
             (false, false) => None,
@@ -247,8 +247,8 @@ impl Store {
         let short_of_space = self.disk.is_full();
         if short_of_space {
             cover!("disk.full");
+            self.room = Room::BookKeeping;
         }
-        self.full |= short_of_space;
         Some(StoreError::InDoubt(if short_of_space { "no space left" } else { "the disk failed" }.into()))
     }
 
@@ -256,9 +256,9 @@ impl Store {
     pub fn look_after_disk(&mut self, now: u64) {
         if now >= self.probed_us + PROBE_US {
             self.probed_us = now;
-            self.full = self.disk.is_full();
+            self.room = self.disk.room();
         }
-        if self.core.is_broken() && !self.full && now >= self.reopen_at_us {
+        if self.core.is_broken() && self.room == Room::Everything && now >= self.reopen_at_us {
             self.reopen(now);
         }
     }
@@ -316,11 +316,15 @@ impl Store {
     }
 
     pub fn disk_state(&self) -> DiskState {
-        match (self.full, self.core.is_broken()) {
+        match (self.room < Room::Everything, self.core.is_broken()) {
             (true, _) => DiskState::Full,
             (false, true) => DiskState::Failing,
             (false, false) => DiskState::Ok,
         }
+    }
+
+    pub fn is_exhausted(&self) -> bool {
+        self.core.is_broken() || self.room == Room::BookKeeping
     }
 
     pub fn read(&self, read: &Read) -> Result<Outcome, StoreError> {
@@ -411,16 +415,6 @@ impl Store {
                 self.forget(&key);
             }
         }
-    }
-}
-
-/// Operations that free space, or are tiny, are accepted even on a full disk.
-fn takes_space(op: &Op) -> bool {
-    match op {
-        Op::Write { .. } | Op::Merge { .. } | Op::KeepHint { .. } => true,
-        Op::Table(_, op) => op.takes_space(),
-        Op::PutMeta { value, .. } => value.as_ref().is_some_and(|value| value.len() > 64 << 10),
-        _ => false,
     }
 }
 

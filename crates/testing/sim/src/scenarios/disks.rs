@@ -36,6 +36,7 @@ pub fn full(seed: u64, shape: &mut Chance) -> Plan {
     for _ in 0..chance.between(2, 6) {
         let node = chance.below(5) as u8;
         let what = match chance.below(3) {
+            0 if shape.permille(500) => Fault::DiskAtReserve { node },
             0 => Fault::DiskFull { node },
             1 => Fault::DiskFailing { node },
             _ => Fault::DiskSlow { node, times: chance.between(5, 400) as u32 },

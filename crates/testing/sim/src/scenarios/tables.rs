@@ -180,6 +180,9 @@ pub fn network(seed: u64, shape: &mut Chance) -> Plan {
 /// Bits flip on one node only, so that each chosen write keeps a sound copy.
 pub fn disks(seed: u64, shape: &mut Chance) -> Plan {
     let (mut plan, chance) = (cluster(seed, shape, ANY_N, 2, 0), &mut faults(seed));
+    if shape.permille(250) {
+        return at_reserve(plan, chance);
+    }
     scatter(&mut plan, chance, 5_000, |plan, chance| match (any_node(plan, chance), chance.below(3)) {
         (node, 0) => Fault::DiskFull { node },
         (node, 1) => Fault::DiskFailing { node },
@@ -192,6 +195,22 @@ pub fn disks(seed: u64, shape: &mut Chance) -> Plan {
             add(&mut plan, chance.between(5_000, 25_000), 1, Fault::BitFlips { node, count: 3 });
         }
     }
+    plan
+}
+
+/// The disks reach their reserve one after the other, so some homes miss writes. Deletions and reads succeed
+/// afterwards, also while a node is down.
+fn at_reserve(mut plan: Plan, chance: &mut Chance) -> Plan {
+    use RequestKind::{Delete, DeleteIf, Get, Query};
+    for node in 0..plan.cluster.nodes {
+        add(&mut plan, chance.between(7_000, 10_000), 60_000, Fault::DiskAtReserve { node });
+    }
+    let node = any_node(&plan, chance);
+    let lasts = if plan.cluster.replication >= 3 { *chance.pick(&[200, 60_000]) } else { 200 };
+    add(&mut plan, 19_000, lasts, Fault::Crash { node, power: chance.permille(500) });
+    must_succeed(&mut plan, |its| {
+        matches!(its.at_ms, 13_000..18_000 | 25_000..29_000) && matches!(its.what, Delete | DeleteIf | Get | Query)
+    });
     plan
 }
 

@@ -59,6 +59,7 @@ impl World {
     fn disk_fault_begins(&mut self, fault: &Fault) {
         match fault {
             Fault::DiskFull { node } => self.hosts[usize::from(*node)].disk.set_full(true),
+            Fault::DiskAtReserve { node } => self.hosts[usize::from(*node)].disk.set_at_reserve(true),
             Fault::DiskFailing { node } => self.hosts[usize::from(*node)].disk.set_failing(true),
             Fault::DiskSlow { node, times } => self.set_disk_speed(*node, *times),
             Fault::Wipe { node } => {
@@ -131,6 +132,7 @@ impl World {
             }
             Fault::Bad { from, to, .. } => self.set_bad(from, to, Badness::default()),
             Fault::DiskFull { node } => self.hosts[usize::from(*node)].disk.set_full(false),
+            Fault::DiskAtReserve { node } => self.hosts[usize::from(*node)].disk.set_at_reserve(false),
             Fault::DiskFailing { node } => self.hosts[usize::from(*node)].disk.set_failing(false),
             Fault::DiskSlow { node, .. } => self.set_disk_speed(*node, 1),
             Fault::Clock { node, by_ms } => self.kernel.clock_error_ms[usize::from(*node)] -= by_ms,

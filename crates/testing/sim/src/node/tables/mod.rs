@@ -56,6 +56,7 @@ impl TableTask {
             deadline_us: DEADLINE_US,
             in_flight: 1024,
             evaluate: |_, _| unreachable!("simulated clients send no programs"),
+            is_deletion: |_| false,
         };
         let machine = Tables::new(settings, store.table_states(), kernel.clock_us());
         Self { machine, places: BTreeMap::new(), next_place: 0, tick_at: None, stop: None, tamper }
@@ -91,7 +92,8 @@ impl Node {
 
     /// See [`Tables::exchange`].
     pub(super) fn exchange_with_tables(&mut self, kernel: &mut Kernel) {
-        let fitness = Fitness { serving: !self.stopping, writable: self.store.disk_state() == DiskState::Ok };
+        let (writable, exhausted) = (self.store.disk_state() == DiskState::Ok, self.store.is_exhausted());
+        let fitness = Fitness { serving: !self.stopping, writable, exhausted };
         self.tables.machine.exchange(&mut self.maintenance.machine, fitness, kernel.clock_us());
         self.tables.tamper.report(&mut self.maintenance.machine);
         self.drive_tables(kernel, |_, _| {});

@@ -26,7 +26,7 @@ use crate::{
     highwater::HighWater,
     live::Live,
     per_partition::PerPartition,
-    plan::{PlanSettings, Planned, Planner},
+    plan::{PlanSettings, Planned, Planner, Sweeps},
     store::{Identity, Op, Outcome, Read},
     tables::{ReplicaState, state::TableStates},
     trees::{
@@ -124,6 +124,7 @@ pub struct Core {
     totals: Totals,
     epochs: Epochs,
     notes: Notes,
+    sweeps: Sweeps,
     /// The engine was reopened, but the state in memory was not, or not completely, loaded from it.
     stale: bool,
     /// See [`Opened::lost_tail`].
@@ -173,7 +174,8 @@ impl Core {
         });
         let totals = Totals { commit: found.commit.max(opened.high_water), ..found };
         let notes = Notes::new(settings.leaf_notes);
-        let mut core = Core { live, settings, totals, epochs, notes, stale: false, lost_tail: opened.lost_tail };
+        let (sweeps, lost_tail) = (Sweeps::default(), opened.lost_tail);
+        let mut core = Core { live, settings, totals, epochs, notes, sweeps, stale: false, lost_tail };
         // This commit also invalidates the mark of a clean end.
         core.reserve_block(1, Batch::new())?;
         opened.trees_rebuilt = core.take_trees(loaded)?;
@@ -212,14 +214,14 @@ impl Core {
         results: &mut Vec<Result<Outcome, StoreError>>,
     ) -> Result<usize, Uncommitted> {
         self.check_whole()?;
-        let Core { live, settings, totals, epochs, .. } = self;
+        let Core { live, settings, totals, epochs, sweeps, .. } = self;
         let settings = PlanSettings {
             node: settings.identity.node,
             incarnation: settings.identity.incarnation,
             hints_bytes_max: settings.hints_bytes_max,
             siblings_max: settings.siblings_max,
         };
-        let mut planner = Planner::new(live, settings, totals, epochs);
+        let mut planner = Planner::new(live, settings, totals, epochs, sweeps);
         for op in ops {
             let result = planner.add(op);
             if matches!(result, Err(StoreError::Corrupt { .. })) {
@@ -284,6 +286,7 @@ impl Core {
         self.live.broken.store(true, Ordering::Release);
         let engine = self.live.engine.clone();
         self.live.tables.stop_leading();
+        self.sweeps = Sweeps::default();
         engine.reopen()?;
         self.live.tables.load(&*engine)?;
         let found = Totals::load(&*engine)?;

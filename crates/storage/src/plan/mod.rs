@@ -3,9 +3,11 @@
 //!
 //! The operations of a batch see each other's changes through an overlay. So two writes of one key do not overwrite
 //! each other, and no write gets past a fence that was raised earlier in the batch. Counters and hash tree leaves
-//! (§4.7) change in the same batch. Planning changes nothing outside the batch, except the state of the tables.
+//! (§4.7) change in the same batch. Planning changes nothing outside the batch, except the state of the tables and
+//! the [`Sweeps`].
 
 mod hints;
+mod sweeps;
 mod tables;
 mod upkeep;
 
@@ -15,6 +17,7 @@ use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::Minter;
 
+pub use self::sweeps::Sweeps;
 use crate::{
     apply::{self, ApplyError, MergeInput, WriteInput},
     counters::Totals,
@@ -52,6 +55,7 @@ pub struct Planner<'a> {
     settings: PlanSettings,
     totals: Totals,
     epochs: &'a mut Epochs,
+    sweeps: &'a mut Sweeps,
     leaves: PlannedLeaves,
     /// The fences that this batch raises.
     fences: BTreeMap<Partition, u64>,
@@ -79,9 +83,15 @@ pub struct Planned {
 
 impl<'a> Planner<'a> {
     /// Begins a batch on top of the committed state, whose totals are `totals`.
-    pub fn new(live: &'a Live, settings: PlanSettings, totals: &Totals, epochs: &'a mut Epochs) -> Planner<'a> {
+    pub fn new(
+        live: &'a Live,
+        settings: PlanSettings,
+        totals: &Totals,
+        epochs: &'a mut Epochs,
+        sweeps: &'a mut Sweeps,
+    ) -> Planner<'a> {
         let (leaves, fences, floor, overlay) = Default::default();
-        Planner { live, settings, totals: totals.clone(), epochs, leaves, fences, floor, overlay }
+        Planner { live, settings, totals: totals.clone(), epochs, sweeps, leaves, fences, floor, overlay }
     }
 
     /// Adds an operation. After an error, the batch is unchanged.
@@ -120,6 +130,9 @@ impl<'a> Planner<'a> {
             match value {
                 Some(value) => {
                     hinted.extend(partition_of_hint(&key).filter(|_| space == Space::Hints));
+                    if space == Space::Data {
+                        self.sweeps.on_stored(&key);
+                    }
                     batch.put(space, key, value);
                 }
                 None => batch.delete(space, key),

@@ -161,13 +161,15 @@ impl Planner<'_> {
 
     /// Returns the deletions, and whether items with this prefix are left.
     fn delete_some(&mut self, partition: u16, prefix: &[u8]) -> Result<(Vec<Change>, bool), Failure> {
-        let (found, end) = self.some_records(prefix, DELETIONS_MAX)?;
+        let (found, go_on) = self.some_records(prefix, DELETIONS_MAX)?;
+        let left = go_on.is_some();
+        self.sweeps.advance(prefix, go_on);
         let delete = |(slot, stored)| {
             let change = Change { slot, record: None };
             self.replace(partition, Some(stored), &change);
             change
         };
-        Ok((found.into_iter().map(delete).collect(), !end))
+        Ok((found.into_iter().map(delete).collect(), left))
     }
 
     /// Replaces what is stored for an item, even if that is damaged.

@@ -26,6 +26,9 @@ use crate::{
 /// Bytes of records that one `Forget` reads, besides its limit on their number.
 const FORGET_BYTES_MAX: usize = 4 << 20;
 
+/// Keys and what is stored under them.
+type Records = Vec<(Bytes, Bytes)>;
+
 /// A record to remove.
 struct Removal {
     key: RecordKey,
@@ -49,7 +52,9 @@ impl Planner<'_> {
             fence if fence == epoch && epoch > 0 => {}
             fence => return Err(StoreError::Serving { fence }),
         }
-        let (found, end) = self.some_records(&partition_prefix(partition), limit.max(1))?;
+        let prefix = &partition_prefix(partition);
+        let (found, go_on) = self.some_records(prefix, limit.max(1))?;
+        let end = go_on.is_none();
         let (mut removals, mut copies, mut strays) = (Vec::with_capacity(found.len()), Vec::new(), Vec::new());
         for (slot, value) in found {
             let Ok(key) = RecordKey::decode(&slot) else {
@@ -81,6 +86,7 @@ impl Planner<'_> {
         removals.into_iter().for_each(|removal| self.remove(removal));
         self.overlay.extend(strays.into_iter().map(|slot| ((Space::Data, slot), None)));
         sums.into_iter().for_each(|(leaf, sum)| self.leaves.set(&self.live.trees, partition, leaf, sum));
+        self.sweeps.advance(prefix, go_on);
         Ok(Outcome::Forgot { left: !end })
     }
 
@@ -214,17 +220,18 @@ impl Planner<'_> {
         Ok(sums.leaf(leaf))
     }
 
-    /// Some records with a prefix, in key order, with the changes of this batch so far. Also returns whether these
-    /// are all.
-    pub(super) fn some_records(&self, prefix: &[u8], limit: usize) -> Result<(Vec<(Bytes, Bytes)>, bool), StoreError> {
+    /// Some records with a prefix, in key order, with the changes of this batch so far. Unless these are all, it also
+    /// returns the key behind which the others are. The caller deletes the records, and gives that key to the sweeps.
+    pub(super) fn some_records(&self, prefix: &[u8], limit: usize) -> Result<(Records, Option<Bytes>), StoreError> {
         let (space, bytes_max) = (Space::Data, FORGET_BYTES_MAX);
-        let scan = Scan { space, prefix, after: None, until: None, limit, bytes_max };
+        let scan = Scan { space, prefix, after: self.sweeps.reached(prefix), until: None, limit, bytes_max };
         let page = self.live.engine.scan(scan).map_err(|error| StoreError::running(&error))?;
+        let go_on = page.entries.last().filter(|_| !page.end).map(|(slot, _)| Bytes::copy_from_slice(slot));
         let stored = page.entries.into_iter().filter(|(slot, _)| !self.is_touched(slot));
         let touched = self.touched(prefix, None, None).filter_map(|(slot, value)| Some((slot.clone(), value?.clone())));
-        let mut records: Vec<(Bytes, Bytes)> = stored.chain(touched).collect();
+        let mut records: Records = stored.chain(touched).collect();
         records.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        Ok((records, page.end))
+        Ok((records, go_on))
     }
 
     /// Passes each record's key and digest in a range to `each`, with the changes of this batch so far. Records with a

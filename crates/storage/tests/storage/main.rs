@@ -13,4 +13,5 @@ mod recovery;
 mod removing_and_mending;
 mod store_behaviour;
 mod support;
+mod sweeps;
 mod tables;

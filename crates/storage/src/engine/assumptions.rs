@@ -1,11 +1,11 @@
 //! What this engine relies on in fjall and lsm-tree, each as a test.
 //!
-//! [`journal`](super::journal), `preallocate`, `new_journal`, `gradual_sync` and `presence` work directly on fjall's
-//! files. Another version of fjall could change these files without changing its interface, and nodes would then lose
-//! acknowledged writes. So `Cargo.toml` names exact versions. To upgrade:
+//! [`journal`](super::journal), `preallocate`, `new_journal`, `gradual_sync`, `presence` and `stored_settings` work
+//! directly on fjall's files. Another version of fjall could change these files without changing its interface, and
+//! nodes would then lose acknowledged writes. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
-//! 2. Run these tests and `tests/storage/recovery.rs`.
+//! 2. Run these tests and `tests/storage/{recovery,memtable_size}.rs`.
 //! 3. Change the versions in `Cargo.toml` and here together.
 //!
 //! Two more assumptions are tested where they are used: the format of a journal

@@ -38,7 +38,7 @@ use super::{
     Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space,
     gradual_sync::GradualSync,
     journal::{self, JournalSync},
-    new_journal, presence,
+    new_journal, presence, stored_settings,
 };
 use crate::{
     directory::sync_folder,
@@ -167,6 +167,11 @@ fn open_checked(settings: &FjallSettings) -> Result<Open, EngineError> {
         presence::check(&settings.path)?;
     }
     let was_there = journal::mend(&settings.path)?;
+    let memtable_bytes = settings.memtable_bytes.max(1 << 20);
+    // A node with a full disk has to start all the same. fjall reports damage by itself.
+    if let Err(error) = stored_settings::set_memtable_size(&settings.path, memtable_bytes) {
+        tracing::warn!(%error, "the size of memtables could not be set: it may stay as it was until the next start");
+    }
     let database = Database::builder(&settings.path)
         .cache_size(settings.cache_bytes)
         .max_journaling_size(settings.journal_bytes_max.max(64 << 20))
@@ -178,7 +183,6 @@ fn open_checked(settings: &FjallSettings) -> Result<Open, EngineError> {
         let what = format!("the engine's list of trees in {} lacks {KEYSPACE:?}", settings.path.display());
         return Err(EngineError::Damaged(what));
     }
-    let memtable_bytes = settings.memtable_bytes.max(1 << 20);
     let keyspace = database
         .keyspace(KEYSPACE, || {
             let merging = Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED);

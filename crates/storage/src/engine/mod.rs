@@ -18,6 +18,7 @@ mod new_journal;
 mod preallocate;
 mod presence;
 mod record_cache;
+mod stored_settings;
 
 use std::io;
 

@@ -37,6 +37,11 @@ pub(super) fn check(folder: &Path) -> Result<(), EngineError> {
     others.into_iter().try_for_each(|tree| present(tree.join(MANIFEST)))
 }
 
+/// The folder of fjall's own tree, if its creation has ended.
+pub(super) fn list_of_trees(folder: &Path) -> Option<PathBuf> {
+    Some(folder.join(TREES).join(LIST_OF_TREES.to_string())).filter(|tree| tree.join(MANIFEST).exists())
+}
+
 /// Removes a database in which no batch was ever committed. Such a database is left by an interrupted first opening,
 /// in any state.
 ///

@@ -9,6 +9,7 @@ mod full_disk;
 mod kept_in_step;
 mod layout;
 mod many_records;
+mod memtable_size;
 mod recovery;
 mod removing_and_mending;
 mod store_behaviour;

@@ -210,7 +210,7 @@ impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         let kind = match error {
             Error::Dropped => return Self::not_found(),
-            Error::NoMajority | Error::NotReady | Error::DiskFull => ErrorKind::Unavailable,
+            Error::NoMajority | Error::TimedOut | Error::NotReady | Error::DiskFull => ErrorKind::Unavailable,
             Error::MayBeWritten | Error::Damaged | Error::NewerFormat => ErrorKind::Internal,
             Error::Overloaded => ErrorKind::Throttling,
             Error::Invalid => ErrorKind::Validation,

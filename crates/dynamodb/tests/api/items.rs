@@ -133,6 +133,7 @@ fn a_failed_write_is_sent_once_and_its_status_tells_the_outcome() {
         (Error::MayBeWritten, 500, "InternalServerError"),
         (Error::NoMajority, 503, "ServiceUnavailable"),
         (Error::NotReady, 503, "ServiceUnavailable"),
+        (Error::TimedOut, 503, "ServiceUnavailable"),
         (Error::DiskFull, 503, "ServiceUnavailable"),
         (Error::Overloaded, 400, "ThrottlingException"),
     ] {

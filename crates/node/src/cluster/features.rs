@@ -119,7 +119,7 @@ pub async fn newest(node: &LocalNode) -> Result<Arc<MaintenanceStatus>, Refused>
     let (reply, read) = oneshot::channel();
     node.maintenance.send(MaintenanceEvent::Asked(Asked::QuorumRead { reply }));
     let (result, status) = read.await.map_err(|_| not_now("the node is stopping"))?;
-    result.map(|_| status).map_err(|_| not_now("this node reaches no majority of the members"))
+    result.map(|_| status).map_err(|_| not_now("no majority of the members answered in time"))
 }
 
 fn not_now(why: &str) -> Refused {

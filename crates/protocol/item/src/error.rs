@@ -5,12 +5,18 @@ use crate::enum_codec;
 /// A failed request. Nothing was written, unless the error is [`Error::MayBeWritten`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// No leader with a majority of the homes answered in time.
+    /// Most homes seem to be down. Between nodes: the replica is no leader with a majority at present.
     #[error(
-        "a table needs a majority of the item's replicas, and this node reaches none: nothing was read or written; try \
-         again, or ask another node"
+        "a table needs a majority of the item's replicas, and this node reaches too few: nothing was read or written; \
+         try again, or ask another node"
     )]
     NoMajority,
+    /// Most homes are up, but no leader answered in time. Only a coordinator finds this, and sends it to no peer.
+    #[error(
+        "the request timed out (timeouts.request_ms), although most of the item's replicas are up: nothing was read or \
+         written; they may be overloaded or have no leader yet, so try again later"
+    )]
+    TimedOut,
     /// The leader was lost, or lost its majority, while it had the write. The next consistent read shows the outcome.
     #[error(
         "the item's replicas did not confirm the write: it may or may not have happened; a consistent read of the item \
@@ -56,4 +62,5 @@ enum_codec!(Error {
     7 => Damaged,
     8 => NewerFormat,
     9 => Invalid,
+    10 => TimedOut,
 });

@@ -144,6 +144,8 @@ impl fmt::Display for NotEnough {
             "; make room on the full disks, or grow them, and retry: their nodes take writes again by themselves"
         } else if self.refusals.count(Refusal::DiskFailing) > 0 {
             "; the logs of the nodes whose disks fail say why; they take writes again by themselves when that has ended"
+        } else if self.timed_out && homes_alive == homes && self.refusals.count(Refusal::Unreachable) == 0 {
+            "; the nodes may be overloaded, so retry later"
         } else if self.strict {
             "; retry when more home replicas are up, or use a sloppy quorum"
         } else {

@@ -50,7 +50,9 @@ impl TableScan {
         match result {
             Ok(Response::Page { items, end }) if end || !items.is_empty() => self.add(items, end).map(Ok),
             Ok(_) => Some(Err(Error::NewerFormat)),
-            Err(Error::NoMajority) if self.consistent && self.page.request.coverage() == Coverage::BestEffort => {
+            Err(Error::NoMajority | Error::TimedOut)
+                if self.consistent && self.page.request.coverage() == Coverage::BestEffort =>
+            {
                 self.consistent = false;
                 self.page.note_missing(Vec::new(), true);
                 None

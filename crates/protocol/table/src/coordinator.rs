@@ -95,9 +95,9 @@ impl Coordinator {
         let mut homes = ring.preference_list(Partition(partition));
         homes.retain(|home| !node.peers.is_down(*home));
         let waited = age >= MINORITY_US && node.now >= node.started_at + CONNECTING_US;
-        let hopeless = 2 * homes.len() <= ring.homes() && !request.is_eventual() && waited;
+        let hopeless = waited && !request.is_eventual() && !pending.reaches_majority(ring, node);
         if pending.unknown_after.is_some() || hopeless || age >= node.settings.deadline_us {
-            return Err(pending.error());
+            return Err(pending.error(ring, node));
         }
 
         let route = self.routes.get(&partition).copied().unwrap_or_default();
@@ -169,11 +169,11 @@ impl Coordinator {
     }
 
     /// Ends the requests whose time is up.
-    pub fn expire(&mut self, node: &mut Node) {
+    pub fn expire(&mut self, ring: &Ring, node: &mut Node) {
         while let Some((&id, pending)) = self.pending.first_key_value()
             && node.now >= pending.began + node.settings.deadline_us
         {
-            self.reply(id, Err(pending.error()), node);
+            self.reply(id, Err(pending.error(ring, node)), node);
         }
     }
 
@@ -193,7 +193,16 @@ impl Coordinator {
 }
 
 impl Pending {
-    fn error(&self) -> Error {
-        if self.unknown_after.is_some() { Error::MayBeWritten } else { self.why }
+    fn reaches_majority(&self, ring: &Ring, node: &Node) -> bool {
+        let homes = ring.preference_list(Partition(self.request.partition));
+        2 * homes.iter().filter(|home| !node.peers.is_down(**home)).count() > ring.homes()
+    }
+
+    fn error(&self, ring: &Ring, node: &Node) -> Error {
+        match self.why {
+            _ if self.unknown_after.is_some() => Error::MayBeWritten,
+            Error::NoMajority if self.reaches_majority(ring, node) => Error::TimedOut,
+            why => why,
+        }
     }
 }

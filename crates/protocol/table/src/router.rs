@@ -261,8 +261,9 @@ impl Tables {
     pub fn on_time(&mut self, now: u64) {
         self.set_time(now);
         let now = self.node.now;
-        self.coordinator.expire(&mut self.node);
-        if self.config.is_none() || now < self.visited_at + TICK_US - TICK_WAITING_US {
+        let Some(config) = &self.config else { return };
+        self.coordinator.expire(config.ring(), &mut self.node);
+        if now < self.visited_at + TICK_US - TICK_WAITING_US {
             return;
         }
         if now - std::mem::replace(&mut self.visited_at, now) > SILENCE_US / 2 {

@@ -158,7 +158,7 @@ impl Kernel {
         say!(self, "node-{node} fails request {caller} to item-{item}: {error:?}");
         match error {
             Error::MayBeWritten => cover!("table.may_be_written"),
-            Error::NoMajority => cover!("table.no_majority"),
+            Error::NoMajority | Error::TimedOut => cover!("table.no_majority"),
             Error::DiskFull => cover!("table.disk_full"),
             _ => {}
         }

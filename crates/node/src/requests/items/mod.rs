@@ -180,7 +180,7 @@ fn add_answer(response: Response, contexts: Contexts) -> Result<WriteResponse, R
 /// The error of a table, as a client of a bucket gets it.
 pub fn refusal(error: Error) -> Refused {
     let code = match error {
-        Error::NoMajority => ErrorCode::NotEnoughReplicas,
+        Error::NoMajority | Error::TimedOut => ErrorCode::NotEnoughReplicas,
         Error::MayBeWritten => ErrorCode::MayBeWritten,
         Error::Overloaded => ErrorCode::Overloaded,
         Error::DiskFull => ErrorCode::DiskFull,

@@ -9,7 +9,7 @@ pub fn words(peer: &str, ended: Ended) -> String {
         Ended::Partial { keys } => format!("{keys} of its keys are damaged at {peer} or could not be stored here"),
         Ended::Refused { reason, .. } => format!("{peer} {}", refused(reason)),
         Ended::Silent => format!("{peer} did not answer in time"),
-        Ended::Unreachable => format!("{peer} can't be reached"),
+        Ended::Unreachable => format!("{peer} can't be reached, or did not answer in time"),
         Ended::Outdated => "the ring turned meanwhile".to_owned(),
         Ended::Failed => "this node's disk failed or is full".to_owned(),
         Ended::TooLong => "it took too many questions".to_owned(),

@@ -17,7 +17,7 @@ fn an_emptied_disk_does_not_follow_a_leader_that_was_replaced() {
     cluster.request(1, put("x", "new")).unwrap();
     (cluster.nodes[0].paused, cluster.nodes[1].paused) = (false, true);
     cluster.wipe(2);
-    assert_eq!(cluster.get(0), Err(Error::NoMajority));
+    assert_eq!(cluster.get(0), Err(Error::TimedOut));
     cluster.nodes[1].paused = false;
     assert_eq!(cluster.get(0).unwrap(), "new");
 }
@@ -90,8 +90,15 @@ fn two_emptied_disks_wait_for_the_third_and_go_on_with_its_items() {
     cluster.wipe(0);
     cluster.wipe(1);
     cluster.run(100);
-    assert_eq!(cluster.get(0), Err(Error::NoMajority));
+    assert_eq!(cluster.get(0), Err(Error::TimedOut));
     cluster.nodes[2].paused = false;
     assert_eq!(cluster.get(0).unwrap(), "old");
     assert!(cluster.nodes[2].events.contains(&Event::Salvaged));
+}
+
+#[test]
+fn a_read_that_waits_for_a_busy_leader_times_out_and_blames_no_missing_majority() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[0].reader_busy = true;
+    assert_eq!([cluster.get(0), cluster.get(3)], [Err(Error::TimedOut), Err(Error::TimedOut)]);
 }

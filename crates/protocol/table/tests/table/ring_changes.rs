@@ -35,7 +35,7 @@ fn hand_over(cluster: &mut Cluster) {
 fn after_a_handover_the_old_homes_take_no_writes() {
     let (mut cluster, change) = changing(3);
     hand_over(&mut cluster);
-    assert_eq!(cluster.request(1, put("x", "new")), Err(Error::NoMajority));
+    assert_eq!(cluster.request(1, put("x", "new")), Err(Error::TimedOut));
     cluster.adopt(0..=3, &change.switch_epoch().unwrap());
     assert_eq!(cluster.get(1).unwrap(), "old");
     assert_eq!(cluster.nodes[0].items(), []);
@@ -83,7 +83,7 @@ fn a_home_that_has_lost_its_seal_with_its_disk_gets_no_vote_in_the_old_epoch() {
     cluster.nodes[0].disk_busy = false;
     cluster.hold = |message| matches!((message.between, message.ask()), ((0, 3..), Some(Ask::Seal { .. })));
     hand_over(&mut cluster);
-    assert_eq!(cluster.request(1, put("x", "new")), Err(Error::NoMajority));
+    assert_eq!(cluster.request(1, put("x", "new")), Err(Error::TimedOut));
 }
 
 #[test]
@@ -102,5 +102,5 @@ fn a_removed_leader_that_still_runs_finds_no_follower() {
     cluster.run(100);
     cluster.wipe(1);
     cluster.hold = |_| false;
-    assert_eq!(cluster.get(0), Err(Error::NoMajority));
+    assert_eq!(cluster.get(0), Err(Error::TimedOut));
 }

@@ -57,6 +57,10 @@ fn a_shared_configuration_names_the_lives_of_several_nodes() {
     let member = nodes.life("node-1");
     nodes.kill("node-1");
     nodes.restart_with("node-1", &["--set", &shared]);
+    nodes.until("the register's record is enough for a receipt", || {
+        let receipt = nodes.run(&["node", "receipt", "node-4"]);
+        receipt.status.success() && String::from_utf8_lossy(&receipt.stdout).contains("it does not answer, but")
+    });
     nodes.restart_with("node-4", &["--set", &shared]);
     assert!(nodes.life("node-1") == member && nodes.life("node-4") > left);
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4"]);

@@ -49,6 +49,12 @@ pub async fn wait_for(client: &Client, node: &str) -> Result<ReceiptResponse, Fa
 /// The receipt as text.
 pub fn text(receipt: &ReceiptResponse) -> String {
     let ReceiptResponse { node, epoch, tokens, homes, leftovers, hints, missing, .. } = receipt;
+    if receipt.complete && receipt.by_register {
+        return format!(
+            "{node} may be switched off for good: it does not answer, but at epoch {epoch} it is no member, and the \
+             ring waits for nothing from it."
+        );
+    }
     if receipt.complete {
         return format!(
             "{node} may be switched off for good: at epoch {epoch} it owns nothing, holds nothing for others, and all \
@@ -73,7 +79,7 @@ pub fn document(receipt: &ReceiptResponse) -> Value {
     json!({
         "node": receipt.node, "complete": receipt.complete, "epoch": receipt.epoch, "tokens": receipt.tokens,
         "homes": receipt.homes, "leftovers": receipt.leftovers, "hints": receipt.hints, "missing": receipt.missing,
-        "incarnation": receipt.incarnation, "left": receipt.left,
+        "incarnation": receipt.incarnation, "left": receipt.left, "by_register": receipt.by_register,
     })
 }
 

@@ -266,6 +266,7 @@ impl Assembly {
             node.maintenance.clone(),
             maintenance.status(),
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
+            config.cluster.founding_name().to_owned(),
         );
         let mut verdict = maintenance.verdict();
         tasks.spawn(maintenance.run(end.clone()));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use dynamo_gossip::PeerState;
+use dynamo_gossip::{NodeInfo, PeerState};
 use dynamo_maintenance::{
     ChangeError,
     admin::{
@@ -45,6 +45,8 @@ pub struct RingService {
     status: Arc<ArcSwap<MaintenanceStatus>>,
     /// The lowest and the highest rate at which partitions are moved.
     bytes_per_s: (u64, u64),
+    /// The name from which the ids of nodes are derived.
+    founding_name: String,
 }
 
 impl RingService {
@@ -55,8 +57,9 @@ impl RingService {
         maintenance: MaintenanceQueue,
         status: Arc<ArcSwap<MaintenanceStatus>>,
         bytes_per_s: (u64, u64),
+        founding_name: String,
     ) -> Self {
-        Self { node, membership, maintenance, status, bytes_per_s }
+        Self { node, membership, maintenance, status, bytes_per_s, founding_name }
     }
 
     fn known(&self) -> Vec<Known> {
@@ -378,13 +381,25 @@ impl RingAdmin for RingService {
 
     async fn receipt(&self, request: Request<ReceiptRequest>) -> Result<Response<ReceiptResponse>, Status> {
         let name = request.into_inner().node;
-        let (status, known) = (self.status.load_full(), self.known());
-        let Some(known) = known.into_iter().find(|known| known.info.name == name) else {
+        let mut status = self.status.load_full();
+        let known = self.known().into_iter().find(|known| known.info.name == name);
+        // After a restart of all members, only the register knows a node that has left.
+        let id = NodeId::initial(&self.founding_name, &name);
+        let has_left = status.ring_config.gone().iter().any(|gone| gone.id == id);
+        let gone = || Known { info: NodeInfo { id, ..NodeInfo::default() }, state: PeerState::Unknown };
+        let Some(known) = known.or_else(|| has_left.then(gone)) else {
             return Err(Status::not_found(format!("no node {name:?} is known")));
         };
-        let receipt = Receipt::of(&status.ring_config, status.version, &known);
+        let mut receipt = Receipt::of(&status.ring_config, status.version, &known);
+        if receipt.by_register {
+            let looked;
+            (looked, status) = self.look().await?;
+            receipt = Receipt::of(&status.ring_config, status.version, &known);
+            let unconfirmed = |_| "it does not answer, and no majority of the members confirms the ring".to_owned();
+            receipt.missing.extend(looked.err().map(unconfirmed));
+        }
         let complete = receipt.is_complete();
-        let Receipt { tokens, homes, surrendered: leftovers, hints, incarnation, left, missing } = receipt;
+        let Receipt { tokens, homes, surrendered: leftovers, hints, incarnation, left, by_register, missing } = receipt;
         Ok(Response::new(ReceiptResponse {
             node: name,
             complete,
@@ -396,6 +411,7 @@ impl RingAdmin for RingService {
             missing,
             incarnation,
             left,
+            by_register,
         }))
     }
 }

@@ -20,6 +20,9 @@ pub struct Receipt {
     pub incarnation: u64,
     /// Whether that incarnation has left the ring.
     pub left: bool,
+    /// The node does not answer, and the register waits for nothing from it. That is enough, because only a node's own
+    /// report ends its handing over. The caller must confirm that it has the register's newest version.
+    pub by_register: bool,
     /// Why the node may not be removed, in sentences. Empty if it may.
     pub missing: Vec<String>,
 }
@@ -32,9 +35,15 @@ impl Receipt {
         let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, id)).count();
         let (surrendered, hints) = (known.info.surrendered, known.info.load.hints_held);
         let incarnation = known.info.incarnation;
+        let last_gone = ring_config.gone().iter().filter(|gone| gone.id == id).map(|gone| gone.incarnation).max();
+        if known.state != PeerState::Up && !ring_config.takes_from(id) && (last_gone.is_some() || incarnation > 0) {
+            let left = last_gone.is_some_and(|last| last >= incarnation);
+            let incarnation = incarnation.max(last_gone.unwrap_or(0));
+            return Receipt { incarnation, left, by_register: true, ..Receipt::default() };
+        }
         let left = ring_config.gone().contains(&Gone { id, incarnation });
-        let mut receipt = Receipt { tokens, homes, surrendered, hints, incarnation, left, missing: Vec::new() };
-        receipt.missing = receipt.missing(ring_config, version, known);
+        let mut receipt = Receipt { tokens, homes, surrendered, hints, incarnation, left, ..Receipt::default() };
+        receipt.missing = receipt.missing(ring_config, version, known, last_gone.unwrap_or(0));
         receipt
     }
 
@@ -43,12 +52,10 @@ impl Receipt {
         self.missing.is_empty()
     }
 
-    fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known) -> Vec<String> {
+    fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known, last_gone: u64) -> Vec<String> {
         let Receipt { tokens, homes, surrendered, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
-        let gone = ring_config.gone().iter().filter(|gone| gone.id == id);
-        let last_gone = gone.map(|gone| gone.incarnation).max().unwrap_or(0);
         let mut missing = Vec::new();
         let mut lacks = |lacks: bool, what: String| missing.extend(lacks.then_some(what));
         lacks(tokens + homes > 0, format!("it is home of {homes} partitions: let it leave first"));

@@ -89,12 +89,11 @@ fn a_node_that_still_hands_over_may_not_go() {
 #[test]
 fn each_missing_condition_blocks_a_receipt() {
     type Breaks = fn(&mut Cluster);
-    let cases: [(Breaks, &str); 6] = [
+    let cases: [(Breaks, &str); 5] = [
         (|cluster| cluster.node(4).info.ring_version = VERSION - 1, "knows the present ring"),
         (|cluster| cluster.node(4).info.surrendered = 1, "records of 1 partitions"),
         (|cluster| cluster.node(4).info.load.hints_held = 1, "1 hints"),
         (|cluster| cluster.node(4).info.incarnation = incarnation_of(4) - 1, "an older disk"),
-        (|cluster| cluster.node(4).state = PeerState::Down, "it does not answer"),
         (
             |cluster| {
                 cluster.node(4).info.incarnation += 1;
@@ -133,11 +132,22 @@ fn a_newer_disk_holds_nothing_of_the_ring_and_an_older_disk_gets_no_receipt() {
 }
 
 #[test]
-fn a_node_that_was_given_up_does_not_answer() {
-    let mut cluster = Cluster::of(5, 0).with(4, PeerState::Down);
-    cluster.make(&[remove(4)]);
-    cluster.node(4).info.ring_version = VERSION;
-    lacks(&receipt(&mut cluster, 4), &["it does not answer: what it last said may be old"]);
+fn the_register_decides_for_a_node_that_does_not_answer() {
+    let mut given_up = Cluster::of(5, 0).with(4, PeerState::Down);
+    given_up.make(&[remove(4)]);
+    for mut cluster in [left().with(4, PeerState::Down), given_up] {
+        let info = &mut cluster.node(4).info;
+        (info.ring_version, info.surrendered, info.incarnation) = (0, 7, 0);
+        let receipt = receipt(&mut cluster, 4);
+        lacks(&receipt, &[]);
+        assert_eq!((receipt.by_register, receipt.left, receipt.incarnation), (true, true, incarnation_of(4)));
+    }
+
+    let mut hands_over = Cluster::of(4, 0);
+    hands_over.make(&[leave(4)]);
+    hands_over.node(4).info.ring_version = VERSION;
+    let receipt = receipt(&mut hands_over.with(4, PeerState::Down), 4);
+    lacks(&receipt, &["it has not yet told the register", "it does not answer"]);
 }
 
 proptest! {

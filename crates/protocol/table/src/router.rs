@@ -55,6 +55,8 @@ pub struct Summary {
     pub behind: usize,
     /// Its home partitions in which it knows no leader.
     pub leaderless: usize,
+    /// Its home partitions in which it last heard that the disk of a home is full or failing.
+    pub short_of_disks: usize,
 }
 
 impl Tables {

@@ -28,7 +28,7 @@ use self::{election::Campaign, follower::Follower, leader::Leader};
 use crate::{
     Event, Summary,
     homes::{Homes, same_nodes},
-    message::{Answer, Ask, Status},
+    message::{Answer, Ask, Health, Status},
     node::{Asked, Node, Waiter},
 };
 
@@ -321,6 +321,8 @@ impl Replica {
         if self.homes.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
             summary.leaderless += usize::from(self.leader(node).is_none());
+            summary.short_of_disks +=
+                usize::from(self.homes.present().any(|home| node.health(home) == Health::ReadOnly));
         }
     }
 }

@@ -461,6 +461,11 @@ impl Node {
         self.tables.machine.summary().leaderless
     }
 
+    /// Tables hear of the disks of peers by their own pings, which may come later than gossip.
+    pub fn short_of_disks(&self) -> usize {
+        self.tables.machine.summary().short_of_disks
+    }
+
     pub fn buckets_digest(&self) -> u64 {
         self.gossip.buckets().digest()
     }

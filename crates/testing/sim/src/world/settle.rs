@@ -64,6 +64,7 @@ impl World {
                 (newest.version - node.ring_version(), "versions of the ring's register to learn"),
                 (leftovers as u64, "partitions to let go"),
                 (node.leaderless() as u64, "partitions without a leader"),
+                (node.short_of_disks() as u64, "partitions in which it takes a disk for full or failing"),
                 (refilling as u64, "partitions to be filled with"),
                 (node.requests_in_flight() as u64, "requests in flight"),
                 (hints, "hints held"),

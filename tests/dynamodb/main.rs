@@ -14,4 +14,6 @@ mod harness;
 #[path = "../process/http.rs"]
 mod http;
 mod port;
+#[path = "../support/processes.rs"]
+mod processes;
 mod sdk;

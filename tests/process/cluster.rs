@@ -11,6 +11,8 @@ use std::{
 
 use serde_json::Value;
 
+use crate::processes::{end_of, output_of};
+
 /// The path of `dynamo`.
 pub const DYNAMO: &str = env!("CARGO_BIN_EXE_dynamo");
 /// How long a cluster may take to be ready, or to deliver hints. It is not an expectation of speed.
@@ -181,7 +183,7 @@ impl Cluster {
             // A command that refuses its input closes it. Its exit code shows that.
             let _ = child.stdin.take().unwrap().write_all(input);
         }
-        child.wait_with_output().unwrap()
+        output_of(child)
     }
 
     /// A `dynamo` command for this cluster, not started yet.
@@ -256,6 +258,6 @@ impl Drop for Cluster {
             }
         }
         let _ = Command::new("kill").args(["-INT", &self.supervisor.id().to_string()]).status();
-        let _ = self.supervisor.wait();
+        end_of(&mut self.supervisor);
     }
 }

@@ -1,12 +1,24 @@
 //! Commands as people use them: with pipes and full disks, empty variables, blanks in paths, and keys that are not
 //! text.
 
-use std::{ffi::OsStr, fs::File, os::unix::ffi::OsStrExt, process::Command};
+use std::{
+    ffi::OsStr,
+    fs::File,
+    os::unix::ffi::OsStrExt,
+    process::{Command, Stdio},
+};
 
-use crate::cluster::{Cluster, DYNAMO};
+use crate::{
+    cluster::{Cluster, DYNAMO},
+    processes::{output_of, run_to_end},
+};
 
 fn said(command: &mut Command) -> (Option<i32>, String) {
-    let output = command.output().unwrap();
+    said_beside(command, Stdio::null())
+}
+
+fn said_beside(command: &mut Command, stdout: impl Into<Stdio>) -> (Option<i32>, String) {
+    let output = output_of(command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped()).spawn().unwrap());
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
@@ -34,10 +46,10 @@ fn a_reader_that_went_away_is_no_failure_and_a_full_disk_is_one() {
             drop(reader);
             writer
         };
-        let (ended, stderr) = said(cluster.command(args).stdout(closed));
+        let (ended, stderr) = said_beside(&mut cluster.command(args), closed);
         assert!(ended == Some(code) && !stderr.contains("panicked"), "{args:?}: {ended:?} {stderr}");
         let full = File::options().write(true).open("/dev/full").unwrap();
-        let (ended, stderr) = said(cluster.command(args).stdout(full));
+        let (ended, stderr) = said_beside(&mut cluster.command(args), full);
         assert!(ended != Some(0) && !stderr.contains("panicked"), "{args:?}: {ended:?} {stderr}");
         assert!(code != 0 || stderr.contains("can't write to standard output"), "{args:?}: {stderr}");
     }
@@ -81,7 +93,7 @@ fn a_key_may_have_any_bytes_and_hints_lead_back_to_it() {
     let shown = hint.split('`').nth(1).unwrap_or_else(|| panic!("{hint}"));
     let mut shell = Command::new("bash");
     shell.args(["-c", shown]).env("DYNAMO_ENDPOINT", &cluster.endpoint);
-    let output = shell.output().unwrap();
+    let output = run_to_end(&mut shell);
     assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), 2, "{shown}");
 }
 

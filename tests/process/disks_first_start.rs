@@ -13,6 +13,7 @@ use std::{
 use crate::{
     cluster::{DYNAMO, PATIENCE, ten_ports},
     http,
+    processes::run_to_end,
 };
 
 /// A cluster of one node.
@@ -63,7 +64,7 @@ impl Alone {
     fn run(&self, command: &[&str]) -> String {
         let mut node = self.node().spawn().unwrap();
         assert!(self.is_ready(&mut node), "the node does not start: {}", self.log());
-        let output = Command::new(DYNAMO).args(command).args(["--endpoint", &self.address(0)]).output().unwrap();
+        let output = run_to_end(Command::new(DYNAMO).args(command).args(["--endpoint", &self.address(0)]));
         node.kill().unwrap();
         node.wait().unwrap();
         assert!(output.status.success(), "{}\n{}", String::from_utf8_lossy(&output.stderr), self.log());

@@ -23,6 +23,8 @@ mod old_disks;
 mod output;
 mod packages;
 mod power_cut;
+#[path = "../support/processes.rs"]
+mod processes;
 mod records;
 mod released;
 mod retired;

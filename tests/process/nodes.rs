@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::{
     cluster::{DYNAMO, PATIENCE, ten_ports},
     http,
+    processes::{end_of, run_to_end, with_default_signals},
 };
 
 /// The most nodes in one block of ports.
@@ -255,7 +256,7 @@ impl Nodes {
     /// Waits until a started node has failed, and returns its log.
     pub fn has_ended(&self, name: &str) -> String {
         let process = self.with(name, |node| node.process.take());
-        let status = process.expect("it was just started").wait().unwrap();
+        let status = end_of(&mut process.expect("it was just started"));
         let log = self.log(name);
         assert!(!status.success(), "{name} has ended as if all were well: {log}");
         log
@@ -270,7 +271,7 @@ impl Nodes {
             drop(node.process.as_mut().and_then(|process| process.stdin.take()));
         }
         for node in nodes.values_mut() {
-            let _ = node.process.take().map(|mut process| process.wait());
+            node.process.take().as_mut().map(end_of);
         }
         *self.ports.lock().unwrap() = free_ports();
         for node in nodes.values_mut() {
@@ -317,7 +318,7 @@ impl Nodes {
     pub fn run_beside(&self, name: &str, args: &[&str]) -> Output {
         let (program, config) = self.with(name, |node| (node.program.clone(), node.dir.join("node.yaml")));
         let mut command = Command::new(program);
-        command.arg("node").args(args).arg("--config").arg(config).stdin(Stdio::null()).output().unwrap()
+        run_to_end(command.arg("node").args(args).arg("--config").arg(config))
     }
 
     /// Sends a signal, given as a flag of `kill`.
@@ -333,7 +334,7 @@ impl Nodes {
         assert!(Command::new("kill").args(["-TERM", &process.id().to_string()]).status().unwrap().success());
         // Kept open, because closing the node's standard input would tell it to stop a second time.
         let _open = process.stdin.take();
-        (process.wait().unwrap(), asked.elapsed())
+        (end_of(&mut process), asked.elapsed())
     }
 
     /// The incarnation of a node's disk.
@@ -373,7 +374,7 @@ impl Nodes {
                 command.env("DYNAMO_TLS_SERVER_NAME", name);
             }
         }
-        command.output().unwrap()
+        run_to_end(&mut command)
     }
 
     /// The configuration for a client of the library.
@@ -474,7 +475,7 @@ impl Nodes {
             let config = node.dir.join("node.yaml");
             fs::write(&config, self.configuration(name, node, &seeds).to_string()).unwrap();
             let log = File::options().create(true).append(true).open(node.dir.join("log")).unwrap();
-            let process = Command::new(&node.program)
+            let process = with_default_signals(&node.program)
                 .args(["node", "--exit-with-stdin", "--config", config.to_str().unwrap()])
                 .args(flags)
                 .stdin(Stdio::piped())

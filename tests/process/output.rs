@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use crate::{
     cluster::{DYNAMO, PATIENCE, ten_ports},
     http,
+    processes::{end_of, output_of, run_to_end, with_default_signals},
 };
 
 /// The time between two checks.
@@ -31,7 +32,7 @@ pub struct One {
 impl One {
     /// Starts a node with a very detailed log, and waits until it serves.
     pub fn start(log: impl Into<Stdio>, flags: &[&str]) -> Self {
-        Self::start_by(Command::new(DYNAMO), log, flags)
+        Self::start_by(with_default_signals(DYNAMO), log, flags)
     }
 
     /// As [`One::start`], with another command that runs `dynamo` and takes its arguments.
@@ -86,7 +87,7 @@ impl One {
         let endpoint = format!("127.0.0.1:{}", self.port);
         let before = self.dropped();
         self.until("lines are dropped", |one| {
-            let put = Command::new(DYNAMO).args(["put", "k", "v", "--endpoint", &endpoint]).output().unwrap();
+            let put = run_to_end(Command::new(DYNAMO).args(["put", "k", "v", "--endpoint", &endpoint]));
             assert!(put.status.success(), "{}", String::from_utf8_lossy(&put.stderr));
             assert!(one.http("/healthz").ends_with("ok\n"));
             one.dropped() > before
@@ -100,7 +101,7 @@ impl One {
     /// Sends a signal that stops the node, and waits until it has ended.
     pub fn signal(&mut self, signal: &str) -> ExitStatus {
         assert!(Command::new("kill").args([signal, &self.pid().to_string()]).status().unwrap().success());
-        self.process.wait().unwrap()
+        end_of(&mut self.process)
     }
 }
 
@@ -192,8 +193,8 @@ fn commands_do_the_same_when_nothing_can_read_their_messages() {
     let endpoint = format!("127.0.0.1:{}", node.port);
     let run = |args: &[&str], messages: Stdio| {
         let mut command = Command::new(DYNAMO);
-        let output = command.args(args).args(["--endpoint", &endpoint]).stdin(Stdio::null()).stderr(messages).output();
-        let Output { status, stdout, .. } = output.unwrap();
+        command.args(args).args(["--endpoint", &endpoint]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(messages);
+        let Output { status, stdout, .. } = output_of(command.spawn().unwrap());
         (status.code().unwrap_or_else(|| panic!("{args:?}: {status}")), stdout)
     };
     for args in [&["load", records.path().to_str().unwrap(), "--key-field", "id"][..], &["get", "a"], &["get", "none"]]
@@ -210,7 +211,7 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().join("c");
         let (at, port) = (at.to_str().unwrap(), ten_ports().to_string());
-        let mut cluster = Command::new(DYNAMO)
+        let mut cluster = with_default_signals(DYNAMO)
             .args(["local", "--nodes", "1", "--port", &port, "--dir", at])
             .stdin(Stdio::null())
             .stdout(output())
@@ -225,13 +226,12 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
                 sleep(LOOK);
             }
         };
-        let local = |what: &str| {
-            Command::new(DYNAMO).args(["local", what, "node-1", "--dir", at]).output().unwrap().status.success()
-        };
+        let local =
+            |what: &str| run_to_end(Command::new(DYNAMO).args(["local", what, "node-1", "--dir", at])).status.success();
         until("it is ready", &|| Path::new(at).join("cluster.json").exists());
         until("a node is killed", &|| local("kill-node"));
         until("it is brought back", &|| local("restart-node"));
         assert!(Command::new("kill").arg(cluster.id().to_string()).status().unwrap().success());
-        cluster.wait().unwrap();
+        end_of(&mut cluster);
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use serde_json::{Map, Value};
 
-use crate::cluster::Cluster;
+use crate::{cluster::Cluster, processes::output_of};
 
 /// The fields of a record in Debian's package index. A line that begins with a blank continues the field before it.
 fn fields(stanza: &str) -> Vec<(String, String)> {
@@ -91,7 +91,7 @@ fn nodes_are_killed_while_real_records_are_loaded_and_every_one_is_there() {
     cluster.until("more is loaded", || load.try_wait().unwrap().is_some() || stored() > records as u64 / 2);
     cluster.kill("node-3");
     assert!(load.try_wait().unwrap().is_none(), "the load was over before the second node was killed");
-    let output = load.wait_with_output().unwrap();
+    let output = output_of(load);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(

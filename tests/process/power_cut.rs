@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_client::{Client, Config, Put};
 
-use crate::{cluster::Cluster, packages::write_records};
+use crate::{cluster::Cluster, packages::write_records, processes::output_of};
 
 /// The machine's package records, each as a line of JSON.
 fn records() -> Vec<Bytes> {
@@ -114,6 +114,6 @@ fn a_bench_counts_what_nobody_answers_as_errors() {
         status["nodes"].as_array().unwrap().iter().any(|node| node["keys"].as_u64() > Some(0))
     });
     cluster.kill_at_once(&["node-1", "node-2", "node-3"]);
-    let found: serde_json::Value = serde_json::from_slice(&bench.wait_with_output().unwrap().stdout).unwrap();
+    let found: serde_json::Value = serde_json::from_slice(&output_of(bench).stdout).unwrap();
     assert!(found["errors"].as_u64() >= Some(8), "{found}");
 }

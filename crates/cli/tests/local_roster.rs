@@ -1,6 +1,9 @@
 //! The nodes of a real local cluster. The test removes, replaces and adds nodes through the supervisor's socket, and
 //! opens the same directory again. It does not check the ring.
 
+#[path = "../../../tests/support/processes.rs"]
+mod processes;
+
 use std::{
     fs,
     io::{BufRead, BufReader, Write},
@@ -11,6 +14,8 @@ use std::{
 };
 
 use serde_json::{Value, json};
+
+use crate::processes::end_of;
 
 /// Long enough for anything that happens at all.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -59,6 +64,7 @@ impl Local {
 
     fn ask(&self, request: &Value) -> Value {
         let mut stream = UnixStream::connect(self.dir.join("control.sock")).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
         writeln!(stream, "{request}").unwrap();
         let mut answer = String::new();
         BufReader::new(stream).read_line(&mut answer).unwrap();
@@ -76,7 +82,7 @@ impl Local {
 
     fn stop(mut self) {
         assert!(Command::new("kill").args(["-INT", &self.supervisor.id().to_string()]).status().unwrap().success());
-        assert!(self.supervisor.wait().unwrap().success());
+        assert!(end_of(&mut self.supervisor).success());
     }
 }
 

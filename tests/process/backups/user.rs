@@ -14,7 +14,10 @@ use serde_json::Value;
 use tempfile::{NamedTempFile, TempDir};
 
 use super::{server, until};
-use crate::cluster::{Cluster, DYNAMO};
+use crate::{
+    cluster::{Cluster, DYNAMO},
+    processes::{end_of, with_default_signals},
+};
 
 /// A home, which is also the working directory, and an environment. Clones share the home.
 #[derive(Clone)]
@@ -65,7 +68,7 @@ impl User {
     }
 
     pub fn program(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
-        let mut command = Command::new(program);
+        let mut command = with_default_signals(program);
         command.env_clear().envs(&self.variables).env("HOME", self.home.path());
         command.current_dir(self.home.path()).stdin(Stdio::null());
         command
@@ -135,7 +138,7 @@ impl Running {
     /// Checks the exit code, and words in the messages. Returns the output.
     #[track_caller]
     pub fn ends(mut self, code: i32, says: &str) -> String {
-        let status = self.child.wait().unwrap();
+        let status = end_of(&mut self.child);
         let (out, err) = (text(&self.out), text(&self.err));
         assert!(status.code() == Some(code) && err.contains(says), "not {code} and {says:?}, but {status}: {out}{err}");
         assert!(!err.contains(server::SECRET) && !err.contains("</"), "a secret or XML is shown: {err}");

@@ -13,7 +13,10 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, DYNAMO};
+use crate::{
+    cluster::{Cluster, DYNAMO},
+    processes::run_to_end,
+};
 
 /// A cluster, and a folder in which shell commands run.
 struct Shell {
@@ -40,7 +43,7 @@ impl Shell {
         let mut bash = Command::new("bash");
         bash.args(["-o", "pipefail", "-c", &format!("dynamo() {{ \"$0\" \"$@\"; }}; {line}"), DYNAMO]);
         bash.env("DYNAMO_ENDPOINT", self.cluster.endpoints().join(",")).current_dir(&self.dir).stdin(Stdio::null());
-        let output = bash.output().unwrap();
+        let output = run_to_end(&mut bash);
         let [out, said] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         (output.status.code(), out, said)
     }

@@ -5,7 +5,7 @@ use dynamo_wire::v1::Bucket;
 use futures_util::{StreamExt, stream};
 
 use super::{MODES, command, create, ends, fill, listed, ok, only, run, says, typed, with_client};
-use crate::nodes::Nodes;
+use crate::{nodes::Nodes, processes::output_of};
 
 /// Does what a command does that is interrupted before its first key.
 fn begin(nodes: &Nodes, generation: u64) {
@@ -67,7 +67,7 @@ fn a_deletion_needs_consent_and_all_nodes_and_goes_on_after_a_crash() {
     ends(&run(&nodes, "bucket delete b"), 2, "is being deleted, and has 300 keys left");
 
     let second = command(&nodes, "bucket delete b --yes").spawn().unwrap();
-    for output in [typed(&nodes, "bucket delete b", "y"), second.wait_with_output().unwrap()] {
+    for output in [typed(&nodes, "bucket delete b", "y"), output_of(second)] {
         assert!(output.status.success() || says(&output, 2, "there is no bucket"), "{output:?}");
     }
     ends(&run(&nodes, "bucket describe b"), 2, "there is no bucket");

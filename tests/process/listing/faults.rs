@@ -9,7 +9,10 @@ use dynamo_ring::{Partition, Ring};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{MODES, command, create, ends, fill, run, sorted, with_client};
-use crate::nodes::{Nodes, zone};
+use crate::{
+    nodes::{Nodes, zone},
+    processes::{end_of, in_time},
+};
 
 /// A `dynamo list` that is stopped after its first output. It is killed with the test.
 struct Paused {
@@ -21,15 +24,16 @@ impl Paused {
     fn start(nodes: &Nodes, bucket: &str) -> Self {
         let mut list = command(nodes, &format!("list --bucket {bucket} --patience 10m"));
         let mut paused = Self { child: list.stderr(Stdio::inherit()).spawn().unwrap(), printed: String::new() };
-        paused.child.stdout.as_mut().unwrap().take(1).read_to_string(&mut paused.printed).unwrap();
+        let (pid, out) = (paused.child.id(), paused.child.stdout.as_mut().unwrap());
+        in_time(pid, || out.take(1).read_to_string(&mut paused.printed).unwrap());
         kill_process(Pid::from_child(&paused.child), Signal::STOP).unwrap();
         paused
     }
 
     fn finish(mut self) -> Vec<String> {
         kill_process(Pid::from_child(&self.child), Signal::CONT).unwrap();
-        self.child.stdout.take().unwrap().read_to_string(&mut self.printed).unwrap();
-        assert!(self.child.wait().unwrap().success());
+        in_time(self.child.id(), || self.child.stdout.take().unwrap().read_to_string(&mut self.printed).unwrap());
+        assert!(end_of(&mut self.child).success());
         sorted(&self.printed)
     }
 }

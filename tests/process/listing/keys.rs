@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{MODES, command, create, ends, fill, listed, ok, run, sorted, typed};
-use crate::nodes::Nodes;
+use crate::{nodes::Nodes, processes::output_of};
 
 #[test]
 fn keys_of_any_bytes_are_listed_and_deleted_by_prefix_in_every_mode() {
@@ -37,7 +37,7 @@ fn odd_keys_take_one_line_each(nodes: &Nodes) {
     ends(&run(nodes, "list --bucket missing"), 2, "there is no bucket");
 
     let (_, closed) = std::io::pipe().unwrap();
-    ends(&command(nodes, "list").stdout(closed).output().unwrap(), 0, "");
+    ends(&output_of(command(nodes, "list").stdout(closed).spawn().unwrap()), 0, "");
 }
 
 fn nothing_is_deleted_without_a_prefix_and_a_yes(nodes: &Nodes) {

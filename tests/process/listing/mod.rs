@@ -14,7 +14,7 @@ use dynamo_client::Client;
 use dynamo_wire::v1::Record;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-use crate::{cluster::DYNAMO, nodes::Nodes};
+use crate::{cluster::DYNAMO, nodes::Nodes, processes::output_of};
 
 const MODES: [&str; 3] = ["siblings", "last-write-wins", "table"];
 
@@ -26,7 +26,7 @@ fn command(nodes: &Nodes, line: &str) -> Command {
 }
 
 fn run(nodes: &Nodes, line: &str) -> Output {
-    command(nodes, line).output().unwrap()
+    output_of(command(nodes, line).spawn().unwrap())
 }
 
 fn ok(nodes: &Nodes, line: &str) -> String {
@@ -40,7 +40,7 @@ fn typed(nodes: &Nodes, line: &str, answer: &str) -> Output {
     let name = ptsname(&terminal, Vec::new()).unwrap().into_string().unwrap();
     let input = rustix::fs::open(name, rustix::fs::OFlags::NOCTTY, rustix::fs::Mode::empty()).unwrap();
     writeln!(terminal, "{answer}").unwrap();
-    command(nodes, line).stdin(input).output().unwrap()
+    output_of(command(nodes, line).stdin(input).spawn().unwrap())
 }
 
 fn says(output: &Output, code: i32, text: &str) -> bool {

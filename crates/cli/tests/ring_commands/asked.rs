@@ -8,7 +8,7 @@ use std::{
 
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-use crate::{Ended, command, fake, fake::Fake};
+use crate::{Ended, command, fake, fake::Fake, processes::output_of};
 
 /// Runs a command with a terminal as its input, and types an answer.
 fn typed(fake: &Fake, line: &str, answer: &str) -> Ended {
@@ -20,7 +20,7 @@ fn typed(fake: &Fake, line: &str, answer: &str) -> Ended {
     let child: Child = command(fake, line).stdin(Stdio::from(input)).spawn().unwrap();
     // The text waits in the terminal until the command reads it.
     File::from(terminal.try_clone().unwrap()).write_all(format!("{answer}\n").as_bytes()).unwrap();
-    let ended = child.wait_with_output().unwrap().into();
+    let ended = output_of(child).into();
     drop(terminal);
     ended
 }

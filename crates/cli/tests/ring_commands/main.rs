@@ -5,6 +5,8 @@ mod asked;
 mod fake;
 mod local;
 mod made;
+#[path = "../../../../tests/support/processes.rs"]
+mod processes;
 mod refused;
 mod seen;
 mod watched;
@@ -48,7 +50,7 @@ impl From<Output> for Ended {
 }
 
 fn run(fake: &Fake, line: &str) -> Ended {
-    command(fake, line).output().unwrap().into()
+    processes::output_of(command(fake, line).spawn().unwrap()).into()
 }
 
 /// Standard output of a command that succeeds.

@@ -7,7 +7,13 @@ use std::{
 
 use dynamo_wire::v1::RingChange;
 
-use crate::{Ended, command, fake, fake::at, json, ok, run};
+use crate::{
+    Ended, command, fake,
+    fake::at,
+    json, ok,
+    processes::{end_of, in_time},
+    run,
+};
 
 #[test]
 fn without_a_terminal_each_turn_is_a_line_and_none_is_said_twice() {
@@ -29,12 +35,12 @@ fn ctrl_c_ends_the_waiting_and_not_the_change() {
     let mut child = command(&fake, "ring apply --join node-4 --yes").spawn().unwrap();
     let mut err = BufReader::new(child.stderr.take().unwrap());
     let mut line = String::new();
-    err.read_line(&mut line).unwrap();
+    in_time(child.id(), || err.read_line(&mut line).unwrap());
     assert!(line.contains("step 1 of 2"), "{line}");
     assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
     let mut rest = String::new();
-    err.read_to_string(&mut rest).unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(3));
+    in_time(child.id(), || err.read_to_string(&mut rest).unwrap());
+    assert_eq!(end_of(&mut child).code(), Some(3));
     assert!(rest.contains("The change goes on by itself") && rest.contains("dynamo ring cancel"), "{rest}");
     assert!(fake.with(|state| state.cancelled.is_empty()));
 }

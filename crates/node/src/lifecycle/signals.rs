@@ -64,6 +64,13 @@ mod tests {
     /// One test: signals go to the whole process.
     #[tokio::test]
     async fn the_second_of_either_signal_ends_at_once_and_the_parents_ctrl_c_is_ignored() {
+        // These handlers replace what the test has inherited. Under `nohup` it would ignore SIGHUP.
+        let _handled = [SignalKind::terminate(), SignalKind::hangup()].map(|kind| signal(kind).unwrap());
+        let deadline = tokio::time::timeout(std::time::Duration::from_secs(120), send_signals());
+        deadline.await.expect("a signal was not noticed");
+    }
+
+    async fn send_signals() {
         for first in [Number::TERM, Number::INT, Number::HUP] {
             for second in [Number::TERM, Number::INT] {
                 let (stop, mut stopped) = watch::channel(false);

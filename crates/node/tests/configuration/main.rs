@@ -4,6 +4,8 @@
 mod newcomer;
 mod page;
 mod process;
+#[path = "../../../../tests/support/processes.rs"]
+mod processes;
 mod rubbish;
 mod sources;
 

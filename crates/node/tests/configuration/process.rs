@@ -8,11 +8,13 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::processes::{end_of, in_time, run_to_end, with_default_signals};
+
 const ONE_MEMBER: &str = "cluster.members=[{name: '7', zone: z, address: \"127.0.0.1:1\"}]";
 
 /// A node that is alone in its cluster, and keeps nothing but its identity.
 fn node(dir: &Path, more: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo-node"));
+    let mut command = with_default_signals(env!("CARGO_BIN_EXE_dynamo-node"));
     command.env_clear().args(["--set", ONE_MEMBER, "--set", "cluster.replication=1", "--set", "storage.engine=memory"]);
     command.args(["--set", "tls.mode=plaintext", "--name", "7", "--data-dir"]).arg(dir);
     command.args(["--peer-listen", "localhost:0", "--http-listen", "127.0.0.1:0"]);
@@ -25,7 +27,7 @@ fn node(dir: &Path, more: &[&str]) -> Command {
 }
 
 fn run(command: &mut Command) -> (Option<i32>, String, String) {
-    let Output { status, stdout, stderr } = command.output().unwrap();
+    let Output { status, stdout, stderr } = run_to_end(command);
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 
@@ -36,7 +38,7 @@ fn start(dir: &Path) -> (Child, BufReader<std::process::ChildStderr>) {
     let mut line = String::new();
     while !line.contains(" ready ") {
         line.clear();
-        assert!(log.read_line(&mut line).unwrap() > 0, "it ended before it was ready");
+        assert!(in_time(child.id(), || log.read_line(&mut line).unwrap()) > 0, "it ended before it was ready");
     }
     (child, log)
 }
@@ -128,7 +130,7 @@ fn what_is_printed_says_what_was_taken_by_the_limits_and_is_a_configuration() {
 fn a_node_that_is_not_there_can_not_be_asked_to_hand_over() {
     let dir = tempfile::tempdir().unwrap();
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let mut prestop = Command::new(env!("CARGO_BIN_EXE_dynamo-node"));
+    let mut prestop = with_default_signals(env!("CARGO_BIN_EXE_dynamo-node"));
     prestop.env_clear().args(["prestop", "--name", "7", "--set", ONE_MEMBER, "--set", "cluster.replication=1"]);
     prestop.args(["--set", "tls.mode=plaintext"]);
     prestop.args(["--http-listen", &free, "--data-dir"]).arg(dir.path());
@@ -143,8 +145,8 @@ fn either_signal_stops_a_node_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let (mut child, log) = start(dir.path());
         signal(&child, number);
-        let rest: Vec<String> = log.lines().map(Result::unwrap).collect();
-        assert_eq!(child.wait().unwrap().code(), Some(0), "{rest:?}");
+        let rest: Vec<String> = in_time(child.id(), || log.lines().map(Result::unwrap).collect());
+        assert_eq!(end_of(&mut child).code(), Some(0), "{rest:?}");
         assert!(rest.iter().any(|line| line.contains("stopped")), "{rest:?}");
     }
 }
@@ -159,9 +161,9 @@ fn a_second_process_on_the_same_directory_is_refused_and_leaves_it_alone() {
     assert!(code == Some(1) && err.contains("in use by another process"), "{err}");
     assert_eq!(identity(), before);
     signal(&first, Signal::TERM);
-    assert_eq!(first.wait().unwrap().code(), Some(0));
+    assert_eq!(end_of(&mut first).code(), Some(0));
     let (mut again, _log) = start(dir.path());
     assert_ne!(identity(), before);
     signal(&again, Signal::TERM);
-    assert_eq!(again.wait().unwrap().code(), Some(0));
+    assert_eq!(end_of(&mut again).code(), Some(0));
 }

@@ -3,6 +3,8 @@
 
 mod node;
 mod other;
+#[path = "../../../../tests/support/processes.rs"]
+mod processes;
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 

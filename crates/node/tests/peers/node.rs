@@ -2,7 +2,7 @@
 
 use std::{
     io::{BufRead, BufReader},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
     sync::atomic::{AtomicU8, Ordering},
     task::{Context, Poll},
 };
@@ -28,7 +28,11 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-use crate::{other::LIMITS, until};
+use crate::{
+    other::LIMITS,
+    processes::{in_time, with_default_signals},
+    until,
+};
 
 /// The running node "a". "b" is a member too, and this test plays it.
 pub struct One {
@@ -95,14 +99,14 @@ impl One {
         ];
         let flags: Vec<Setting> = settings.iter().map(|setting| Setting::from_flag(setting).unwrap()).collect();
         let config = load(None, [], &flags).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo-node"));
+        let mut command = with_default_signals(env!("CARGO_BIN_EXE_dynamo-node"));
         command.env_clear().stderr(Stdio::piped()).args(settings.iter().flat_map(|setting| ["--set", setting]));
         let mut child = command.spawn().unwrap();
         let mut log = BufReader::new(child.stderr.take().unwrap());
         let mut line = String::new();
         while !line.contains(" ready ") {
             line.clear();
-            assert!(log.read_line(&mut line).unwrap() > 0, "it ended before it was ready");
+            assert!(in_time(child.id(), || log.read_line(&mut line).unwrap()) > 0, "it ended before it was ready");
         }
         // Reads the rest of the log, so that a full pipe does not block the node.
         std::thread::spawn(move || log.lines().count());

@@ -10,6 +10,8 @@ mod kept_in_step;
 mod layout;
 mod many_records;
 mod memtable_size;
+#[path = "../../../../tests/support/processes.rs"]
+mod processes;
 mod recovery;
 mod removing_and_mending;
 mod store_behaviour;

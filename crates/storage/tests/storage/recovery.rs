@@ -80,14 +80,16 @@ fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknow
         .unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut seen = 0;
-    for line in lines {
-        let Some(n) = line.unwrap().strip_prefix("ack ").map(|n| n.parse().unwrap()) else { continue };
-        acknowledged.insert(n);
-        seen += 1;
-        if seen == count {
-            child.kill().unwrap();
+    crate::processes::in_time(child.id(), || {
+        for line in lines {
+            let Some(n) = line.unwrap().strip_prefix("ack ").map(|n| n.parse().unwrap()) else { continue };
+            acknowledged.insert(n);
+            seen += 1;
+            if seen == count {
+                child.kill().unwrap();
+            }
         }
-    }
+    });
     assert!(seen >= count, "the child ended by itself after {seen} writes");
     child.wait().unwrap();
 }

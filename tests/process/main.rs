@@ -17,6 +17,7 @@ mod handing_over;
 mod http;
 mod limits;
 mod listing;
+mod losses;
 mod no_home_left;
 mod nodes;
 mod old_disks;

@@ -28,6 +28,7 @@ mod dynamodb;
 mod handoff;
 mod lifecycle;
 mod local_node;
+mod losses;
 mod maintenance;
 mod net;
 mod records;

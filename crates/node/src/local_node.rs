@@ -8,6 +8,7 @@ use crate::{
     cluster::{Cluster, buckets::Buckets},
     config::LimitsConfig,
     handoff::HandoffQueue,
+    losses::NodeLosses,
     maintenance::MaintenanceQueue,
     records::Throttle,
     requests::Requests,
@@ -35,6 +36,8 @@ pub struct LocalNode {
     pub handoff: HandoffQueue,
     /// Sends events to maintenance.
     pub maintenance: MaintenanceQueue,
+    /// What it knows about possible losses.
+    pub losses: NodeLosses,
     /// Makes scans yield to requests.
     pub scans: Throttle,
     /// Limits for clients.

@@ -216,6 +216,7 @@ async fn begin(cluster: &dyn Cluster, options: &CreateOptions) -> Result<Summary
     let id = options.id.clone().unwrap_or_else(by_time);
     check_id(&id)?;
     let description = cluster::describe(cluster, options.coverage).await?;
+    let may_be_lost = source::check_loss(&description, options.coverage)?.is_some();
     let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
     if let Some(missing) = options.selection.missing_in(&labels) {
         refuse!(BadOption, "the cluster has no {missing}: nothing was written; it has {}", enumerate(&labels));
@@ -236,7 +237,7 @@ async fn begin(cluster: &dyn Cluster, options: &CreateOptions) -> Result<Summary
         partitions: description.partitions,
         started,
         finished: started,
-        partial: description.partial,
+        partial: description.partial || may_be_lost,
         full: options.full,
         everything: options.selection.is_everything(),
         stored_bytes: 0,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use dynamo_client::Code;
-use dynamo_wire::v1::{Coverage, ScanRequest, ScanResponse};
+use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse, PossibleLoss, ScanRequest, ScanResponse};
 use parking_lot::Mutex;
 use prost::Message;
 
@@ -11,7 +11,7 @@ use crate::{
     Cluster, DatasetSummary, Error, Summary, Traffic,
     cluster::{check_page, new_scan},
     dataset::enumerate,
-    error::Result,
+    error::{Result, refuse},
     format::manifest::Manifest,
 };
 
@@ -64,7 +64,7 @@ impl<'a> Source<'a> {
                 Err(Error::Cluster(error)) if error.code == Code::UnknownBucket && rounds < GOSSIP_ROUNDS => {}
                 page => return page,
             }
-            self.forget_deleted().await?;
+            self.forget_deleted(&self.cluster.describe(self.coverage).await?);
             if self.existing(members) == asked {
                 rounds += 1;
                 tokio::time::sleep(GOSSIP_PAUSE).await;
@@ -98,8 +98,7 @@ impl<'a> Source<'a> {
         Ok(page)
     }
 
-    async fn forget_deleted(&self) -> Result<()> {
-        let description = self.cluster.describe(self.coverage).await?;
+    fn forget_deleted(&self, description: &DescribeDatasetsResponse) {
         let identity = |dataset: &DatasetSummary| (dataset.group(), dataset.name.clone());
         let existing = description.datasets.iter().filter_map(DatasetSummary::of);
         let existing = BTreeSet::from_iter(existing.map(|dataset| identity(&dataset)));
@@ -107,7 +106,6 @@ impl<'a> Source<'a> {
         for dataset in self.seen.lock().datasets.iter_mut().filter(|_| !description.partial) {
             dataset.take_if(|dataset| !existing.contains(&identity(dataset)));
         }
-        Ok(())
     }
 
     /// Counts records, each given by its member and its size.
@@ -128,12 +126,14 @@ impl<'a> Source<'a> {
     /// Puts the counts into the manifest, and returns warnings. Leaves out the datasets that were deleted meanwhile:
     /// the scan may have seen half of one, and that must not become its last good backup.
     pub async fn conclude(&self, Manifest { summary, groups }: &mut Manifest) -> Result<Vec<String>> {
-        self.forget_deleted().await?;
+        let description = self.cluster.describe(self.coverage).await?;
+        let loss = check_loss(&description, self.coverage)?;
+        self.forget_deleted(&description);
         let (seen, mut warnings) = (self.seen.lock(), Vec::new());
         let deleted = summary.labels().into_iter().zip(&seen.datasets).filter(|(_, now)| now.is_none());
         let deleted = enumerate(&Vec::from_iter(deleted.map(|(label, _)| label)));
         summary.datasets = seen.datasets.iter().flatten().cloned().collect();
-        summary.partial |= seen.partial;
+        summary.partial |= seen.partial || loss.is_some();
         groups.retain(|group| !summary.members(&group.name).is_empty());
         if groups.is_empty() && !deleted.is_empty() {
             return Err(Error::Failed(format!(
@@ -143,7 +143,10 @@ impl<'a> Source<'a> {
         if !deleted.is_empty() {
             warnings.push(format!("the backup leaves out what was deleted while it ran: {deleted}"));
         }
-        if summary.partial {
+        if let Some(PossibleLoss { id, summary, .. }) = loss {
+            warnings
+                .push(format!("the backup is partial, because the cluster reports the possible loss {id}: {summary}"));
+        } else if summary.partial {
             let nodes = Vec::from_iter(seen.missing_nodes.iter().map(String::as_str)).join(", ");
             let nodes = if nodes.is_empty() { "some nodes" } else { &nodes };
             warnings.push(format!(
@@ -153,4 +156,18 @@ impl<'a> Source<'a> {
         }
         Ok(warnings)
     }
+}
+
+/// The cluster's possible loss, if it concerns data. A backup of such a cluster must not count as good: it would
+/// displace those that still have the lost writes.
+pub(super) fn check_loss(description: &DescribeDatasetsResponse, coverage: Coverage) -> Result<Option<&PossibleLoss>> {
+    let loss = description.possible_loss.as_ref().filter(|loss| !loss.partitions.is_empty());
+    if let Some(PossibleLoss { id, summary, .. }) = loss.filter(|_| coverage != Coverage::BestEffort) {
+        refuse!(
+            Incomplete,
+            "the cluster reports the possible loss {id} ({summary}): no backup was made, and earlier ones are intact; \
+             restore what you need and run `dynamo accept-loss`, or save what is left with --best-effort"
+        );
+    }
+    Ok(loss)
 }

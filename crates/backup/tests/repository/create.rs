@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use dynamo_backup::{CreateOptions, Limits, Refusal, RestoreOptions, State, Traffic};
-use dynamo_wire::{fingerprint, v1::Record};
+use dynamo_wire::{
+    fingerprint,
+    v1::{Coverage, PossibleLoss, Record},
+};
 use rand::{Rng, RngCore, SeedableRng, rngs::StdRng};
 
 use crate::{
@@ -162,4 +165,20 @@ async fn another_cluster_has_to_be_accepted_once() {
     place.back_up(&other, "c").await;
     assert_eq!(place.repository().prune(&keep_last(1)).await.unwrap().removed, ["b"]);
     assert_eq!(place.states().await, [State::Good; 2]);
+}
+
+#[tokio::test]
+async fn a_cluster_that_reports_a_possible_loss_gets_no_backup_that_counts_as_good() {
+    let (place, cluster) = (Place::new(), Memory::shop(2, 10));
+    let report = |partitions| {
+        let loss = PossibleLoss { id: "loss-1".to_owned(), partitions, ..PossibleLoss::default() };
+        cluster.0.lock().description.possible_loss = Some(loss);
+    };
+    report(Vec::new());
+    assert!(!place.back_up(&cluster, "only-votes-are-lost").await.backup.partial);
+    report(vec![1]);
+    assert_refused(place.repository().create(&cluster, &named("a")).await, Refusal::Incomplete, "loss-1");
+    let anyway = CreateOptions { coverage: Coverage::BestEffort, ..named("b") };
+    let created = place.repository().create(&cluster, &anyway).await.unwrap();
+    assert!(created.backup.partial && created.warnings[0].contains("loss-1"), "{:?}", created.warnings);
 }

@@ -1,5 +1,6 @@
 //! The command line. Each command has a file of its own.
 
+mod accept_loss;
 mod backup;
 mod bench;
 mod bucket;
@@ -64,6 +65,7 @@ enum Command {
     Ring(ring::Command),
     Node(node::Command),
     Status(status::Command),
+    AcceptLoss(accept_loss::Command),
     Load(load::Command),
     Verify(verify::Command),
     Export(export::Command),
@@ -120,6 +122,7 @@ impl Cli {
             Command::Ring(command) => command.run().await,
             Command::Node(command) => command.run().await,
             Command::Status(command) => command.run().await,
+            Command::AcceptLoss(command) => command.run().await,
             Command::Load(command) => command.run().await,
             Command::Verify(command) => command.run().await,
             Command::Export(command) => command.run().await,

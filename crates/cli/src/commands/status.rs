@@ -8,6 +8,7 @@ use dynamo_wire::v1;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::accept_loss;
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -52,6 +53,16 @@ impl Command {
         output::print_table(&output::table(&header, &["KEYS", "HINTS", "EPOCH"], rows))?;
         for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
             output::line(format!("{}: {}", node.name, node.certificate_problem))?;
+        }
+        if let Some(loss) = &status.possible_loss {
+            output::line(format!("\n{}\n{}", accept_loss::describe(loss), accept_loss::advice(loss)))?;
+        }
+        for node in status.nodes.iter().filter(|node| !node.given_up_files.is_empty()) {
+            let files = node.given_up_files.join("\n  ");
+            output::line(format!(
+                "\n{} has saved items that it had to give up, for `dynamo import`:\n  {files}",
+                node.name
+            ))?;
         }
         Ok(())
     }
@@ -131,11 +142,15 @@ fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
                 "peer_protocol": node.peer_protocol,
                 "refilling": node.refilling,
                 "leftovers": node.leftovers,
+                "given_up_files": node.given_up_files,
                 "live": live.contains(&node.id),
             })
         })
         .collect();
-    json!({ "cluster": status.cluster, "asked": status.asked, "ring_epoch": status.ring_epoch, "nodes": nodes })
+    json!({
+        "cluster": status.cluster, "asked": status.asked, "ring_epoch": status.ring_epoch, "nodes": nodes,
+        "possible_loss": status.possible_loss.as_ref().map(accept_loss::document),
+    })
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ mod bucket_deletion;
 mod buckets;
 pub(crate) mod ring;
 
-use dynamo_wire::v1::{self, StatusRequest, admin_client::AdminClient};
+use dynamo_wire::v1::{self, StatusRequest, admin_client::AdminClient, losses_client::LossesClient};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
@@ -28,6 +28,16 @@ impl Client {
         let status =
             async |mut admin: AdminClient<NodeChannel>| admin.status(StatusRequest {}).await.map(Response::into_inner);
         self.admin(status).await
+    }
+
+    /// Accepts the possible loss that [`Client::status`] reports under this id. That ends the report, and recovers no
+    /// data. It succeeds if the cluster reports none.
+    ///
+    /// # Errors
+    /// No node answers, or the cluster reports another loss by now.
+    pub async fn accept_loss(&self, id: &str) -> Result<(), Error> {
+        let request = v1::AcceptLossRequest { id: id.to_owned() };
+        self.call_any(LossesClient::new, async |mut losses| losses.accept(request.clone()).await.map(drop)).await
     }
 
     /// The ring and its members.

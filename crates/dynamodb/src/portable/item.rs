@@ -49,10 +49,7 @@ impl ItemFormat {
 
     /// Appends a stored item as `{"Item":{...}}`. Returns its size by DynamoDB's way to count.
     pub fn to_json(&self, value: &Bytes, out: &mut Vec<u8>) -> Result<usize> {
-        let (item, mut json) = (Document::open(value.clone())?, JsonWriter::object());
-        json.key("Item").document(&item);
-        out.extend_from_slice(&json.finish());
-        Ok(item.size())
+        item_to_json(value, out)
     }
 
     /// The write that stores an item with its index keys. Give the response to [`ItemFormat::is_kept`].
@@ -106,6 +103,14 @@ impl ItemFormat {
     pub fn has_prefixes(&self) -> bool {
         self.schema.partition.kind != Type::Number
     }
+}
+
+/// [`ItemFormat::to_json`], for an item whose table may be unknown.
+pub fn item_to_json(value: &Bytes, out: &mut Vec<u8>) -> Result<usize> {
+    let (item, mut json) = (Document::open(value.clone())?, JsonWriter::object());
+    json.key("Item").document(&item);
+    out.extend_from_slice(&json.finish());
+    Ok(item.size())
 }
 
 /// Whether the API could have made these bytes. Expressions rely on the order, and answers on valid UTF-8.

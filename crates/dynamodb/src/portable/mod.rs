@@ -6,15 +6,17 @@
 
 mod item;
 
+use dynamo_item::{Item, Key};
 use serde_json::json;
 
-pub use self::item::ItemFormat;
+pub use self::item::{ItemFormat, item_to_json};
 use crate::{
     Api, Backend, catalog,
     definition::{Definition, Table},
     error::{ApiError, ErrorKind, Result},
     parameters::check_name,
     tables::{find_or_create, template},
+    value::text,
 };
 
 /// A table of a cluster.
@@ -32,6 +34,12 @@ impl PortableTable {
     fn of(table: &Table) -> Self {
         Self { name: table.name.to_string(), id: table.id.0, definition: template::write(&table.definition) }
     }
+}
+
+/// The table that an item of the catalog defines, unless it is being deleted or a later release has defined it.
+pub fn table_in(key: &Key, entry: &Item) -> Option<PortableTable> {
+    let table = Table::open(&text(&key.sort_key), entry).ok()?;
+    (!table.definition.deleting).then(|| PortableTable::of(&table))
 }
 
 /// All tables by name, without those that are being deleted. Fails if a later release has defined one of them.

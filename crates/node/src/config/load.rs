@@ -9,6 +9,9 @@ use super::{Config, ConfigError, check::Problem, keys};
 /// Environment variables that begin with this are configuration.
 pub const ENV_PREFIX: &str = "DYNAMO_NODE__";
 
+/// Another name of the variable for `cluster.founded_ms`. Earlier releases refuse an unknown key, and ignore this name.
+const FOUNDED: &str = "DYNAMO_FOUNDED_MS";
+
 /// The key whose value is shown nowhere.
 const SECRET: &str = "cluster.secret";
 
@@ -39,7 +42,8 @@ impl Setting {
     /// An empty variable counts as not set, as templates and `NAME= command` intend. For an optional key, it also
     /// clears the value from the file.
     fn from_variable(name: &str, value: &str) -> Option<Self> {
-        let key = name.strip_prefix(ENV_PREFIX)?.to_lowercase().replace("__", ".");
+        let key = if name == FOUNDED { "cluster.founded_ms" } else { name.strip_prefix(ENV_PREFIX)? };
+        let key = key.to_lowercase().replace("__", ".");
         let is_optional = |key| keys::split(key).is_ok_and(|(section, name)| fits(section, name, &Value::Null).is_ok());
         let is_set = !value.is_empty() || is_optional(&key);
         is_set.then(|| Self { source: format!("environment variable {name}"), key, value: value.into() })

@@ -79,6 +79,9 @@ pub struct ClusterConfig {
     pub retired: Vec<Retired>,
     /// The name that the cluster was founded with, if it has another one now.
     pub founded_as: Option<String>,
+    /// A time by which all first members had their disks, in milliseconds since the Unix epoch. A first member with a
+    /// younger disk then knows that it has lost one, even if no other disk remembers that. 0: not known.
+    pub founded_ms: u64,
 }
 
 impl ClusterConfig {
@@ -321,6 +324,7 @@ impl Default for ClusterConfig {
             seeds: vec![],
             retired: vec![],
             founded_as: None,
+            founded_ms: 0,
         }
     }
 }

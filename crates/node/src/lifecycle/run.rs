@@ -34,6 +34,7 @@ use crate::{
         startup_peers::StartupPeers,
     },
     local_node::LocalNode,
+    losses::{self, NodeLosses},
     maintenance::{self, MaintenanceTask},
     net::{
         graceful_close::GracefulClose,
@@ -92,7 +93,9 @@ pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Res
     let start = started(&config, &home.identity, &found);
     let metrics = recorder();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
-    let start = Start { started: start, temporary_incarnation, born, empty: found.new };
+    let (founded_ms, wall_ms) = (config.cluster.founded_ms, Clock::wall_ms());
+    let replaces = founded_ms != 0 && start.incarnation > founded_ms;
+    let start = Start { started: start, temporary_incarnation, born, empty: found.new, replaces, wall_ms };
     let mut node = Assembly::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
     node.signer = secured.and_then(|(_, signer)| signer);
     let outcome = node.serve(&config, listeners, metrics, stop).await;
@@ -203,6 +206,7 @@ impl Assembly {
             store: store.clone(),
             handoff: handoff_events,
             maintenance: maintenance_events.clone(),
+            losses: NodeLosses::new(&config.node.data_dir),
             limits: config.limits.clone(),
             scans: Throttle::new(&config.background),
             requests: Requests::new(request_settings(config)),
@@ -286,6 +290,7 @@ impl Assembly {
 
         let api = NodeApi::new(node.clone(), membership.clone());
         tasks.spawn(api.clone().run_janitor(end.clone()));
+        tasks.spawn(losses::save_given_up(node.clone(), api.clone(), end.clone()));
         let records = NodeRecords::new(node.clone(), membership.clone(), api.clone(), network.identity(), config);
         let files = FilesOpen::here().without(listeners.dynamodb.as_ref().map_or(0, |port| port.connections));
         let dynamodb = listeners.dynamodb.map(|port| port.serve(config, api, tls.as_ref(), &mut tasks, end.clone()));

@@ -24,6 +24,13 @@ pub enum Asked {
         /// Gets the result, and the node's status after it.
         reply: oneshot::Sender<QuorumReadResult>,
     },
+    /// Accept a possible loss.
+    AcceptLoss {
+        /// Its name.
+        id: String,
+        /// Gets the result, once it is durable here.
+        reply: oneshot::Sender<Result<u64, ChangeError>>,
+    },
     /// Report the progress of the ring change under way.
     Watch,
 }
@@ -90,6 +97,12 @@ impl MaintenanceTask {
                 let request = self.next_change;
                 self.quorum_reads.insert(request, reply);
                 self.drive(|maintenance, at, effects| maintenance.quorum_read(request, at, effects));
+            }
+            Asked::AcceptLoss { id, reply } => {
+                self.next_change += 1;
+                let request = self.next_change;
+                self.changes.insert(request, reply);
+                self.drive(|maintenance, _, effects| maintenance.accept_loss(request, &id, effects));
             }
             Asked::Watch => {
                 let until = self.node.clock.now_us() + WATCH_US;

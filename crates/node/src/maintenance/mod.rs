@@ -9,13 +9,13 @@ mod admin;
 mod store;
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     sync::Arc,
     time::Duration,
 };
 
 use admin::QuorumReadSender;
-pub use admin::{Asked, MaintenanceStatus, QuorumReadResult};
+pub use admin::{Asked, MaintenanceStatus, QuorumReadResult, name};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -25,7 +25,10 @@ use dynamo_maintenance::{
 };
 use dynamo_request::{Class, hinted_handoff};
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
-use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
+use dynamo_wire::{
+    PEER_PROTOCOL_LOSSES,
+    v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request},
+};
 pub use store::Pending;
 use tokio::sync::{mpsc, mpsc::OwnedPermit, oneshot, watch};
 
@@ -150,6 +153,7 @@ impl MaintenanceTask {
         let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
         node.cluster.set_complete(Arc::new(maintenance.complete().to_vec()));
         node.cluster.set_quarantined(maintenance.is_quarantined());
+        node.losses.update(&maintenance);
         // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
         // one that is done.
         let behind = tables::exchange(&node, &mut maintenance).behind;
@@ -212,7 +216,10 @@ impl MaintenanceTask {
         for id in self.calls.late(now) {
             self.answered(id, None);
         }
-        let reachable = self.reachable();
+        let protocols = self.reachable();
+        let older = protocols.iter().filter(|(_, protocol)| **protocol < PEER_PROTOCOL_LOSSES).map(|(id, _)| *id);
+        self.maintenance.on_older_peers(older.collect());
+        let reachable = protocols.into_keys().collect();
         let needed = self.node.buckets.homes_needed(self.node.cluster.view().ring().n());
         let durable = self.node.store.counters().synced();
         self.drive(|maintenance, at, effects| {
@@ -238,12 +245,10 @@ impl MaintenanceTask {
         self.node.metrics.maintenance(&status);
     }
 
-    /// The peers whose background stream is open.
-    fn reachable(&self) -> BTreeSet<NodeId> {
+    /// The peers whose background stream is open, with its protocol version.
+    fn reachable(&self) -> BTreeMap<NodeId, u32> {
         let view = self.node.cluster.view();
-        let open =
-            |peer: &&Arc<crate::cluster::Peer>| peer.links.as_ref().is_some_and(|links| links.background.is_open());
-        view.peers().iter().filter(open).map(|peer| peer.id).collect()
+        view.peers().iter().filter_map(|peer| Some((peer.id, peer.links.as_ref()?.background.protocol()?))).collect()
     }
 
     fn take(&mut self, news: MaintenanceEvent) {
@@ -347,6 +352,7 @@ impl MaintenanceTask {
                 }
                 Effect::Done { request, result } => {
                     if let Some(waiting) = self.changes.remove(&request) {
+                        self.node.losses.update(&self.maintenance);
                         let _ = waiting.send(result);
                     }
                 }
@@ -387,6 +393,7 @@ impl MaintenanceTask {
 
     /// Updates the status for administrators.
     fn publish(&mut self) -> Arc<MaintenanceStatus> {
+        self.node.losses.update(&self.maintenance);
         let status = Arc::new(MaintenanceStatus::of(&self.maintenance));
         self.status.store(status.clone());
         status

@@ -8,7 +8,7 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU32, AtomicU64, Ordering},
     },
     task::{Context, Poll},
     time::Duration,
@@ -69,6 +69,8 @@ pub struct Link {
     waiting_since_us: AtomicU64,
     /// When the peer last sent anything over this link.
     heard_us: AtomicU64,
+    /// The protocol version of the last connection.
+    protocol: AtomicU32,
     /// Turns true when this node stops talking to the peer.
     retired: watch::Sender<bool>,
     /// Ends the pause before the next attempt to connect.
@@ -86,6 +88,7 @@ impl Link {
             clock,
             waiting_since_us: AtomicU64::new(0),
             heard_us: AtomicU64::new(0),
+            protocol: AtomicU32::new(0),
             retired: watch::Sender::new(false),
             hurry: Notify::new(),
         }
@@ -133,6 +136,11 @@ impl Link {
     /// Whether the stream is open.
     pub fn is_open(&self) -> bool {
         self.sender.load().is_some()
+    }
+
+    /// The protocol version that both nodes speak, if the stream is open.
+    pub fn protocol(&self) -> Option<u32> {
+        self.is_open().then(|| self.protocol.load(Ordering::Acquire))
     }
 
     /// Ends the link, because the peer has left the ring. A foreground link sends nothing more, and ends once
@@ -243,6 +251,7 @@ impl Link {
             .map_err(|_| Status::deadline_exceeded("the peer did not open the stream in time"))??;
         let common = Versions::answered(headers.get(PROTOCOL_METADATA).map(HeaderValue::as_bytes))
             .map_err(Status::failed_precondition)?;
+        self.protocol.store(common, Ordering::Release);
         tracing::debug!(
             target: "dynamo_node::link",
             peer = %self.peer,

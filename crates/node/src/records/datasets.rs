@@ -45,6 +45,7 @@ impl NodeRecords {
             key_bytes_max: self.node.limits.key_bytes as u64,
             value_bytes_max: self.node.limits.value_bytes as u64,
             partial,
+            possible_loss: self.node.losses.possible(),
         })
     }
 

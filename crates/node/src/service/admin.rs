@@ -62,6 +62,7 @@ impl AdminService {
             peer_protocol: info.protocol,
             refilling: info.refilling,
             leftovers: info.surrendered,
+            given_up_files: if me { self.node.losses.files() } else { Vec::new() },
         }
     }
 }
@@ -193,8 +194,8 @@ impl Admin for AdminService {
         });
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();
-        let cluster = self.node.cluster.name.clone();
-        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch: view.ring().epoch(), nodes }))
+        let (cluster, possible_loss) = (self.node.cluster.name.clone(), self.node.losses.possible());
+        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch: view.ring().epoch(), nodes, possible_loss }))
     }
 
     async fn create_bucket(

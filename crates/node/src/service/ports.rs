@@ -5,7 +5,8 @@ use std::{sync::Arc, time::Duration};
 use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
-    gossip_server::GossipServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server::TablesServer,
+    gossip_server::GossipServer, kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer,
+    tables_server::TablesServer,
 };
 use tokio::net::TcpListener;
 use tonic::transport::Server;
@@ -15,6 +16,7 @@ use crate::{
     cluster::membership::Membership,
     config::LimitsConfig,
     local_node::LocalNode,
+    losses::LossesService,
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
     records::{self, NodeRecords},
     service::{
@@ -74,6 +76,7 @@ pub async fn serve_clients(
         .add_service(tables)
         .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
+        .add_service(LossesServer::new(LossesService(node.clone())))
         .add_service(RingAdminServer::new(ring));
     let cluster = node.cluster.name.clone();
     let (secured, message_bytes) = (tls.as_ref().map(|(tls, _)| tls.clone()), limits.message_bytes);

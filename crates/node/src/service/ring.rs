@@ -375,6 +375,7 @@ impl RingAdmin for RingService {
             unconfirmed: looked.err().unwrap_or_default(),
             quorum: buckets.quorum(n) as u32,
             sources: buckets.homes_needed(n) as u32,
+            possible_loss: self.node.losses.possible(),
             ..view.response()
         }))
     }

@@ -38,12 +38,6 @@ impl TableMetrics {
         match event {
             Event::Elected(_) => self.elections.increment(1),
             Event::Copied(items) => self.copied.increment(items as u64),
-            Event::Salvaged => tracing::error!(
-                target: "dynamo_node::tables",
-                partition,
-                "most disks of this partition were lost or rolled back: its tables go on with the newest items that \
-                 are left, and the last acknowledged writes may be missing"
-            ),
             Event::Damaged => tracing::warn!(
                 target: "dynamo_node::tables",
                 partition,

@@ -24,6 +24,11 @@ impl TableId {
         TableId(Self::BUCKET | (Position::of(name.as_bytes()).0 >> 66) as u64)
     }
 
+    /// Whether this is the id of a bucket.
+    pub fn is_bucket(self) -> bool {
+        self.0 & Self::BUCKET != 0
+    }
+
     /// The id of a new DynamoDB table. A table that is created again under the same name gets another id.
     pub fn from_random(random: u64) -> TableId {
         TableId(Self::CREATED | random >> 3)

@@ -11,6 +11,7 @@
 //! - [`repair`]: anti-entropy, the refill of an emptied disk, and the scrubber.
 //! - [`tombstones`]: collects tombstones.
 //! - `stale_disk`: rollback detection and quarantine.
+//! - [`loss`]: reports that more disks were lost than the replicas can bear.
 //!
 //! Around the parts:
 //!
@@ -31,6 +32,7 @@ pub mod consensus;
 pub mod driver;
 mod effect;
 mod input;
+pub mod loss;
 pub mod message;
 mod outbox;
 pub mod repair;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use dynamo_item::codec::Codec;
 use dynamo_ring::{
     NodeId,
     register::{self, Value},
@@ -10,6 +11,7 @@ use dynamo_ring::{
 use dynamo_transfer::{RootsQuestion, RootsReply};
 
 use crate::{
+    loss::DiskReport,
     stale_disk::rollback::{Mark, Started},
     tombstones::{Items, RoundAsk, RoundReply, decode_same, encode_same},
     topology::report::Report,
@@ -54,6 +56,8 @@ pub enum Question {
     Held(Items),
     /// To another home: these items have passed a round, so remove them.
     Collect(Items),
+    /// This is the state of the asking node's disk. What is that of yours?
+    Disk(DiskReport),
 }
 
 /// An answer.
@@ -95,6 +99,8 @@ pub enum Answer {
         /// How many records were removed, or lost names of actors.
         changed: u32,
     },
+    /// To [`Question::Disk`].
+    Disk(DiskReport),
     /// There is no answer: the node is starting or stopping, or its disk failed.
     Unable,
 }
@@ -125,6 +131,7 @@ const UNHEARD: u8 = 11;
 const ROUND: u8 = 12;
 const HELD: u8 = 13;
 const COLLECT: u8 = 14;
+const DISK: u8 = 15;
 
 impl Question {
     /// As bytes: a byte for the kind, then its own encoding.
@@ -146,6 +153,7 @@ impl Question {
             Question::Round(ask) => kind(ROUND, ask.encode()),
             Question::Held(items) => kind(HELD, items.encode()),
             Question::Collect(items) => kind(COLLECT, items.encode()),
+            Question::Disk(report) => kind(DISK, report.encode().into()),
         }
     }
 
@@ -171,6 +179,7 @@ impl Question {
             ROUND => Question::Round(RoundAsk::decode(&rest)?),
             HELD => Question::Held(Items::decode(&rest)?),
             COLLECT => Question::Collect(Items::decode(&rest)?),
+            DISK => Question::Disk(disk_report(rest)?),
             kind => return Err(Malformed(format!("a question of kind {kind}, which this version does not know"))),
         })
     }
@@ -193,6 +202,7 @@ impl Answer {
             Answer::Round(reply) => kind(ROUND, reply.encode()),
             Answer::Held { version, same } => kind(HELD, encode_same(*version, same)),
             Answer::Collected { changed } => kind(COLLECT, changed.to_be_bytes().to_vec()),
+            Answer::Disk(report) => kind(DISK, report.encode().into()),
             Answer::Unable => vec![UNABLE],
         }
     }
@@ -219,6 +229,7 @@ impl Answer {
             ROUND => Answer::Round(RoundReply::decode(&rest)?),
             HELD => decode_same(&rest).map(|(version, same)| Answer::Held { version, same })?,
             COLLECT => Answer::Collected { changed: u32::from_be_bytes(number_of(&rest)?) },
+            DISK => Answer::Disk(disk_report(rest)?),
             UNABLE if rest.is_empty() => Answer::Unable,
             kind => return Err(Malformed(format!("an answer of kind {kind}, which this version does not know"))),
         })
@@ -253,6 +264,10 @@ fn numbers<const N: usize>(rest: &[u8]) -> Result<[u64; N], Malformed> {
     let (numbers, []) = rest.as_chunks::<8>() else { return Err(Malformed("a number is cut short".into())) };
     let numbers: Vec<u64> = numbers.iter().map(|number| u64::from_be_bytes(*number)).collect();
     numbers.try_into().map_err(|_| Malformed(format!("not {N} numbers")))
+}
+
+fn disk_report(rest: Bytes) -> Result<DiskReport, Malformed> {
+    DiskReport::decode(rest).ok_or_else(|| Malformed("a report about a disk can't be read".into()))
 }
 
 fn malformed(error: impl fmt::Display) -> Malformed {

@@ -29,6 +29,8 @@ pub(crate) enum Ticket {
     Forgot(u16),
     Round(RoundTicket),
     Release,
+    /// With the administrator's request that waits for it.
+    Losses(Option<u64>),
 }
 
 /// The purpose of a question to another node.
@@ -44,6 +46,7 @@ pub(crate) enum Asked {
     Round,
     Held(u64),
     Collect,
+    Disk,
 }
 
 /// The effects of the present event, and the questions and disk operations that are still open.

@@ -62,8 +62,6 @@ pub enum Effect {
 pub enum Event {
     /// It has won an election.
     Elected(Ballot),
-    /// It has won with the best that all remaining disks have, because too many were lost. Writes may be missing.
-    Salvaged,
     /// It has asked a home with newer items to run for leader.
     Referred,
     /// It has passed the leadership to another home, with no request open.

@@ -1,8 +1,12 @@
 //! What all partitions of a node share: the time, the peers, the open calls and store operations, and the effects.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use dynamo_item::{Ballot, Evaluate, IsDeletion};
+use dynamo_maintenance::loss::PossibleLoss;
 use dynamo_request::Class;
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::{Change, TableOp, TableRead};
@@ -159,6 +163,11 @@ pub(crate) struct Node {
     pub verified: bool,
     /// Whether the ring change has asked the old homes to seal.
     pub sealing: bool,
+    /// The members that may run on old copies of their disks, for all that this node knows.
+    pub doubted: BTreeSet<NodeId>,
+    /// The peers to which a stream has ended since maintenance was last told. They may come back on other disks.
+    pub disconnected: BTreeSet<NodeId>,
+    pub loss: Option<Arc<PossibleLoss>>,
     /// Whether the disk has not finished an operation for a long time.
     stalled: bool,
     pub peers: Peers,
@@ -182,6 +191,9 @@ impl Node {
             fitness,
             verified,
             sealing,
+            doubted: BTreeSet::new(),
+            disconnected: BTreeSet::new(),
+            loss: None,
             stalled,
             peers,
             copies,

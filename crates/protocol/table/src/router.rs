@@ -90,16 +90,19 @@ impl Tables {
         }
         self.set_time(now);
         let node = &mut self.node;
-        node.verified =
-            maintenance.is_verified() && maintenance.superseded().is_none() && !maintenance.is_to_be_emptied();
+        let is_over = maintenance.superseded().is_some() || maintenance.is_to_be_emptied();
+        node.verified = maintenance.is_verified() && maintenance.knows_its_ring() && !is_over;
         let sealing = maintenance.is_sealing();
         let changed = (node.fitness, node.sealing) != (fitness, sealing);
         (node.fitness, node.sealing) = (fitness, sealing);
+        std::mem::take(&mut node.disconnected).into_iter().for_each(|peer| maintenance.doubt(peer));
+        (node.doubted, node.loss) = (maintenance.doubted().collect(), maintenance.possible_loss().cloned());
         node.copies.pace(maintenance, node.now);
         self.scrubber.pace(maintenance, node.now);
         if self.adopt(&config) || changed {
             self.visit_replicas();
         }
+        maintenance.on_items(self.replicas.values().all(|replica| !replica.is_blank_home(&self.node)));
         if config.change().is_some() {
             let mut report = TableReport::default();
             self.replicas.values().for_each(|replica| replica.report(&mut report, &self.node));
@@ -192,6 +195,8 @@ impl Tables {
     /// A stream to a peer has ended. No answer will come to what was sent on it.
     pub fn on_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost, now: u64) {
         self.set_time(now);
+        self.node.disconnected.insert(peer);
+        self.node.doubted.insert(peer);
         let was_up = class == Class::Foreground && !self.node.peers.is_down(peer);
         if was_up {
             self.node.peers.set_down(peer);

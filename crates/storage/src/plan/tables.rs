@@ -13,7 +13,7 @@ use crate::{
     engine::Space,
     key::{ENCODED_BYTES_MAX, tree_hash},
     record::Record,
-    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, layout, state},
+    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, aside, layout, state},
 };
 
 /// Items that one operation deletes. Other writes wait meanwhile.
@@ -77,14 +77,14 @@ impl Planner<'_> {
                 require(from >= state.applied)?;
                 state.applied = from;
             }
-            TableOp::Append { stamp, changes } => {
+            TableOp::Append { stamp, changes, set_aside } => {
                 require(state.promised == stamp.ballot && stamp == state.applied.next())?;
-                self.take_changes(partition, &changes)?;
+                self.take_changes(partition, &changes, set_aside.then_some(stamp.ballot))?;
                 advance(state);
             }
-            TableOp::Copy { ballot, changes, .. } => {
+            TableOp::Copy { ballot, changes, set_aside, .. } => {
                 require(state.promised == ballot && state.applied.ballot == ballot)?;
-                self.take_changes(partition, &changes)?;
+                self.take_changes(partition, &changes, set_aside.then_some(ballot))?;
             }
             TableOp::Complete { received, incarnation } => {
                 require(state.promised == received.ballot && state.applied == received)?;
@@ -143,8 +143,8 @@ impl Planner<'_> {
         Ok(Detail::Served { result, changes: change.into_iter().collect() })
     }
 
-    /// Applies changes from the leader, all or none.
-    fn take_changes(&mut self, partition: u16, changes: &[Change]) -> Result<(), Failure> {
+    /// Applies changes from the leader, all or none. With a ballot, it sets the replaced items of lower ones aside.
+    fn take_changes(&mut self, partition: u16, changes: &[Change], aside_below: Option<Ballot>) -> Result<(), Failure> {
         let is_valid = |Change { slot, record }: &Change| {
             slot.starts_with(&layout::partition_prefix(partition))
                 && slot.len() <= ENCODED_BYTES_MAX
@@ -155,7 +155,18 @@ impl Planner<'_> {
             return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
         }
         let stored: Result<Vec<_>, _> = changes.iter().map(|change| self.raw(Space::Data, &change.slot)).collect();
-        stored?.into_iter().zip(changes).for_each(|(stored, change)| self.replace(partition, stored, change));
+        for (stored, change) in stored?.into_iter().zip(changes) {
+            let version = |record: Bytes| aside::item_in(&change.slot, record).map(|item| item.version);
+            if let (Some(stored), Some(ballot)) = (&stored, aside_below)
+                && let Some(replaced) = version(stored.clone()).filter(|replaced| replaced.ballot < ballot)
+                && let place = aside::place_of(&change.slot)
+                // The newest one stays: a leader's outdated item may be replaced later, too.
+                && self.raw(Space::Meta, &place).ok().flatten().and_then(version) < Some(replaced)
+            {
+                self.overlay.insert((Space::Meta, place), Some(stored.clone()));
+            }
+            self.replace(partition, stored, change);
+        }
         Ok(())
     }
 

@@ -16,7 +16,7 @@ use crate::{
     error::StoreError,
     key::RecordKey,
     space::Room,
-    tables::{TableOp, TableOutcome, TableRead},
+    tables::{SetAside, TableOp, TableOutcome, TableRead},
 };
 
 /// A change. All changes go through one thread, in the order in which they were submitted.
@@ -280,6 +280,11 @@ pub enum Read {
     Hinted,
     /// A question about the tables of a partition.
     Table(u16, Box<TableRead>),
+    /// A page of the items that were set aside.
+    SetAside {
+        /// Begin after the item with this [`SetAside::meta_key`].
+        after: Option<Bytes>,
+    },
     /// A value set by `PutMeta`.
     Meta {
         /// Its key.
@@ -410,6 +415,8 @@ pub enum Outcome {
     Hinted(Hinted),
     /// `Op::Table` and `Read::Table`.
     Table(Box<TableOutcome>),
+    /// `Read::SetAside`. Empty if there are no more.
+    SetAside(Vec<SetAside>),
     /// `Read::Meta`.
     Meta(Option<Bytes>),
 }

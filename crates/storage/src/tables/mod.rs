@@ -5,13 +5,15 @@
 //! Every operation is done only when it is durable, whatever the store's durability is.
 //!
 //! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
-//! The operations are planned in `plan::tables`.
+//! `aside` keeps items that a replica had to give up. The operations are planned in `plan::tables`.
 
+pub(crate) mod aside;
 mod compare;
 pub(crate) mod layout;
 mod query;
 pub(crate) mod state;
 
+pub use aside::SetAside;
 use bytes::Bytes;
 use dynamo_item::{Action, Ballot, Error, Evaluate, Key, Mutation, Request, Response, Stamp, TableId, struct_codec};
 pub use layout::{cursor_of, key_at};
@@ -66,6 +68,8 @@ pub enum TableOp {
         stamp: Stamp,
         /// What it changed.
         changes: Vec<Change>,
+        /// As in [`TableOp::Copy`].
+        set_aside: bool,
     },
     /// Takes records in which this node differs from the leader.
     Copy {
@@ -75,6 +79,8 @@ pub enum TableOp {
         changes: Vec<Change>,
         /// Whether clients wait for this node. It may then use the disk's reserve: their deletions need a majority.
         urgent: bool,
+        /// Whether to keep the items of earlier leaders that these replace, as [`SetAside`].
+        set_aside: bool,
     },
     /// Notes that this node has all of the leader's items. This makes the disk a voter.
     Complete {

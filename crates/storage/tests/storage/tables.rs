@@ -100,7 +100,7 @@ fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
         let compared = items.into_iter().filter(|(slot, _)| after.as_ref().is_none_or(|reached| slot <= reached));
         let surplus = compared.filter(|(_, sum)| difference.unmatched.contains(sum));
         let deletions = surplus.map(|(slot, _)| Change { slot, record: None }).collect();
-        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false };
+        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside: false };
         apply_all(follower, [deletions, difference.changes].map(copy));
         if after.is_none() {
             return travelled;
@@ -126,8 +126,9 @@ fn a_follower_takes_writes_only_in_order_and_is_complete_only_without_a_gap() {
     let ((_, leader), (_, follower)) = (memory(), memory());
     lead(&leader);
     let made: Vec<_> = (0..4).map(|n| changes(apply(&leader, write(TABLE, key(b"k", b""), Some(&[n]))))).collect();
-    let append =
-        |n: usize| apply(&follower, TableOp::Append { stamp: FIRST.at(n as u64), changes: made[n - 1].clone() });
+    let append = |n: usize| {
+        apply(&follower, TableOp::Append { stamp: FIRST.at(n as u64), changes: made[n - 1].clone(), set_aside: false })
+    };
     let complete = |n| TableOp::Complete { received: FIRST.at(n), incarnation: 1 };
 
     apply_all(&follower, [TableOp::Follow(FIRST.at(0)), complete(0)]);
@@ -257,13 +258,41 @@ fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
 }
 
 #[test]
+fn an_item_of_an_earlier_leader_is_set_aside_on_request_and_survives_a_power_failure() {
+    let (engine, store) = memory();
+    lead(&store);
+    let written = |name: &[u8]| changes(apply(&store, write(TABLE, key(name, b""), Some(b"v")))).remove(0);
+    let [kept, dropped] = [&b"kept"[..], b"dropped"].map(|name| vec![Change { record: None, ..written(name) }]);
+    let copy = |changes, set_aside| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside };
+    let follow = [TableOp::Promise(SECOND), TableOp::Follow(SECOND.at(0))];
+    apply_all(&store, follow.into_iter().chain([copy(kept, true), copy(dropped, false)]));
+    assert_eq!(stored(&engine, Space::Data), []);
+
+    engine.lose_power();
+    drop(store);
+    let (store, _) = in_memory(&engine, small());
+    let aside = || match store.read_now(&Read::SetAside { after: None }) {
+        Ok(Outcome::SetAside(items)) => items,
+        other => panic!("{other:?}"),
+    };
+    let [item] = &aside()[..] else { panic!("{:?}", aside()) };
+    let (table, found, Item { value, .. }) = item.found.clone().unwrap();
+    assert_eq!((table, found, value), (TABLE, key(b"kept", b""), "v".into()));
+    run(&store, Op::PutMeta { key: item.meta_key.clone(), value: None }).unwrap();
+    assert_eq!(aside(), []);
+}
+
+#[test]
 fn an_item_with_an_unknown_part_is_stored_but_not_served() {
     let ((_, leader), (_, follower)) = (memory(), memory());
     lead(&leader);
     let mut changes = changes(apply(&leader, write(TABLE, key(b"k", b""), Some(b"v"))));
     let locked = [&changes[0].record.take().unwrap().0[..], &[4, 0, 0, 0, 0]].concat();
     changes[0].record = Some((locked.clone().into(), SiblingSet::digest(&locked)));
-    apply_all(&follower, [TableOp::Follow(FIRST.at(0)), TableOp::Append { stamp: FIRST.at(1), changes }]);
+    apply_all(
+        &follower,
+        [TableOp::Follow(FIRST.at(0)), TableOp::Append { stamp: FIRST.at(1), changes, set_aside: false }],
+    );
     assert_eq!(serve(&follower, TABLE, Action::Get(key(b"k", b""))), Err(Error::NewerFormat));
 }
 

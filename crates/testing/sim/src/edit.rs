@@ -42,6 +42,8 @@ pub enum Edit {
     },
     /// The change under way is cancelled.
     Cancel,
+    /// The possible loss that the node reports is accepted.
+    AcceptLoss,
 }
 
 impl Edit {
@@ -50,7 +52,7 @@ impl Edit {
         match self {
             Self::Join { node } | Self::Leave { node } | Self::Remove { node } => node < nodes,
             Self::Replace { node, with } => node.max(with) < nodes && node != with,
-            Self::Cancel => true,
+            Self::Cancel | Self::AcceptLoss => true,
         }
     }
 }

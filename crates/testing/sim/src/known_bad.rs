@@ -37,6 +37,10 @@ pub enum KnownBad {
     PodsBeforeTheRing,
     /// An operator restarts several homes of a partition at once.
     RestartsWithoutQuorum,
+    /// Nodes do not ask each other about their disks, so they report no loss.
+    LossUnreported,
+    /// The first disks of a new cluster count as replaced ones.
+    FirstDisksCounted,
     /// A rule of tables is missing.
     Table(BadTable),
     /// A rule of backups or restores is missing.
@@ -103,12 +107,14 @@ pub enum BadTable {
     CandidatesDuel,
     /// Promises and writes are confirmed before the disk has synced them.
     NotSynced,
+    /// A home does not keep the items that it gives up.
+    NotSetAside,
 }
 
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 40] = [
+    pub const ALL: [(Self, &'static str); 43] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -141,6 +147,9 @@ impl KnownBad {
         (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
         (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
         (Self::Table(BadTable::NotSynced), "table-not-synced"),
+        (Self::Table(BadTable::NotSetAside), "loss-not-set-aside"),
+        (Self::LossUnreported, "loss-unreported"),
+        (Self::FirstDisksCounted, "loss-first-disks-counted"),
         (Self::Backup(BadBackup::OneHome), "backup-one-home"),
         (Self::Backup(BadBackup::HintsIgnored), "backup-hints-ignored"),
         (Self::Backup(BadBackup::HomesFirst), "backup-homes-first"),

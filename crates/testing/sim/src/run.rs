@@ -3,6 +3,7 @@
 use dynamo_version::Payload;
 
 use crate::{
+    check::check_losses,
     coverage::{self, Coverage},
     history::{Ending, Evidence, Violation, check, tables},
     known_bad::KnownBad,
@@ -69,7 +70,9 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let unsettled = world.settle();
     let unanswered = world.last_table_requests(unsettled.is_none());
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
-    let (history, terms) = (&world.kernel.history, plan.terms());
+    let (terms, set_aside) = (plan.terms(), world.set_aside());
+    check_losses(&mut world.kernel, &endings, &set_aside);
+    let history = &world.kernel.history;
     // A lost write says more than the difference between replicas that it causes, so it is reported first.
     let broken = world.kernel.violation.clone();
     let violation = broken.or_else(|| check(&Evidence::new(&terms, history, &endings)));

@@ -23,7 +23,7 @@ const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
     ("restarts-without-quorum", "operator-rollout", 8, &["disruption"]),
 ];
 
-/// A variant of tables or backups, the scenario, a seed that shows it, and the checker that notices it.
+/// A variant of tables, losses or backups, the scenario, a seed that shows it, and the checker that notices it.
 const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-promise-broken", "table-network", 7, "linearizable"),
     ("table-any-home-leads", "table-crashes", 5, "linearizable"),
@@ -43,6 +43,9 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-unknown-called-refused", "table-crashes", 1, "refused"),
     ("table-unknown-retried", "table-crashes", 4, "linearizable"),
     ("table-candidates-duel", "table-failover", 73, "availability"),
+    ("loss-unreported", "loss-most-disks", 0, "acknowledged"),
+    ("loss-first-disks-counted", "loss-borne", 0, "losses"),
+    ("loss-not-set-aside", "loss-old-copy", 0, "losses"),
     ("backup-one-home", "backup-faults", 30, "backup"),
     ("backup-hints-ignored", "backup-hints", 1, "backup"),
     ("backup-homes-first", "backup-hints", 25, "backup"),

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use dynamo_backup::{CreateOptions, Created, Repository};
+use dynamo_client::Client;
 use dynamo_wire::v1::Coverage;
 use indicatif::HumanCount;
 use serde_json::json;
@@ -48,7 +49,7 @@ pub struct Command {
     /// Copy all keys, and share nothing with earlier backups
     #[arg(long)]
     full: bool,
-    /// Go on if too few nodes answer; the backup is then marked as partial
+    /// Go on if too few nodes answer, or the cluster reports a possible loss; the backup is then marked as partial
     #[arg(long, conflicts_with = "all_nodes")]
     best_effort: bool,
     /// Wait for all nodes, to include writes that asked for a lower W than their bucket's
@@ -92,7 +93,7 @@ impl Command {
         let work = async {
             let created = session.repository.create(&records, &self.options()).await;
             let created = created.map_err(|error| super::with_state(error, UNFINISHED))?;
-            Ok(self.prune(&session.repository, created).await)
+            Ok(self.prune(&client, &session.repository, created).await)
         };
         session.run(work, || UNFINISHED).await
     }
@@ -108,8 +109,12 @@ impl Command {
     }
 
     /// A failure here is only a warning, because the backup is complete.
-    async fn prune(&self, repository: &Repository, mut created: Created) -> Outcome {
+    async fn prune(&self, client: &Client, repository: &Repository, mut created: Created) -> Outcome {
         if !self.retention.has_rule() {
+            return Outcome { created, pruned: 0 };
+        }
+        if created.backup.partial && client.status().await.is_ok_and(|status| status.possible_loss.is_some()) {
+            created.warnings.push("nothing was pruned, because the cluster reports a possible loss".to_owned());
             return Outcome { created, pruned: 0 };
         }
         let (pruned, warnings) = match repository.prune(&self.retention.options()).await {

@@ -121,6 +121,8 @@ pub struct Kept {
 struct Wanted {
     /// The request, the expected version and the new configuration. None for a read.
     change: Option<(u64, u64, RingConfig)>,
+    /// Whether the change is a [recovery](Proposer::recover).
+    recovers: bool,
     until: u64,
     not_before: u64,
     beyond: Option<dynamo_ring::register::Ballot>,
@@ -205,7 +207,7 @@ impl Registry {
             pending_states: BTreeMap::new(),
             attested,
             held: false,
-            first_incarnation: None,
+            first_incarnation: incarnations.get(&me).copied(),
             attestors: BTreeSet::new(),
             incarnations,
             incarnations_waiting: Vec::new(),
@@ -231,6 +233,11 @@ impl Registry {
         !self.held && self.ring_config.voter(self.me) == Some(self.acceptor.state().me())
     }
 
+    /// The voter that answers at this node.
+    pub fn voter(&self) -> Voter {
+        self.acceptor.state().me()
+    }
+
     /// Makes this node give no vote for now, or ends that.
     pub fn hold(&mut self, held: bool) {
         self.held = held;
@@ -241,7 +248,7 @@ impl Registry {
     pub fn to_admit(&self) -> Option<u64> {
         let voter = self.ring_config.voter(self.me)?;
         let founding = voter.incarnation == 0 && self.first_incarnation.is_none();
-        (voter != self.acceptor.state().me() && !founding).then_some(self.incarnation)
+        (voter != self.voter() && !founding).then_some(self.voter().incarnation)
     }
 
     /// The incarnation of this node of which others heard before this one.
@@ -263,7 +270,15 @@ impl Registry {
     }
 
     fn want(&mut self, change: Option<(u64, u64, RingConfig)>, until: u64) {
-        self.wanted.push_back(Wanted { change, until, not_before: 0, beyond: None, maybe: false, last: None });
+        let (recovers, not_before, beyond, maybe, last) = Default::default();
+        self.wanted.push_back(Wanted { change, recovers, until, not_before, beyond, maybe, last });
+    }
+
+    /// Asks for a [recovery](Proposer::recover): `ring_config` is to follow the known value, whose majority is lost.
+    pub fn recover(&mut self, request: u64, ring_config: RingConfig, now: u64, effects: &mut Vec<RegistryEffect>) {
+        self.want(Some((request, self.known.version(), ring_config)), now.saturating_add(PATIENCE_US));
+        self.wanted.back_mut().expect("it was just added").recovers = true;
+        self.advance(now, effects);
     }
 
     /// Whether a change is being made.
@@ -340,6 +355,19 @@ impl Registry {
             self.attestors.insert(from);
         }
         self.attest(effects);
+    }
+
+    /// A node remembers an earlier disk of this one. Emptied disks may have attested each other meanwhile, and this one
+    /// must not go on voting in the place of the first.
+    pub fn on_earlier_disk(&mut self, earlier: u64, effects: &mut Vec<RegistryEffect>) {
+        self.first_incarnation.get_or_insert(earlier);
+        if std::mem::take(&mut self.attested) {
+            self.incarnations.insert(self.me, earlier);
+            if self.attempt.is_some() {
+                self.end(Err(ChangeError::Unknown), effects);
+            }
+            self.vote_as(self.incarnation, effects);
+        }
     }
 
     /// A write is durable, or has failed.
@@ -433,7 +461,11 @@ impl Registry {
             return;
         }
         self.attested = true;
-        self.acceptor = Acceptor::new(Voter { id: self.me, incarnation: 0 }, None);
+        self.vote_as(0, effects);
+    }
+
+    fn vote_as(&mut self, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
+        self.acceptor = Acceptor::new(Voter { id: self.me, incarnation }, None);
         (self.durable, self.attempt) = (None, None);
         self.pending_states.clear();
         self.put_incarnations(effects);
@@ -501,6 +533,9 @@ impl Registry {
         let (Some(Attempt::Minting), Some(wanted)) = (&self.attempt, self.wanted.front()) else { return };
         let proposer = match &wanted.change {
             None => Ok(Proposer::read(ballot, self.known.clone())),
+            Some((_, expected, ring_config)) if wanted.recovers && *expected == self.known.version() => {
+                Proposer::recover(ballot, self.known.clone(), ring_config.voters(), ring_config.encode())
+            }
             Some((_, expected, ring_config)) => {
                 let change =
                     Change { expected_version: *expected, voters: ring_config.voters(), payload: ring_config.encode() };

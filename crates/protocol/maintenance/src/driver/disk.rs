@@ -24,6 +24,10 @@ pub struct Start {
     pub born: bool,
     /// Whether the disk is empty.
     pub empty: bool,
+    /// Whether the configuration says that the disk is younger than the cluster.
+    pub replaces: bool,
+    /// The time of the start, in milliseconds since the Unix epoch.
+    pub wall_ms: u64,
 }
 
 impl Start {
@@ -40,6 +44,7 @@ pub struct OnDisk {
     starts: Option<Bytes>,
     clear: Option<Bytes>,
     nonces: Option<Bytes>,
+    losses: Option<Bytes>,
 }
 
 impl OnDisk {
@@ -56,11 +61,11 @@ impl OnDisk {
             Outcome::Meta(value) => Ok(value),
             _ => unreachable!("meta is answered with meta"),
         };
-        let [state, known, incarnations, complete, starts, clear, nonces] = KEYS.map(get);
+        let [state, known, incarnations, complete, starts, clear, nonces, losses] = KEYS.map(get);
         let register = registry::Kept { state: state?, known: known?, incarnations: incarnations? };
         let kept =
             Kept { register, complete: complete?, fences: first.ring().partitions().iter().map(fence).collect() };
-        Ok(OnDisk { kept, starts: starts?, clear: clear?, nonces: nonces? })
+        Ok(OnDisk { kept, starts: starts?, clear: clear?, nonces: nonces?, losses: losses? })
     }
 
     /// The part that [`Maintenance::new`] takes.
@@ -80,10 +85,11 @@ impl OnDisk {
         settings: Settings,
         (now, random): (u64, u64),
     ) -> Result<Maintenance, String> {
-        let Start { started, born, empty, .. } = *start;
+        let Start { started, born, empty, replaces, wall_ms, .. } = *start;
         let mut maintenance = Maintenance::new(me, started.incarnation, first, &self.kept, settings, (now, random))?;
         let (starts, clear, nonces) = (self.starts.as_ref(), self.clear.as_ref(), self.nonces.as_ref());
-        maintenance.started(started, Found { born, empty, starts, clear, nonces }, now)?;
+        let found = Found { born, empty, starts, clear, nonces, losses: self.losses.as_ref(), replaces, wall_ms };
+        maintenance.started(started, found, now)?;
         Ok(maintenance)
     }
 }

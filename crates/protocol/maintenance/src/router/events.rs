@@ -27,6 +27,7 @@ impl Maintenance {
         self.registered(out, at);
         self.detect_rollback(at);
         self.review_quarantine(at);
+        self.watch_for_losses(at);
         let mut out = Vec::new();
         self.jobs.on_time(at.now, &mut out);
         self.job_effects(out, at);
@@ -41,7 +42,8 @@ impl Maintenance {
         self.scrub.read_next_page(&mut self.slices, at, &mut self.outbox);
         self.surrendered.scan(&self.view(), &self.handover, at);
         self.completeness.complete_unreplicated(&self.view(), &self.peers, &mut self.outbox);
-        let admission = self.admission.proposal(&self.view(), &self.registry, self.refilling() == 0, at.now);
+        let admissible = self.completeness.refilling() == 0 && !self.losses.lacks_majority();
+        let admission = self.admission.proposal(&self.view(), &self.registry, admissible, at.now);
         self.propose_own(admission, at);
         self.release.ask_to_be_released(&self.view(), &self.surrendered, at, &mut self.outbox);
         let renewal = self.adoption.recover_fenced_ring(&self.view(), at.now);
@@ -124,6 +126,7 @@ impl Maintenance {
             }
             Question::Held(items) => listing::asked_what_is_held(&self.view(), call, items, &mut self.outbox),
             Question::Collect(items) => removal::asked_to_collect(&self.view(), from, call, items, &mut self.outbox),
+            Question::Disk(theirs) => self.report_disk(from, call, &theirs),
         }
         self.registered(out, at);
         self.advance(at);
@@ -152,7 +155,7 @@ impl Maintenance {
             (Asked::Boot, Some(Answer::BootNoted { mark, newest_incarnation })) => {
                 let others = self.quarantine.other_members(&self.view());
                 if self.rollback.on_boot_noted(from, mark, newest_incarnation, at.now, &others) {
-                    self.verdict_changed();
+                    self.verdict_changed(at);
                 }
             }
             (Asked::Newer, Some(Answer::Newer(Some(value)))) => self.registry.on_chosen(value, &mut out),
@@ -170,6 +173,14 @@ impl Maintenance {
             }
             (Asked::Collect, Some(Answer::Collected { changed })) => self.removal.swept(from, Some(changed)),
             (Asked::Collect, _) => self.removal.swept(from, None),
+            (Asked::Disk, answer) => {
+                let report = if let Some(Answer::Disk(report)) = answer { Some(report) } else { None };
+                if let Some(earlier) = report.as_ref().and_then(|report| report.other_disk) {
+                    self.registry.on_earlier_disk(earlier, &mut out);
+                }
+                self.losses.on_answer(from, report);
+                self.watch_for_losses(at);
+            }
             _ => {}
         }
         self.registered(out, at);
@@ -200,6 +211,7 @@ impl Maintenance {
             Ticket::Marks => self.rollback.marks_kept(kept, &mut self.outbox),
             Ticket::Clear => self.quarantine.clear_kept(kept),
             Ticket::Nonces => self.rollback.nonces_kept(kept),
+            Ticket::Losses(request) => self.losses.on_stored(request, kept, self.version(), &mut self.outbox),
             Ticket::Job(owner) => {
                 let mut out = Vec::new();
                 self.jobs.on_stored(owner, done, at.trees, at.now, &mut out);
@@ -269,6 +281,7 @@ impl Maintenance {
         effects: &mut Effects,
     ) {
         self.anti_entropy.on_reachable(self.peers.reachable(), &reachable);
+        self.losses.on_reachable(&reachable);
         self.peers.set_reachable(reachable, needed);
         let mut out = Vec::new();
         self.jobs.on_reachable(self.peers.reachable(), &mut out);

@@ -1,9 +1,10 @@
 //! [`Maintenance`] holds the parts and routes between them. It has no protocol state of its own.
 //!
 //! This file creates the parts and answers queries. `events` passes the driver's events to the parts. `wiring` passes
-//! the results of one part to the next.
+//! the results of one part to the next. `losses` has all that concerns possible losses.
 
 mod events;
+mod losses;
 mod wiring;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::{
         registry::{self, Registry},
         spread::Spread,
     },
+    loss::{LossWatch, Provenance},
     outbox::Outbox,
     repair::{anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::Waiting},
     settings::Settings,
@@ -81,6 +83,7 @@ pub struct Maintenance {
     // Stale disks.
     rollback: RollbackDetector,
     quarantine: Quarantine,
+    losses: LossWatch,
 }
 
 impl Maintenance {
@@ -123,6 +126,7 @@ impl Maintenance {
             removal: Removal::default(),
             rollback: RollbackDetector::default(),
             quarantine: Quarantine::default(),
+            losses: LossWatch::default(),
         };
         maintenance.begin_step();
         maintenance.anti_entropy.schedule_ring(&maintenance.view(), now);
@@ -136,6 +140,7 @@ impl Maintenance {
     pub fn started(&mut self, started: Started, found: Found<'_>, now: u64) -> Result<(), String> {
         self.rollback = RollbackDetector::new(started, found, now)?;
         self.quarantine = Quarantine::of(started.incarnation, found.empty, found.clear, now);
+        self.losses = LossWatch::new(self.me, started.incarnation, found, now)?;
         self.update_vote();
         Ok(())
     }
@@ -190,9 +195,10 @@ impl Maintenance {
         self.completeness.flags(true)
     }
 
-    /// Partitions of which this node is a home and that are not filled yet.
+    /// Partitions of which this node is a home and that are not filled yet. It is not 0 before a replaced disk counts
+    /// as refilled: until then the loss of another disk is a possible loss.
     pub fn refilling(&self) -> usize {
-        self.completeness.refilling()
+        self.completeness.refilling().max((self.provenance() == Provenance::Refilling).into())
     }
 
     /// How far the present step has come, from what the nodes reported. `None` if there is no step.

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The number of maintenance's own requests. Administrators' requests have others.
-const OWN_REQUEST: u64 = u64::MAX;
+pub(super) const OWN_REQUEST: u64 = u64::MAX;
 
 /// The number of the quarantine's own request to the register.
 const QUARANTINE_REQUEST: u64 = u64::MAX - 1;
@@ -141,6 +141,7 @@ impl Maintenance {
             self.job_effects(out, at);
         }
         self.surrendered.on_new_ring();
+        self.losses.on_new_ring(&self.view());
         self.begin_step();
         if switched {
             self.anti_entropy.schedule_ring(&self.view(), at.now);
@@ -295,10 +296,12 @@ impl Maintenance {
     }
 
     pub(super) fn detect_rollback(&mut self, at: &Situation<'_>) {
-        self.rollback.flush_marks(at, &mut self.outbox);
         let others = self.quarantine.other_members(&self.view());
+        let away = others.iter().any(|id| !self.peers.reachable().contains(id));
+        self.rollback.set_urgent(away && self.ring_config().has_tables());
+        self.rollback.flush_marks(at, &mut self.outbox);
         if self.rollback.verify(&others, at.now) {
-            self.verdict_changed();
+            self.verdict_changed(at);
         }
         self.rollback.announce(&others, at, &mut self.outbox);
     }
@@ -316,8 +319,12 @@ impl Maintenance {
     }
 
     /// Rollback detection has verified the disk, or has found that it is an old copy.
-    pub(super) fn verdict_changed(&mut self) {
+    pub(super) fn verdict_changed(&mut self, at: &Situation<'_>) {
         self.update_vote();
+        if let Some(by) = self.rollback.superseded().map(|superseded| superseded.by) {
+            self.losses.on_superseded(&self.view(), by, at.now, &mut self.outbox);
+        }
+        self.watch_for_losses(at);
         self.completeness.publish(self.rollback.is_verified(), &mut self.outbox);
     }
 

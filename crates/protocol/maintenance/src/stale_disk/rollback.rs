@@ -37,6 +37,8 @@ pub const STARTS_KEY: &str = "starts";
 
 /// How often the node asks members that have not answered, and tells members how much is durable here, in microseconds.
 const ASK_US: u64 = 500_000;
+/// The same while that is urgent.
+const HURRY_US: u64 = 50_000;
 /// After this time the members that answer are enough, in microseconds.
 const PATIENCE_US: u64 = 5_000_000;
 /// How often risen counts are written, in microseconds. If a crash of this node loses some, the other nodes still
@@ -76,6 +78,12 @@ pub struct Found<'a> {
     pub clear: Option<&'a Bytes>,
     /// The value under [`NONCES_KEY`].
     pub nonces: Option<&'a Bytes>,
+    /// The value under [`LOSSES_KEY`](crate::loss::LOSSES_KEY).
+    pub losses: Option<&'a Bytes>,
+    /// Whether the configuration says that the disk is younger than the cluster.
+    pub replaces: bool,
+    /// The time of the start, in milliseconds since the Unix epoch.
+    pub wall_ms: u64,
 }
 
 /// What a node remembers of another node's incarnation.
@@ -152,6 +160,10 @@ pub(crate) struct RollbackDetector {
     waiting: Vec<(u64, Answer)>,
     unwritten: bool,
     next_flush: u64,
+    /// Whether counts are told and written without delay. See [`RollbackDetector::set_urgent`].
+    urgent: bool,
+    /// How often the marks were written since the durable amount was last reported.
+    flushes: u64,
 }
 
 impl RollbackDetector {
@@ -164,6 +176,17 @@ impl RollbackDetector {
     /// The newest incarnation of a node that is remembered. 0 means none.
     pub(crate) fn newest_incarnation(&self, node: NodeId) -> u64 {
         self.marks.range((node, 0)..=(node, u64::MAX)).next_back().map_or(0, |((_, incarnation), _)| *incarnation)
+    }
+
+    /// The newest incarnation of a node that is remembered besides this one.
+    pub(crate) fn other_incarnation(&self, node: NodeId, than: u64) -> Option<u64> {
+        let remembered = self.marks.range((node, 0)..=(node, u64::MAX)).map(|((_, incarnation), _)| *incarnation);
+        remembered.rev().find(|incarnation| *incarnation != than)
+    }
+
+    /// Whether a member has noted this start, and has not objected.
+    pub(crate) fn is_noted_by(&self, member: NodeId) -> bool {
+        self.own.is_none() || self.noted_by.contains(&member)
     }
 
     /// What is remembered of this incarnation, and the newest incarnation of the node.
@@ -232,6 +255,12 @@ impl RollbackDetector {
         }
     }
 
+    /// While a member is away, a write may have only two copies, and only the other copy's node can show that this one
+    /// was rolled back. So the counts are then told and written at once.
+    pub(crate) fn set_urgent(&mut self, urgent: bool) {
+        self.urgent = urgent;
+    }
+
     /// Whether versions may be named after this node's incarnation. That needs a majority of the other members that
     /// remember nothing to the contrary. If a name were given twice, a write would be lost. A node that reaches only a
     /// few members does not need the incarnation's name: each start has a name of its own.
@@ -267,6 +296,7 @@ impl RollbackDetector {
             out.push(Effect::Answer { call, answer });
         }
         self.unwritten |= !kept;
+        self.flushes += 1;
     }
 
     /// The own nonce is durable, or could not be written.
@@ -301,7 +331,7 @@ impl RollbackDetector {
 
     /// Writes the counts that have risen, if it is time.
     pub(crate) fn flush_marks(&mut self, at: &Situation<'_>, out: &mut Outbox) {
-        if self.unwritten && at.now >= self.next_flush {
+        if self.unwritten && (self.urgent || at.now >= self.next_flush) {
             self.next_flush = at.now.saturating_add(FLUSH_US);
             self.store_marks(out);
         }
@@ -316,9 +346,13 @@ impl RollbackDetector {
             let value = self.nonces.encode();
             out.store(Ticket::Nonces, StoreAsk::Put { key: NONCES_KEY, value });
         }
-        if at.now < self.next_ask || self.nonce_kept != Some(true) {
+        // Commits of marks don't count, or two idle nodes would keep each other writing.
+        let hurries =
+            self.urgent && own.durable > self.told + self.flushes && at.now + ASK_US >= self.next_ask + HURRY_US;
+        if (at.now < self.next_ask && !hurries) || self.nonce_kept != Some(true) {
             return;
         }
+        self.flushes = 0;
         self.next_ask = at.now.saturating_add(ASK_US);
         let grown = own.durable > self.told;
         self.told = own.durable;

@@ -21,7 +21,7 @@ use crate::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
 const PAGE_MAX: usize = 4096;
 
 /// The keys of the values that maintenance reads at its start.
-pub(crate) const KEYS: [&str; 7] = [
+pub(crate) const KEYS: [&str; 8] = [
     registry::STATE_KEY,
     registry::KNOWN_KEY,
     registry::INCARNATIONS_KEY,
@@ -29,6 +29,7 @@ pub(crate) const KEYS: [&str; 7] = [
     crate::STARTS_KEY,
     crate::CLEAR_KEY,
     crate::NONCES_KEY,
+    crate::loss::LOSSES_KEY,
 ];
 
 /// The key under which the store keeps a value of maintenance.

@@ -1,6 +1,7 @@
 //! The messages of maintenance can be read back, and anything else is refused without harm.
 
 use bytes::Bytes;
+use dynamo_maintenance::loss::{DiskReport, Ledger, Provenance};
 use dynamo_maintenance::tombstones::{Item, Items, RoundAsk, RoundReply, Stage};
 use dynamo_maintenance::{Answer, Mark, Question, Report, Started, topology::report::FillReport};
 use dynamo_ring::NodeId;
@@ -13,6 +14,11 @@ fn voter(id: u128) -> Voter {
 
 fn value() -> Value {
     Value::first(vec![voter(1), voter(2)], b"payload".to_vec()).unwrap().next(vec![voter(1)], vec![]).unwrap()
+}
+
+fn disk() -> DiskReport {
+    let (provenance, ledger) = (Provenance::Refilling, Ledger::default());
+    DiskReport { version: 1, incarnation: 2, voter: 3, provenance, other_disk: Some(1), noted: false, ledger }
 }
 
 fn report() -> Report {
@@ -61,6 +67,7 @@ fn questions() -> Vec<Question> {
         Question::Round(RoundAsk { round: 7, version: 8, stage: Stage::Collect, partitions: [3, 700].into() }),
         Question::Round(RoundAsk { round: 7, version: 8, stage: Stage::Open, partitions: [].into() }),
         Question::Held(items()),
+        Question::Disk(disk()),
         Question::Collect(items()),
     ]
 }
@@ -88,6 +95,7 @@ fn answers() -> Vec<Answer> {
         Answer::Round(reply()),
         Answer::Round(RoundReply { done: false, more: true, partitions: [].into(), ..reply() }),
         Answer::Collected { changed: 9 },
+        Answer::Disk(disk()),
         Answer::Unable,
     ]
 }

@@ -67,6 +67,12 @@
 //! A read is steps 1 to 4 without a change. If it finds only K it proposes nothing: a change of K chosen before the
 //! read began would have been reported, as in (m). A [`Reading`] needs no ballot, and is for callers that read often.
 //!
+//! # After the majority is lost
+//! If a majority of K's voters are gone for good, no value can follow K. [`Proposer::recover`] then begins a new chain,
+//! whose first value names its own voters as the previous ones. All of them promise, so its ballot is above all that
+//! they accepted before, and the proof holds from that value on. Two recoveries have the same version and the same
+//! voters, so Paxos chooses one. What only the lost voters knew is lost.
+//!
 //! # Assumptions
 //! - A voter's promise is on disk before the voter tells it. A disk that lost a promise is another voter. The driver
 //!   makes sure that a wiped, cloned or rolled-back disk never answers under an incarnation that has a vote.

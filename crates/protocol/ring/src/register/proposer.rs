@@ -50,6 +50,8 @@ pub struct Proposer {
     known: Value,
     /// The value that the change would make. None for a read.
     own: Option<Value>,
+    /// Whether the own value begins a new chain.
+    recovers: bool,
     phase: Phase,
     votes: Votes,
     /// The highest ballot at which something was reported as accepted.
@@ -83,6 +85,21 @@ impl Proposer {
         Ok(proposer)
     }
 
+    /// Prepares a recovery: a value that only its own voters choose. The caller must know that a majority of the known
+    /// value's voters are gone for good, and that no remaining node knows a newer value.
+    ///
+    /// # Errors
+    /// The voters or the payload make no valid value.
+    pub fn recover(
+        ballot: Ballot,
+        known: Value,
+        voters: Vec<Voter>,
+        payload: Vec<u8>,
+    ) -> Result<Proposer, RegisterError> {
+        let own = Some(known.recovered(voters, payload)?);
+        Ok(Proposer { own, recovers: true, ..Proposer::read(ballot, known) })
+    }
+
     /// Prepares a read of the value that the register has now, which may be newer than what gossip brought. The read
     /// finishes a half-accepted change that it finds, and may preempt one that is under way. So use it only if you need
     /// to be sure.
@@ -91,6 +108,7 @@ impl Proposer {
             ballot,
             known,
             own: None,
+            recovers: false,
             phase: Phase::Prepare,
             votes: Votes::default(),
             top: None,
@@ -131,7 +149,9 @@ impl Proposer {
         {
             return false;
         }
-        if let Some(accepted) = accepted {
+        // A recovery drops what the old chain has left half done, because its voters can't finish it any more.
+        let oldest = self.own.as_ref().filter(|_| self.recovers).map_or(0, Value::version);
+        if let Some(accepted) = accepted.filter(|accepted| accepted.value.version() >= oldest) {
             self.reported.insert(from, accepted.ballot);
             self.top = self.top.max(Some(accepted.ballot));
             // A different value that is no newer than the known one may be old, or half accepted and lost. The
@@ -197,6 +217,13 @@ impl Proposer {
             self.send(voter, effects);
         }
         let counts = self.counts();
+        // A recovery needs all promises, so that no voter keeps a value of the old chain under a higher ballot.
+        if self.recovers && self.phase == Phase::Prepare && counts[1].yes < counts[1].of {
+            if let Some(by) = self.votes.outbid_by() {
+                self.finish(Outcome::Preempted { by }, effects);
+            }
+            return;
+        }
         let newest = self.newest.as_ref().map(|newest| newest.ballot);
         if counts.iter().all(|count| count.filled()) && newest == self.top {
             self.agreed(effects);

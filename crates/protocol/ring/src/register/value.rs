@@ -7,6 +7,10 @@ use super::{ballot::Voter, error::RegisterError};
 /// The longest payload. It has room for the encoding of any ring, and fits into one message.
 pub const PAYLOAD_BYTES_MAX: usize = 8 << 20;
 
+/// A recovered value has the next multiple of this as its version. So it is newer than the values that only the lost
+/// voters knew.
+const RECOVERY_STEP: u64 = 1_000_000;
+
 /// One version of what the register holds. Cheap to clone.
 ///
 /// Besides its own voters a value names those of the value before it. A proposer that finds it half accepted needs a
@@ -42,6 +46,13 @@ impl Value {
         Value::from_parts(version, self.voters().to_vec(), voters, payload)
     }
 
+    /// The value that follows this one after a majority of its voters were lost. Only the new voters choose it.
+    pub(super) fn recovered(&self, mut voters: Vec<Voter>, payload: Vec<u8>) -> Result<Value, RegisterError> {
+        let version = (self.version() / RECOVERY_STEP + 1).checked_mul(RECOVERY_STEP);
+        voters.sort();
+        Value::from_parts(version.ok_or(RegisterError::NumbersUsedUp)?, voters.clone(), voters, payload)
+    }
+
     /// What another change of the value before this one would have made.
     pub(super) fn instead(&self, voters: Vec<Voter>, payload: Vec<u8>) -> Result<Value, RegisterError> {
         Value::from_parts(self.version(), self.previous_voters().to_vec(), voters, payload)
@@ -74,7 +85,7 @@ impl Value {
         Ok(Value(Arc::new(Parts { version, previous, voters, payload })))
     }
 
-    /// The number of this value. Each change raises it by one, from 1.
+    /// The number of this value. Each change raises it by one, from 1. A recovery raises it by more.
     pub fn version(&self) -> u64 {
         self.0.version
     }

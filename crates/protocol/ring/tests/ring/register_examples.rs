@@ -135,3 +135,23 @@ fn a_lagging_voter_sets_no_proposer_back() {
     assert_eq!(cluster.run(Proposer::read(ballot(3, 2), third.clone())), Outcome::Chosen(third));
     assert_eq!(cluster.asked.len(), 3);
 }
+
+/// Voters 2 and 3 are lost, and 4 and 5 take their places.
+#[test]
+fn a_recovery_needs_all_its_voters_and_overtakes_what_the_lost_ones_have_left() {
+    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    cluster.forget(2..=3);
+    cluster.run(change(ballot(5, 2), &first, 1..=3, "half"));
+    cluster.forget([]);
+    let recover = |ballot, payload: &str| Proposer::recover(ballot, first.clone(), voters([1, 4, 5]), payload.into());
+    let mut run = |silent: &[u128], proposer: Result<Proposer, _>| {
+        cluster.silence([2, 3].iter().chain(silent).copied());
+        (cluster.run(proposer.expect("a recovery")), cluster.accepts_sent())
+    };
+    assert_eq!(run(&[1], recover(ballot(1, 4), "alone")).1, 0, "a majority is not enough");
+    assert_eq!(run(&[], recover(ballot(2, 4), "low")), (Outcome::Preempted { by: ballot(5, 2) }, 0));
+    let recovered = chosen(run(&[], recover(ballot(6, 4), "recovered")).0);
+    assert_eq!((recovered.version(), recovered.payload()), (1_000_000, &b"recovered"[..]));
+    assert_eq!(run(&[], recover(ballot(7, 5), "another")).0, Outcome::Outdated { current: recovered.clone() });
+    assert_eq!(chosen(run(&[1], Ok(change(ballot(8, 5), &recovered, [1, 4, 5], "next"))).0).version(), 1_000_001);
+}

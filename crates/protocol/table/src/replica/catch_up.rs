@@ -176,7 +176,8 @@ impl Replica {
                 let changes = changes_of(difference, own, &written);
                 if !changes.is_empty() {
                     node.observe(self.partition, Event::Copied(changes.len()));
-                    let op = TableOp::Copy { ballot: self.promised, changes, urgent: catch_up.urgent };
+                    let (urgent, ballot) = (catch_up.urgent, self.promised);
+                    let op = TableOp::Copy { ballot, changes, urgent, set_aside: self.may_give_up_acknowledged(node) };
                     return node.submit(self.partition, op, Waiter::CatchUp { session });
                 }
             }

@@ -233,9 +233,6 @@ impl Replica {
                 self.ask_homes(Phase::Recheck, election.votes.iter().map(|(home, _)| *home).collect(), node);
             }
             _ => {
-                if own != Stamp::default() && !self.homes.is_sound_quorum(vote) {
-                    node.observe(self.partition, Event::Salvaged);
-                }
                 let op = TableOp::Lead { ballot: self.promised, incarnation: node.settings.incarnation };
                 let election = self.enter(Phase::Lead, Nodes::new(), node);
                 node.submit(self.partition, op, Waiter::Election { election });

@@ -82,11 +82,9 @@ impl Replica {
             Some(follower) if stamp == follower.received.next() => {
                 follower.received = stamp;
                 follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
-                return node.submit(
-                    self.partition,
-                    TableOp::Append { stamp, changes },
-                    Waiter::Append { session, place },
-                );
+                let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
+                let op = TableOp::Append { stamp, changes, set_aside };
+                return node.submit(self.partition, op, Waiter::Append { session, place });
             }
             Some(follower) if stamp > follower.received => self.stop_following(),
             _ => {}

@@ -124,6 +124,18 @@ impl Replica {
         self.durable.0.incarnation == Some(node.settings.incarnation)
     }
 
+    pub fn is_blank_home(&self, node: &Node) -> bool {
+        self.homes.is_present(node.me()) && !self.is_voter(node)
+    }
+
+    /// Whether the items that catching up replaces may have been acknowledged. An old copy of another home's disk could
+    /// have helped to elect a leader that lacks them.
+    fn may_give_up_acknowledged(&self, node: &Node) -> bool {
+        let doubted = |home: &NodeId| *home != node.me() && (node.doubted.contains(home) || node.is_absent(*home));
+        let reported = node.loss.as_ref().is_some_and(|loss| loss.partitions.contains(&self.partition));
+        self.is_voter(node) && (reported || self.homes.all.iter().any(doubted))
+    }
+
     pub fn promise_as_voter(&self, node: &Node) -> Option<Ballot> {
         (node.verified && self.is_voter(node) && self.homes.is_present(node.me())).then_some(self.promised)
     }

@@ -93,7 +93,6 @@ fn two_emptied_disks_wait_for_the_third_and_go_on_with_its_items() {
     assert_eq!(cluster.get(0), Err(Error::TimedOut));
     cluster.nodes[2].paused = false;
     assert_eq!(cluster.get(0).unwrap(), "old");
-    assert!(cluster.nodes[2].events.contains(&Event::Salvaged));
 }
 
 #[test]

@@ -84,7 +84,7 @@ impl Node {
                 takes_part(&new);
                 inherited(ring, old.id, new.id)
             }
-            Edit::Cancel => unreachable!("it proposes nothing"),
+            Edit::Cancel | Edit::AcceptLoss => unreachable!("it proposes nothing"),
         };
         Ok(Proposed { what: format!("{edit:?}"), members, steps, lost, accept_loss: false, incarnations })
     }

@@ -8,6 +8,7 @@ pub use dynamo_maintenance::driver::MARK;
 use dynamo_maintenance::{
     Answer, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, Trees,
     driver::{self, OnDisk, OpenCalls, Sampler, Start, Verdict},
+    loss::PossibleLoss,
     store::Task,
 };
 use dynamo_merkle::Tree;
@@ -19,7 +20,7 @@ use dynamo_ring::{
 };
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
 
-use super::{Node, Outlived, store::Store, tables::SWITCH_REQUEST};
+use super::{Node, Outlived, losses::ACCEPT_REQUEST, store::Store, tables::SWITCH_REQUEST};
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
@@ -41,7 +42,9 @@ pub struct MaintenanceTask {
     /// The newest epoch for which a fence was requested.
     pub(super) fenced: u64,
     sampler: Sampler,
-    start: Start,
+    pub(super) start: Start,
+    /// The loss that the checker has last seen here.
+    pub(super) shown: Option<Arc<PossibleLoss>>,
     /// Set if the disk turned out to be old.
     pub(super) outlived: Option<Outlived>,
 }
@@ -92,6 +95,7 @@ impl MaintenanceTask {
             fenced: 0,
             sampler: Sampler::default(),
             start,
+            shown: None,
             outlived: None,
         })
     }
@@ -117,8 +121,12 @@ impl Node {
             self.maintenance_answered(call, None, kernel);
         }
         let (reachable, needed, durable) = (self.background_open(), self.needed(), self.store.durable());
+        let deaf = kernel.known_bad == Some(KnownBad::LossUnreported);
         self.drive_maintenance(kernel, |maintenance, at, effects| {
             maintenance.on_durable(durable);
+            if deaf {
+                maintenance.on_older_peers(reachable.clone());
+            }
             maintenance.on_reachable(reachable, needed, at, effects);
             maintenance.on_time(at, effects);
         });
@@ -205,6 +213,7 @@ impl Node {
 
     /// Passes what is known about the disk to the store and the host.
     pub(super) fn apply_verdict(&mut self, kernel: &mut Kernel) {
+        self.show_losses(kernel);
         let maintenance = &self.maintenance.machine;
         self.store.set_incarnation(self.maintenance.start.minting_incarnation(maintenance));
         let outlived = match Verdict::of(maintenance) {
@@ -273,6 +282,9 @@ impl Node {
                 }
                 Effect::Done { request: SWITCH_REQUEST, result } => {
                     say!(kernel, "node-{} has tried to switch tables on: {result:?}", self.me);
+                }
+                Effect::Done { request: ACCEPT_REQUEST, result } => {
+                    say!(kernel, "node-{} has tried to accept a loss: {result:?}", self.me);
                 }
                 Effect::Done { request, result } => kernel.edit_done(request, self.me, result),
             }

@@ -14,6 +14,7 @@
 mod administered;
 mod edits;
 mod link;
+mod losses;
 mod maintenance;
 mod maintenance_store;
 mod membership;
@@ -168,7 +169,10 @@ impl Node {
         let Identity { incarnation, boot, .. } = *identity;
         let started =
             Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
-        let start = Start { started, temporary_incarnation, born, empty: opened.new };
+        let (replaces, wall_ms) =
+            (kernel.known_bad == Some(crate::known_bad::KnownBad::FirstDisksCounted), kernel.wall_ms(me));
+        let start = Start { started, temporary_incarnation, born, empty: opened.new, replaces, wall_ms };
+        kernel.losses.started(me, incarnation);
         let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
         let (version, ring_config) = (maintenance.machine.version(), maintenance.machine.ring_config().clone());
         if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {

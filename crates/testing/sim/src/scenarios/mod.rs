@@ -2,6 +2,7 @@
 
 mod backups;
 mod disks;
+mod losses;
 mod network;
 mod nodes;
 mod operator;
@@ -273,5 +274,20 @@ pub const ALL: &[Scenario] = &[
         name: "backup-table",
         about: "backups of a table among faults, lost disks and ring changes",
         plan: backups::of_table,
+    },
+    Scenario {
+        name: "loss-most-disks",
+        about: "more disks are lost than the replicas can bear; the loss is accepted, and the ring changes",
+        plan: losses::most_disks,
+    },
+    Scenario {
+        name: "loss-old-copy",
+        about: "an old copy of a disk serves, while the only other home with the last writes is away",
+        plan: losses::old_copy,
+    },
+    Scenario {
+        name: "loss-borne",
+        about: "a zone's disks are lost, or all disks one after the other: nothing may be reported",
+        plan: losses::borne,
     },
 ];

@@ -21,7 +21,7 @@ const ANY_N: &[u8] = &[1, 2, 3, 3, 3, 3, 4, 5];
 const N_FROM_3: &[u8] = &[3, 3, 3, 4, 5];
 
 /// A cluster with N or N + 1 members, but at least `members_min`, and with requests to a table.
-fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8, spares: u8) -> Plan {
+pub(super) fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8, spares: u8) -> Plan {
     let mut plan = five(seed, shape, 30_000);
     let cluster = &mut plan.cluster;
     cluster.replication = *shape.pick(ns);
@@ -32,7 +32,7 @@ fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8, spares: u8
     plan
 }
 
-fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
+pub(super) fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
     use RequestKind::{Add, Delete, DeleteIf, EventualGet, EventualQuery, Get, Put, PutIf, Query};
     // Few writes are blind, because those hide what was lost before them.
     const READS: &[RequestKind] = &[Get, Get, Get, Query, EventualGet, EventualGet, EventualQuery];
@@ -66,16 +66,16 @@ fn members(plan: &Plan) -> u8 {
     plan.cluster.nodes - plan.cluster.spares
 }
 
-fn others(plan: &Plan, nodes: &[u8]) -> Vec<u8> {
+pub(super) fn others(plan: &Plan, nodes: &[u8]) -> Vec<u8> {
     (0..plan.cluster.nodes).filter(|node| !nodes.contains(node)).collect()
 }
 
-fn cut(from: Vec<u8>, to: Vec<u8>, both: bool) -> Fault {
+pub(super) fn cut(from: Vec<u8>, to: Vec<u8>, both: bool) -> Fault {
     Fault::Cut { from, to, both, flap_ms: 0 }
 }
 
 /// Makes disks and links slow in most runs, so that faults meet writes and elections that are half done.
-fn slow_down(plan: &mut Plan, chance: &mut Chance) {
+pub(super) fn slow_down(plan: &mut Plan, chance: &mut Chance) {
     let (disks, links) = (*chance.pick(&[0, 500, 1000]), *chance.pick(&[0, 300, 700]));
     for node in 0..plan.cluster.nodes {
         if chance.permille(disks) {
@@ -92,7 +92,7 @@ fn slow_down(plan: &mut Plan, chance: &mut Chance) {
 }
 
 /// Adds faults for the whole run, at most `apart_ms` apart.
-fn scatter(plan: &mut Plan, chance: &mut Chance, apart_ms: u64, fault: fn(&Plan, &mut Chance) -> Fault) {
+pub(super) fn scatter(plan: &mut Plan, chance: &mut Chance, apart_ms: u64, fault: fn(&Plan, &mut Chance) -> Fault) {
     let mut at = BEGIN_MS + chance.below(apart_ms);
     while at < plan.run_ms.into() {
         let (what, longest) = (fault(plan, chance), *chance.pick(&[500, 4_000, 7_000]));
@@ -119,7 +119,7 @@ fn network_fault(plan: &Plan, chance: &mut Chance) -> Fault {
     }
 }
 
-fn any_fault(plan: &Plan, chance: &mut Chance) -> Fault {
+pub(super) fn any_fault(plan: &Plan, chance: &mut Chance) -> Fault {
     if chance.permille(500) { node_fault(plan, chance) } else { network_fault(plan, chance) }
 }
 

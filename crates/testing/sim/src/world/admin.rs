@@ -8,7 +8,7 @@ use super::{
     event::Event,
     kernel::{Kernel, index_of, say},
 };
-use crate::coverage::cover;
+use crate::{coverage::cover, edit::Edit};
 
 /// How often a change is tried.
 const TRIES: u8 = 12;
@@ -36,7 +36,11 @@ impl World {
         say!(self.kernel, "an administrator asks node-{node}: {:?}", edit.edit);
         let (host, kernel) = (&mut self.hosts[usize::from(node)], &mut self.kernel);
         let node = host.node.as_mut().expect("it runs");
-        if let Err(why) = node.edit(request_of(number, tries), edit.edit, kernel) {
+        if edit.edit == Edit::AcceptLoss {
+            if !node.accept_loss(kernel) {
+                kernel.edit_again(number, tries);
+            }
+        } else if let Err(why) = node.edit(request_of(number, tries), edit.edit, kernel) {
             cover!("admin.refused");
             say!(kernel, "it is refused: {why}");
             kernel.edit_again(number, tries);
@@ -64,7 +68,7 @@ impl Kernel {
         match &result {
             Ok(version) => {
                 cover!("admin.begun");
-                if edit == crate::edit::Edit::Cancel {
+                if edit == Edit::Cancel {
                     cover!("ring.cancelled");
                 }
                 return say!(self, "node-{node} has made it version {version} of the register: {edit:?}");
@@ -113,7 +117,7 @@ impl Kernel {
         let reaches =
             |member: &&u8| self.is_on(**member) && (**member == node || self.network.connected(node, **member));
         let reached = members.iter().filter(reaches).count();
-        if self.calm_for(CALM_US) && reached > members.len() / 2 {
+        if self.calm_for(CALM_US) && !self.losses.has_lost_votes() && reached > members.len() / 2 {
             let what = format!("node-{node} reaches {reached} of {} members, and finds no majority", members.len());
             self.broken("register", what);
         }

@@ -82,6 +82,7 @@ impl World {
                 let host = &mut self.hosts[usize::from(*node)];
                 if let Some(old) = host.snapshot.replace(volume) {
                     host.mount(old);
+                    self.kernel.losses.put_back(*node, host.beside.identity.map(|identity| identity.incarnation));
                 }
             }
             Fault::Clone { node, of } => {

@@ -13,7 +13,7 @@ use super::{
     view::View,
 };
 use crate::{
-    check::Seals,
+    check::{Losses, Seals},
     coverage::cover,
     fault::Fault,
     history::{History, Violation, void_promises},
@@ -38,6 +38,9 @@ pub(crate) use say;
 
 /// The time at which a run begins, milliseconds since the Unix epoch, on a correct clock.
 pub const EPOCH_MS: u64 = 1_700_000_000_000;
+
+/// Only a recovery of the register skips more versions than this.
+const RECOVERY_LEAP: u64 = 100_000;
 
 /// A node's id in the ring.
 pub fn id_of(node: u8) -> NodeId {
@@ -171,6 +174,7 @@ pub struct Kernel {
     /// Every version of the ring configuration that a node has used.
     views: BTreeMap<u64, Rc<View>>,
     pub seals: Seals,
+    pub losses: Losses,
     /// Open questions whether a node's ring is the newest. Each has the newest version at the time when it was asked.
     pub looks: BTreeMap<u64, u64>,
     /// Nodes' answers to operators.
@@ -203,6 +207,7 @@ impl Kernel {
             disturbances: 0,
             views: BTreeMap::from([(1, Rc::new(first))]),
             seals: Seals::default(),
+            losses: Losses::default(),
             looks: BTreeMap::new(),
             news: Vec::new(),
             violation: None,
@@ -223,6 +228,12 @@ impl Kernel {
             return known;
         }
         let view = Rc::new(View::new(version, ring_config.clone()));
+        if version > self.newest().version + RECOVERY_LEAP {
+            cover!("loss.votes_recovered");
+            // Only lost disks knew these.
+            self.views.retain(|_, other| other.epoch() < view.epoch() || other.ring() == view.ring());
+            self.losses.votes_recovered();
+        }
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
         if let Some(other) = other {
             let what = format!("versions {} and {version} have two rings of epoch {}", other.version, view.epoch());
@@ -266,6 +277,11 @@ impl Kernel {
     /// A ring configuration with this epoch, if a node has used one.
     pub fn view_of_epoch(&self, epoch: u64) -> Option<Rc<View>> {
         self.views.values().rfind(|view| view.epoch() == epoch).cloned()
+    }
+
+    /// All ring configurations that nodes have used.
+    pub fn views(&self) -> impl Iterator<Item = &Rc<View>> {
+        self.views.values()
     }
 
     /// The newest ring configuration that any node uses.
@@ -324,6 +340,7 @@ impl Kernel {
     pub fn disturbed(&mut self, fault: &Fault, begins: bool) {
         self.changed();
         self.seals.fault(begins, self.now);
+        self.losses.fault(begins);
         let steady = matches!(fault, Fault::Crash { .. } | Fault::Cut { flap_ms: 0, .. });
         if !steady {
             self.disturbances = if begins { self.disturbances + 1 } else { self.disturbances - 1 };

@@ -1,5 +1,6 @@
 //! What happens after the faults: waits until the cluster has settled by itself, and compares the replicas.
 
+use dynamo_ring::Partition;
 use dynamo_storage::{
     engine::{Reading, Space},
     record::Record,
@@ -34,6 +35,7 @@ impl World {
     /// Waits. Returns what is not done in time.
     fn wait_until_quiet(&mut self, until: u64) -> Option<Violation> {
         loop {
+            self.accept_agreed_loss();
             let what = self.unsettled().map(|what| Violation::new("settle", None, what)).or_else(|| self.difference());
             let what = what.or_else(|| self.table_difference());
             let what = what.or_else(|| self.unreconciled().map(|what| Violation::new("operator", None, what)))?;
@@ -42,6 +44,16 @@ impl World {
             }
             let next = self.kernel.now + STEP_US;
             self.run_until(next);
+        }
+    }
+
+    /// An administrator accepts a loss as soon as all members report it.
+    fn accept_agreed_loss(&mut self) {
+        let members = self.kernel.newest().walk(Partition(0)).to_vec();
+        let reported = |node: &u8| self.hosts[usize::from(*node)].node.as_ref()?.possible_loss();
+        if members.iter().all(|node| reported(node).is_some() && reported(node) == reported(&members[0])) {
+            let node = self.hosts[usize::from(members[0])].node.as_mut().expect("it reports a loss");
+            node.accept_loss(&mut self.kernel);
         }
     }
 
@@ -74,6 +86,9 @@ impl World {
             ];
             if let Some((count, what)) = checks.iter().find(|(count, _)| *count > 0) {
                 return Some(format!("node-{number} has {count} {what}"));
+            }
+            if newest.is_member(number as u8) && node.possible_loss().is_some() {
+                return Some(format!("node-{number} reports a possible loss, and not all members do"));
             }
             if newest.is_member(number as u8) && node.in_doubt() {
                 return Some(format!("node-{number}'s disk is in doubt"));

@@ -69,6 +69,11 @@ impl World {
         Some(Violation::new("settle", None, "a request to the table is open after its deadline".into()))
     }
 
+    /// The numbers in all items that running nodes have set aside.
+    pub fn set_aside(&self) -> Vec<i64> {
+        self.hosts.iter().filter_map(|host| host.node.as_ref()).flat_map(|node| node.set_aside()).collect()
+    }
+
     /// The first partition whose homes have different items, or that has items at another node.
     pub(super) fn table_difference(&self) -> Option<Violation> {
         self.kernel.shape.plan.table.as_ref()?;

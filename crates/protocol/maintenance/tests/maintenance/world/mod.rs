@@ -286,12 +286,15 @@ impl World {
         let (starts, clear) = (get(dynamo_maintenance::STARTS_KEY), get(dynamo_maintenance::CLEAR_KEY));
         let first = boot == 1;
         let nonces = get(dynamo_maintenance::NONCES_KEY);
+        let losses = get(dynamo_maintenance::loss::LOSSES_KEY);
         let found = Found {
             born: first,
             empty: first,
             starts: starts.as_ref(),
             clear: clear.as_ref(),
             nonces: nonces.as_ref(),
+            losses: losses.as_ref(),
+            ..Found::default()
         };
         maintenance.started(started, found, self.now).unwrap();
         (entry.ring_config, entry.version) = (maintenance.ring_config().clone(), maintenance.version());

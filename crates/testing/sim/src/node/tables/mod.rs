@@ -218,7 +218,5 @@ fn count(event: Event) {
         Event::RefusedLate => cover!("table.refused_late"),
         Event::ReadAsFollower => cover!("table.read_as_follower"),
         Event::Damaged => cover!("table.damaged"),
-        // No scenario loses most disks of a partition. The table crate has a test for that.
-        Event::Salvaged => {}
     }
 }

@@ -57,6 +57,10 @@ impl Tamper {
         }
         match (variant, effect) {
             (
+                BadTable::NotSetAside,
+                Effect::Submit { op: TableOp::Copy { set_aside, .. } | TableOp::Append { set_aside, .. }, .. },
+            ) => *set_aside = false,
+            (
                 BadTable::NoHandover,
                 Effect::Ask { question: Question::Replica { ask: Ask::Follow { vouched, .. }, .. }, .. },
             ) if self.changing => *vouched = None,

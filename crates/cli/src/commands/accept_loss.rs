@@ -1,0 +1,143 @@
+//! `dynamo accept-loss`: ends the report of a possible loss. Also has the words in which `dynamo status` shows one.
+
+use std::time::Duration;
+
+use clap::Args;
+use dynamo_client::Client;
+use dynamo_wire::v1::PossibleLoss;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::{args, confirm, failure::Failure, output};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo status                             # shows the loss
+  dynamo accept-loss                        # shows it again, and asks
+  dynamo accept-loss loss-1a2b3c4d --yes    # only if no other disk was lost since
+
+A cluster reports a possible loss when more disks were lost or rolled back than its replicas can bear. It goes on \
+serving what is left. Backups wait until you accept the loss, so that they displace no good one. Accepting recovers no \
+data: restore a backup first, if you need to.";
+
+/// How long the command waits until the ring can change again.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// Accepts that writes may be lost, after too many disks were
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The loss, as `dynamo status` names it [default: the one that is reported now]
+    id: Option<String>,
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let client = self.endpoint.connect().await?;
+        let Some(loss) = client.status().await?.possible_loss else {
+            return self.finish(None, true, "The cluster reports no possible loss: nothing was changed.".to_owned());
+        };
+        if let Some(id) = self.id.as_ref().filter(|id| **id != loss.id) {
+            return Err(Failure::usage(format!(
+                "the cluster reports {}, and not {id}: nothing was accepted; look at `dynamo status` again",
+                loss.id
+            )));
+        }
+        if !self.output.json() {
+            output::line(describe(&loss))?;
+        }
+        confirm::ask("Accept the loss? Backups then go on, and prune those from before it.", self.yes)?;
+        client.accept_loss(&loss.id).await?;
+        let ring_works = !loss.ring_frozen || has_majority(&client).await;
+        let ring = match (loss.ring_frozen, ring_works) {
+            (false, _) => "",
+            (true, true) => " The ring can change again.",
+            (true, false) => " The ring can change again as soon as all members are up.",
+        };
+        self.finish(Some(&loss), ring_works, format!("Accepted {}.{ring}", loss.id))
+    }
+
+    fn finish(&self, accepted: Option<&PossibleLoss>, ring_works: bool, words: String) -> Result<(), Failure> {
+        if self.output.json() {
+            return output::document(&json!({ "accepted": accepted.map(document), "ring_frozen": !ring_works }));
+        }
+        output::line(words)
+    }
+}
+
+/// Waits until a majority of the members confirms the ring. That takes all members, so it does not wait for one.
+async fn has_majority(client: &Client) -> bool {
+    let until = Instant::now() + PATIENCE;
+    while Instant::now() < until {
+        match client.ring_changes().view(true).await {
+            Ok(view) if view.confirmed => return true,
+            Ok(view) if view.nodes.iter().any(|node| node.member && node.state == "down") => return false,
+            _ => sleep(Duration::from_millis(200)).await,
+        }
+    }
+    false
+}
+
+/// A loss for people, in a few lines.
+pub fn describe(loss: &PossibleLoss) -> String {
+    let mut lines = format!("POSSIBLE LOSS {}: {}.", loss.id, loss.summary);
+    if !loss.partitions.is_empty() {
+        lines += &format!("\nPartitions: {}", ranges(&loss.partitions));
+    }
+    lines
+}
+
+/// What to do about a loss.
+pub fn advice(loss: &PossibleLoss) -> &'static str {
+    match loss.partitions.is_empty() {
+        true => "Run `dynamo accept-loss`, which gives the new disks their votes.",
+        false => {
+            "The cluster serves what is left, and backups wait. Restore what you need, then run `dynamo accept-loss`."
+        }
+    }
+}
+
+/// A loss for programs.
+pub fn document(loss: &PossibleLoss) -> Value {
+    let noticed = Timestamp::from_second(loss.noticed_ms.div_ceil(1000) as i64).unwrap_or_default();
+    json!({
+        "id": loss.id,
+        "noticed": format!("{noticed:.0}"),
+        "nodes": loss.nodes,
+        "partitions": loss.partitions,
+        "ring_frozen": loss.ring_frozen,
+    })
+}
+
+/// The first ranges of ascending numbers, such as `0-3, 7`.
+fn ranges(numbers: &[u32]) -> String {
+    const SHOWN: usize = 12;
+    let runs = numbers.chunk_by(|one, next| one + 1 == *next);
+    let mut ranges: Vec<String> = runs
+        .map(|run| if let [first, .., last] = run { format!("{first}-{last}") } else { run[0].to_string() })
+        .collect();
+    if ranges.len() > SHOWN {
+        ranges.truncate(SHOWN);
+        ranges.push("and more (-o json lists all)".to_owned());
+    }
+    ranges.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_are_shown_as_ranges_and_a_long_list_is_cut() {
+        assert_eq!(ranges(&[0, 1, 2, 5, 7, 8]), "0-2, 5, 7-8");
+        assert!(ranges(&Vec::from_iter((0..100).step_by(2))).ends_with("20, 22, and more (-o json lists all)"));
+    }
+}

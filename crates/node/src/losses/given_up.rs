@@ -1,0 +1,226 @@
+//! Saves the items that this node had to give up in a possible loss, as exports that `dynamo import` reads.
+//!
+//! The store sets an item aside whenever it might be such a one. Mostly it is not: once all members have answered and
+//! no loss is reported, this task deletes it.
+
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::anyhow;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use dynamo_dynamodb::portable::{self, PortableTable};
+use dynamo_item::{Item, Key, TableId};
+use dynamo_storage::{Op, Outcome, Read, tables::SetAside};
+use serde_json::{Value, json};
+use tokio::{
+    sync::{oneshot, watch},
+    task::spawn_blocking,
+    time::sleep,
+};
+
+use crate::{dynamodb::NodeApi, local_node::LocalNode, store::Done, system::clock::Clock};
+
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Looks after the items that are set aside, until `stop` turns true.
+pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: watch::Receiver<bool>) {
+    // An acceptance must not delete the items of a loss before they are saved.
+    let mut owed = false;
+    loop {
+        if let Err(error) = tend(&node, &api, &mut owed).await {
+            let what = "items that this node has given up can't be saved yet: they stay in its store";
+            tracing::warn!(target: "dynamo_node::losses", %error, "{what}");
+        }
+        tokio::select! {
+            () = sleep(PAUSE) => {}
+            _ = stop.wait_for(|stop| *stop) => return,
+        }
+    }
+}
+
+async fn tend(node: &Arc<LocalNode>, api: &NodeApi, owed: &mut bool) -> anyhow::Result<()> {
+    let first = blocking(node, |node| {
+        *node.losses.files.lock() = files_in(&node.losses.folder);
+        page(node, None)
+    });
+    let first = first.await?;
+    // Read after the items, so that it covers the doubt under which they were set aside.
+    let (reported, trusts_all) = {
+        let known = node.losses.known.lock();
+        (known.open.is_some(), known.trusts_all)
+    };
+    *owed = !first.is_empty() && (*owed || reported);
+    if *owed && node.tables.summary().behind == 0 {
+        let tables = portable::tables(api).await.map_err(|error| anyhow!("{}", error.message()))?;
+        return blocking(node, |node| remove(node, save(node, tables)?)).await;
+    }
+    if *owed || !trusts_all || first.is_empty() {
+        return Ok(());
+    }
+    blocking(node, |node| {
+        let mut items = first;
+        loop {
+            let known = node.losses.known.lock();
+            if items.is_empty() || known.open.is_some() || !known.trusts_all {
+                return Ok(());
+            }
+            drop(known);
+            let last = items.last().map(|item| item.meta_key.clone());
+            remove(node, items.into_iter().map(|item| item.meta_key).collect())?;
+            items = page(node, last)?;
+        }
+    })
+    .await
+}
+
+async fn blocking<T: Send + 'static>(
+    node: &Arc<LocalNode>,
+    work: impl FnOnce(&LocalNode) -> anyhow::Result<T> + Send + 'static,
+) -> anyhow::Result<T> {
+    let node = node.clone();
+    spawn_blocking(move || work(&node)).await?
+}
+
+fn files_in(folder: &Path) -> Vec<String> {
+    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path().display().to_string());
+    let mut files: Vec<String> = paths.filter(|path| path.ends_with(".jsonl")).collect();
+    files.sort_unstable();
+    files
+}
+
+fn page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<SetAside>> {
+    let Outcome::SetAside(items) = node.store.read_now(&Read::SetAside { after })? else {
+        unreachable!("the store answers in kind")
+    };
+    Ok(items)
+}
+
+fn for_each_page(node: &LocalNode, mut take: impl FnMut(Vec<SetAside>) -> io::Result<()>) -> anyhow::Result<()> {
+    let mut items = page(node, None)?;
+    while let Some(last) = items.last().map(|item| item.meta_key.clone()) {
+        take(items)?;
+        items = page(node, Some(last))?;
+    }
+    Ok(())
+}
+
+fn remove(node: &LocalNode, meta_keys: Vec<Bytes>) -> anyhow::Result<()> {
+    for some in meta_keys.chunks(256) {
+        let submit = |key: &Bytes| {
+            let (done, removed) = oneshot::channel();
+            let op = Op::PutMeta { key: key.clone(), value: None };
+            node.store.submit(op, Done::Task(done)).map(|()| removed).map_err(|(_, busy)| busy)
+        };
+        for removed in some.iter().map(submit).collect::<Result<Vec<_>, _>>()? {
+            removed.blocking_recv()??;
+        }
+    }
+    Ok(())
+}
+
+/// Writes one export for each table, durably. Returns the keys of all that it has dealt with.
+fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<Bytes>> {
+    // A table's definition may have been given up with its items.
+    for_each_page(node, |items| {
+        let entries = items.into_iter().filter_map(|item| item.found).filter(|(table, ..)| *table == TableId::CATALOG);
+        tables.extend(entries.filter_map(|(_, key, entry)| portable::table_in(&key, &entry)));
+        Ok(())
+    })?;
+    let (folder, mut exports, mut done) = (&node.losses.folder, BTreeMap::new(), Vec::new());
+    fs::create_dir_all(folder)?;
+    for_each_page(node, |items| {
+        for SetAside { meta_key, found } in items {
+            done.push(meta_key);
+            let is_data = |(table, ..): &(TableId, _, _)| *table != TableId::CATALOG && table.marks().is_none();
+            let Some((table, key, item)) = found.filter(is_data) else { continue };
+            let export = match exports.entry(table) {
+                Entry::Occupied(export) => export.into_mut(),
+                Entry::Vacant(place) => place.insert(Export::begin(folder, table, settings(node, table, &tables))?),
+            };
+            export.add(table, &key, &item);
+        }
+        exports.values_mut().try_for_each(Export::flush)
+    })?;
+    for export in exports.into_values() {
+        let (items, file) = (export.items, export.finish(folder)?);
+        let what = "this node had to give up items that may have been acknowledged: they are saved for `dynamo import`";
+        tracing::error!(target: "dynamo_node::losses", items, file = %file.display(), "{what}");
+    }
+    File::open(folder)?.sync_all()?;
+    File::open(folder.parent().expect("it is in the data directory"))?.sync_all()?;
+    Ok(done)
+}
+
+/// A table's name, and the first line of its export. `None` if the cluster does not know the table any more.
+fn settings(node: &LocalNode, id: TableId, tables: &[PortableTable]) -> Option<(String, Value)> {
+    let (name, mut header) = if id.is_bucket() {
+        let mut buckets = node.buckets.list().into_iter();
+        let name = buckets.find(|bucket| bucket.table && TableId::of_bucket(bucket.stored_name()) == id)?.name.clone();
+        (format!("bucket-{name}"), json!({ "bucket": { "name": *name, "mode": "table" } }))
+    } else {
+        let PortableTable { name, definition, .. } = tables.iter().find(|table| table.id == id.0)?;
+        let definition: Value = definition.parse().ok()?;
+        (format!("table-{name:.200}"), json!({ "table": { "name": name, "definition": definition } }))
+    };
+    (header["format"], header["cluster"]) = (json!(1), json!(*node.cluster.name));
+    Some((name, json!({ "export": header })))
+}
+
+/// A file that is being written. It is open only for a moment, because there may be thousands.
+struct Export {
+    name: String,
+    partial: PathBuf,
+    has_header: bool,
+    lines: Vec<u8>,
+    items: u64,
+}
+
+impl Export {
+    fn begin(folder: &Path, id: TableId, settings: Option<(String, Value)>) -> io::Result<Export> {
+        let partial = folder.join(format!("{:016x}.partial", id.0));
+        File::create(&partial)?;
+        let (name, header) = settings.unzip();
+        let name = name.unwrap_or_else(|| format!("unknown-{:016x}", id.0));
+        let lines = header.as_ref().map(|header| format!("{header}\n").into_bytes()).unwrap_or_default();
+        Ok(Export { name, partial, has_header: header.is_some(), lines, items: 0 })
+    }
+
+    fn add(&mut self, table: TableId, key: &Key, item: &Item) {
+        if table.is_bucket() {
+            let data = |bytes: &[u8]| {
+                str::from_utf8(bytes).map_or_else(|_| json!({ "base64": STANDARD.encode(bytes) }), Value::from)
+            };
+            self.lines
+                .extend(json!({ "key": data(&key.partition_key), "values": [data(&item.value)] }).to_string().bytes());
+        } else if portable::item_to_json(&item.value, &mut self.lines).is_err() {
+            return;
+        }
+        self.lines.push(b'\n');
+        self.items += 1;
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        if self.lines.is_empty() {
+            return Ok(());
+        }
+        File::options().append(true).open(&self.partial)?.write_all(&std::mem::take(&mut self.lines))
+    }
+
+    fn finish(mut self, folder: &Path) -> io::Result<PathBuf> {
+        if self.has_header {
+            self.lines.extend(format!("{}\n", json!({ "end": { "keys": self.items } })).bytes());
+        }
+        self.flush()?;
+        File::open(&self.partial)?.sync_all()?;
+        let mut names = (Clock::wall_ms()..).map(|number| folder.join(format!("{}.{number}.jsonl", self.name)));
+        let file = names.find(|file| !file.exists()).expect("the numbers do not end");
+        fs::rename(&self.partial, &file).map(|()| file)
+    }
+}

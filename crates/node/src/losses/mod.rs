@@ -1,0 +1,153 @@
+//! Shows a possible loss to users: in answers, in metrics and in the log. [`Maintenance`] finds and stores it.
+
+mod given_up;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use dynamo_maintenance::{ChangeError, Maintenance, loss::PossibleLoss};
+use dynamo_request::Refused;
+use dynamo_ring::ring_config::RingConfig;
+use dynamo_wire::v1::{self, AcceptLossRequest, AcceptLossResponse, ErrorCode, losses_server::Losses};
+use jiff::Timestamp;
+use metrics::{Gauge, describe_gauge, gauge};
+use parking_lot::Mutex;
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep},
+};
+use tonic::{Request, Response, Status};
+
+pub use self::given_up::save_given_up;
+use crate::{
+    local_node::LocalNode,
+    maintenance::{self, Asked, MaintenanceEvent},
+    requests::reply::status,
+};
+
+/// How long an acceptance waits until the other nodes have it.
+const SPREAD: Duration = Duration::from_secs(2);
+
+/// What this node knows about possible losses, as of maintenance's last step.
+pub struct NodeLosses {
+    known: Mutex<Known>,
+    /// Where items that were given up are saved.
+    folder: PathBuf,
+    /// The files in it.
+    files: Mutex<Vec<String>>,
+    reported: Gauge,
+    partitions: Gauge,
+}
+
+#[derive(Default)]
+struct Known {
+    open: Option<(Arc<PossibleLoss>, v1::PossibleLoss)>,
+    /// Whether the peers that answer know the same.
+    spread: bool,
+    /// Whether this node has found that no member runs on an old copy of its disk.
+    trusts_all: bool,
+}
+
+impl NodeLosses {
+    /// Registers the metrics.
+    pub fn new(data_dir: &Path) -> Self {
+        describe_gauge!("dynamo_possible_loss", "1 while the cluster reports a possible loss that is not accepted");
+        describe_gauge!("dynamo_possible_loss_partitions", "Partitions in which acknowledged writes may be missing");
+        Self {
+            known: Mutex::default(),
+            folder: std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned()).join("given-up"),
+            files: Mutex::default(),
+            reported: gauge!("dynamo_possible_loss"),
+            partitions: gauge!("dynamo_possible_loss_partitions"),
+        }
+    }
+
+    /// The possible loss that is not accepted.
+    pub fn possible(&self) -> Option<v1::PossibleLoss> {
+        self.known.lock().open.as_ref().map(|(_, shown)| shown.clone())
+    }
+
+    /// The files with items that this node had to give up.
+    pub fn files(&self) -> Vec<String> {
+        self.files.lock().clone()
+    }
+
+    /// Takes over what maintenance knows now.
+    pub fn update(&self, maintenance: &Maintenance) {
+        let (mut known, open) = (self.known.lock(), maintenance.possible_loss());
+        (known.spread, known.trusts_all) = (maintenance.losses_are_spread(), maintenance.doubted().next().is_none());
+        if known.open.as_ref().map(|(loss, _)| loss) == open {
+            return;
+        }
+        self.reported.set(u8::from(open.is_some()));
+        self.partitions.set(open.map_or(0, |loss| loss.partitions.len() as u32));
+        let now = open.map(|loss| (loss.clone(), shown(loss, maintenance.ring_config())));
+        let before = std::mem::replace(&mut known.open, now).map(|(_, shown)| shown);
+        match (before, known.open.as_ref().map(|(_, shown)| shown)) {
+            (Some(before), Some(now)) if before.id == now.id => {}
+            (_, Some(now)) => tracing::error!(
+                target: "dynamo_node::losses",
+                id = now.id,
+                "{}; restore what you can, then run `dynamo accept-loss`",
+                now.summary
+            ),
+            (before, None) => {
+                let id = before.map(|before| before.id);
+                tracing::warn!(target: "dynamo_node::losses", id, "an administrator has accepted the possible loss");
+            }
+        }
+    }
+}
+
+fn shown(loss: &PossibleLoss, config: &RingConfig) -> v1::PossibleLoss {
+    let mut nodes: Vec<String> = loss.nodes.iter().map(|id| maintenance::name(config, *id)).collect();
+    nodes.sort_unstable();
+    let noticed = Timestamp::from_second(loss.noticed_ms.div_ceil(1000) as i64).unwrap_or_default();
+    let disks = match &nodes[..] {
+        [node] => format!("the disk of {node} was"),
+        _ => format!("the disks of {} were", nodes.join(", ")),
+    };
+    let effect = match (loss.partitions.len(), config.ring().partitions().get()) {
+        (0, _) => {
+            format!("at {noticed:.0}, most members had lost their vote on the ring, but no partition its majority")
+        }
+        (some, all) => format!("writes acknowledged before {noticed:.0} may be missing in {some} of {all} partitions"),
+    };
+    let frozen = if loss.ring { ", and the ring can't change" } else { "" };
+    v1::PossibleLoss {
+        id: loss.id.clone(),
+        noticed_ms: loss.noticed_ms,
+        nodes,
+        partitions: loss.partitions.iter().map(|partition| u32::from(*partition)).collect(),
+        ring_frozen: loss.ring,
+        summary: format!("{disks} lost or rolled back: {effect}{frozen}"),
+    }
+}
+
+/// Serves `dynamo.v1.Losses`.
+pub struct LossesService(pub Arc<LocalNode>);
+
+#[tonic::async_trait]
+impl Losses for LossesService {
+    /// Waits a moment until the other nodes know. The user's next call may go to one of them.
+    async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
+        let (id, (reply, done)) = (request.into_inner().id, oneshot::channel());
+        self.0.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
+        match done.await {
+            Ok(Ok(_)) => {}
+            Ok(Err(ChangeError::Refused(why))) => return Err(status(Refused::new(ErrorCode::InvalidArgument, why))),
+            _ => {
+                let why = "this node can't store the acceptance, so it may not last: repeat it at another node";
+                return Err(status(Refused::new(ErrorCode::NotReady, why)));
+            }
+        }
+        let until = Instant::now() + SPREAD;
+        while !self.0.losses.known.lock().spread && Instant::now() < until {
+            sleep(Duration::from_millis(20)).await;
+        }
+        Ok(Response::new(AcceptLossResponse {}))
+    }
+}

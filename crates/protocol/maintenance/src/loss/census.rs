@@ -1,0 +1,144 @@
+//! What the members say about their disks in one round of questions, and what follows from it.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{enum_codec, struct_codec};
+use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
+
+use super::ledger::{DiskId, Entry, Ledger};
+
+/// Where a disk's data comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Provenance {
+    /// The node is no member, or does not know yet whether it had another disk before.
+    #[default]
+    Unknown,
+    /// The node has founded the cluster or joined it with this disk.
+    Original,
+    /// The disk replaces a member's earlier one, and may lack writes that the earlier one acknowledged.
+    Refilling,
+    /// It has them again, or a possible loss is recorded.
+    Refilled,
+}
+
+enum_codec!(Provenance { 0 => Unknown, 1 => Original, 2 => Refilling, 3 => Refilled });
+
+/// A node's answer about its disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DiskReport {
+    /// The register's version that the node has adopted.
+    pub version: u64,
+    /// The incarnation of its disk.
+    pub incarnation: u64,
+    /// The incarnation under which it answers as a voter. That is 0 for a first member's first disk.
+    pub voter: u64,
+    /// Where the disk's data comes from.
+    pub provenance: Provenance,
+    /// The incarnation of another disk of the asking node, if it remembers one.
+    pub other_disk: Option<u64>,
+    /// Whether the asking node and all other members have found that the answering node's disk is no old copy.
+    pub noted: bool,
+    /// Its ledger.
+    pub ledger: Ledger,
+}
+
+struct_codec!(DiskReport { version, incarnation, voter, provenance, other_disk, noted, ledger });
+
+impl DiskReport {
+    fn is_intact(&self) -> bool {
+        matches!(self.provenance, Provenance::Original | Provenance::Refilled)
+    }
+}
+
+/// The reports of one round, with this node's own. All these disks existed when the round began.
+pub(super) struct Census<'a> {
+    pub config: &'a RingConfig,
+    pub reports: &'a BTreeMap<NodeId, DiskReport>,
+}
+
+impl Census<'_> {
+    /// Whether the ring configuration is recent enough to judge by. An emptied disk begins with the first one.
+    pub fn is_current(&self, version: u64) -> bool {
+        self.reports.values().all(|report| report.version <= version)
+            && (self.reports.values().any(DiskReport::is_intact) || self.has_all_members())
+    }
+
+    fn has_all_members(&self) -> bool {
+        self.config.ring().members().iter().all(|member| self.reports.contains_key(&member.id))
+    }
+
+    /// The default W.
+    fn majority(&self) -> usize {
+        self.config.ring().homes() / 2 + 1
+    }
+
+    fn homes(&self, partition: Partition) -> impl Iterator<Item = (NodeId, &DiskReport)> {
+        self.config.ring().preference_list(partition).into_iter().filter_map(|id| Some((id, self.reports.get(&id)?)))
+    }
+
+    /// The refilling disks of a partition, if they are so many that no other home need have had a write.
+    fn lost_homes(&self, partition: Partition) -> Option<Vec<DiskId>> {
+        let refilling = self.homes(partition).filter(|(_, report)| report.provenance == Provenance::Refilling);
+        let disks: Vec<DiskId> = refilling.map(|(id, report)| (id, report.incarnation)).collect();
+        (disks.len() >= self.majority()).then_some(disks)
+    }
+
+    /// The replaced disks without a vote, if they are so many that the other members are no majority.
+    pub fn lost_voters(&self) -> Option<Vec<DiskId>> {
+        let voters = self.config.voters();
+        let lost = voters.iter().filter_map(|voter| {
+            let report = self.reports.get(&voter.id)?;
+            let replaced = matches!(report.provenance, Provenance::Refilling | Provenance::Refilled);
+            (replaced && report.voter != voter.incarnation).then_some((voter.id, report.incarnation))
+        });
+        let disks: Vec<DiskId> = lost.collect();
+        (2 * disks.len() >= voters.len()).then_some(disks)
+    }
+
+    /// What the ledger has to record. The homes in the `earlier` ring configurations count, too.
+    pub fn findings<'a>(
+        &'a self,
+        earlier: impl Iterator<Item = &'a RingConfig>,
+        now_ms: u64,
+    ) -> BTreeMap<DiskId, Entry> {
+        let (mut found, blank) = (BTreeMap::new(), Entry { noticed_ms: now_ms, ..Entry::default() });
+        for config in earlier.chain([self.config]) {
+            for partition in config.ring().partitions().iter() {
+                for disk in (Census { config, ..*self }).lost_homes(partition).into_iter().flatten() {
+                    found.entry(disk).or_insert_with(|| blank.clone()).partitions.push(partition.0);
+                }
+            }
+        }
+        for disk in self.lost_voters().into_iter().flatten() {
+            found.entry(disk).or_insert_with(|| blank.clone()).ring = true;
+        }
+        found
+    }
+
+    /// Whether each of a node's partitions is among the findings, or has an intact home in every majority.
+    pub fn settles(&self, node: NodeId) -> bool {
+        let ring = self.config.ring();
+        ring.partitions().iter().filter(|partition| ring.is_home(*partition, node)).all(|partition| {
+            let intact = self.homes(partition).filter(|(_, report)| report.is_intact()).count();
+            intact + self.majority() > ring.homes() || self.lost_homes(partition).is_some()
+        })
+    }
+
+    /// The ring configuration in which the replaced disks vote, once their loss is accepted. All members must have the
+    /// same version: then no remaining disk knows a newer one. `earlier` gives a node's incarnation before a given one.
+    pub fn recovery(
+        &self,
+        version: u64,
+        ledger: &Ledger,
+        earlier: impl Fn(NodeId, u64) -> Option<u64>,
+    ) -> Option<RingConfig> {
+        let disks = self.lost_voters()?;
+        let agreed = self.has_all_members() && self.reports.values().all(|report| report.version == version);
+        if !agreed || !disks.iter().all(|disk| ledger.is_accepted(*disk)) {
+            return None;
+        }
+        disks.into_iter().try_fold(self.config.clone(), |config, (id, incarnation)| {
+            config.admit(id, earlier(id, incarnation), self.reports[&id].voter).ok()
+        })
+    }
+}

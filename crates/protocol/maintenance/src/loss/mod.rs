@@ -1,0 +1,23 @@
+//! Possible losses: finds out that more disks were lost than the replicas can bear, and keeps that until an
+//! administrator accepts it. docs/internals/LOSSES.md has the rules and their reasons.
+//!
+//! A disk that replaces a member's earlier one is *refilling* until it has its records and items back. Writes may be
+//! lost in a partition if a majority of its homes are refilling at the same time, or if an old copy of a disk has
+//! served as one of them.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `ledger` | the record of the lost disks, which all nodes merge |
+//! | `census` | what the members say about their disks, and what follows from it |
+//! | `watch` | asks the members, keeps the ledger, and gives lost votes back once the loss is accepted |
+//!
+//! This module recovers no data, and stops no request.
+
+mod census;
+mod ledger;
+mod watch;
+
+pub use census::{DiskReport, Provenance};
+pub use ledger::{Ledger, PossibleLoss};
+pub use watch::LOSSES_KEY;
+pub(crate) use watch::{LossWatch, Witnesses};

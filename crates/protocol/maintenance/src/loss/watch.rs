@@ -1,0 +1,399 @@
+//! One node's watch for losses. It asks the other nodes about their disks in rounds, and stores what follows.
+//!
+//! Only a node on a replaced disk asks again and again, and only until it is refilled and has its vote. Otherwise a
+//! node asks a peer when their connection opens, and when its ledger has changed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use dynamo_item::{codec::Codec, struct_codec};
+use dynamo_ring::{NodeId, ring_config::RingConfig};
+
+use super::{
+    census::{Census, DiskReport, Provenance},
+    ledger::{Entry, Ledger, PossibleLoss},
+};
+use crate::{
+    cluster::{NodeView, Peers},
+    consensus::registry::Registry,
+    effect::{ChangeError, Effect, StoreAsk},
+    message::Question,
+    outbox::{Asked, Outbox, Ticket},
+    stale_disk::rollback::{Found, RollbackDetector},
+};
+
+/// The key under which the store keeps the ledger, and what this node knows about its own disk.
+pub const LOSSES_KEY: &str = "losses";
+const FORMAT: u8 = 1;
+
+/// The time from one round to the next, in microseconds.
+const ROUND_US: u64 = 200_000;
+/// A round ends without the answers that take longer than this, in microseconds.
+const PATIENCE_US: u64 = 1_000_000;
+
+/// All of this is one value on disk. So a node never counts as refilled without the losses that it has found.
+#[derive(Default)]
+struct Stored {
+    incarnation: u64,
+    provenance: Provenance,
+    /// The members that had not noted a start in which other nodes relied on this disk. Only they could know that it is
+    /// an old copy.
+    unheard: Vec<NodeId>,
+    ledger: Ledger,
+}
+
+struct_codec!(Stored { incarnation, provenance, unheard, ledger });
+
+/// The parts that know something about disks.
+pub(crate) struct Witnesses<'a> {
+    pub registry: &'a Registry,
+    pub rollback: &'a RollbackDetector,
+    /// Whether this node has the records of all its partitions.
+    pub has_records: bool,
+}
+
+struct Round {
+    version: u64,
+    until: u64,
+    /// Whether this node had all its records and items when the round began.
+    filled: bool,
+    waits_for: BTreeSet<NodeId>,
+    reports: BTreeMap<NodeId, DiskReport>,
+}
+
+#[derive(Default)]
+pub(crate) struct LossWatch {
+    stored: Stored,
+    unwritten: bool,
+    /// The ledger's open loss.
+    open: Option<Arc<PossibleLoss>>,
+    /// The wall clock and the monotonic one at the start.
+    started: (u64, u64),
+    born: bool,
+    /// Whether the configuration or a peer knows another disk of this node.
+    had_other: bool,
+    /// The peers that have answered since the start.
+    answered: BTreeSet<NodeId>,
+    /// The peers that have this node's ledger.
+    told: BTreeSet<NodeId>,
+    /// The peers whose disks are known to be no old copies, since their connections opened.
+    trusted: BTreeSet<NodeId>,
+    /// Whether this node has the items of all its partitions, under the present ring configuration.
+    has_items: bool,
+    /// Whether a round has found this node's ring configuration recent enough.
+    was_current: bool,
+    /// Whether the last round has found that the register has no majority.
+    lacks_majority: bool,
+    /// One ring configuration of each epoch in which this disk may have served tables without being intact. It may have
+    /// been outdated, and a partition's former homes are a leader's majority if they have all lost their disks.
+    served: BTreeMap<u64, Arc<RingConfig>>,
+    round: Option<Round>,
+    next_round: u64,
+}
+
+impl LossWatch {
+    /// The state at a start, from what the disk holds.
+    ///
+    /// # Errors
+    /// What the disk holds is damaged, or belongs to a newer version. The text says so.
+    pub(crate) fn new(me: NodeId, incarnation: u64, found: Found<'_>, now: u64) -> Result<Self, String> {
+        let read = |bytes: &Bytes| <(u8, Stored)>::decode(bytes.clone()).filter(|(format, _)| *format == FORMAT);
+        let kept = found.losses.map(|bytes| read(bytes).map(|(_, stored)| stored)).map(|stored| {
+            stored.ok_or(
+                "what this disk has recorded about lost disks can't be read: nothing was changed; run the version that \
+                 wrote it, or move the data directory away and let the node be rebuilt from its replicas",
+            )
+        });
+        let mut stored = kept.transpose()?.unwrap_or(Stored { incarnation, ..Stored::default() });
+        let unwritten = stored.incarnation != incarnation;
+        if unwritten {
+            // An old copy may have served between its report and its stop.
+            stored.ledger.prolong((me, stored.incarnation), (me, incarnation), found.wall_ms);
+            stored = Stored { incarnation, provenance: Provenance::Refilling, unheard: Vec::new(), ..stored };
+        }
+        Ok(Self {
+            open: stored.ledger.open().map(Arc::new),
+            stored,
+            unwritten,
+            started: (found.wall_ms, now),
+            born: found.born,
+            had_other: found.replaces,
+            ..Self::default()
+        })
+    }
+
+    pub(crate) fn open(&self) -> Option<&Arc<PossibleLoss>> {
+        self.open.as_ref()
+    }
+
+    pub(crate) fn provenance(&self) -> Provenance {
+        self.stored.provenance
+    }
+
+    pub(crate) fn knows_its_ring(&self) -> bool {
+        self.was_current || self.stored.provenance != Provenance::Refilling
+    }
+
+    /// Whether the register is known to have no majority.
+    pub(crate) fn lacks_majority(&self) -> bool {
+        self.lacks_majority
+    }
+
+    /// Whether each peer that answers has this node's ledger.
+    pub(crate) fn is_spread(&self, peers: &Peers) -> bool {
+        peers.upgraded().all(|id| self.told.contains(&id))
+    }
+
+    /// Whether a peer may run on an old copy of its disk, for all that this node knows.
+    pub(crate) fn doubts(&self, peer: NodeId, peers: &Peers) -> bool {
+        !self.trusted.contains(&peer) && !peers.older().contains(&peer)
+    }
+
+    pub(crate) fn doubt(&mut self, peer: NodeId) {
+        self.trusted.remove(&peer);
+    }
+
+    pub(crate) fn on_items(&mut self, has_items: bool) {
+        self.has_items = has_items;
+    }
+
+    pub(crate) fn on_new_ring(&mut self, node: &NodeView) {
+        (self.has_items, self.lacks_majority) = (false, false);
+        self.note_served(node);
+    }
+
+    fn note_served(&mut self, node: &NodeView) {
+        let config = &node.ring_config;
+        if matches!(self.stored.provenance, Provenance::Original | Provenance::Refilled) {
+            self.served.clear();
+        } else if config.has_tables() && config.voter(node.me).is_some() {
+            self.served.entry(config.ring().epoch()).or_insert_with(|| config.clone());
+        }
+    }
+
+    /// A peer whose connection has closed may come back on another disk.
+    pub(crate) fn on_reachable(&mut self, reachable: &BTreeSet<NodeId>) {
+        self.told.retain(|id| reachable.contains(id));
+        self.trusted.retain(|id| reachable.contains(id));
+    }
+
+    /// A peer asks about this node's disk. `None` while the disk may be an old copy.
+    pub(crate) fn on_question(
+        &mut self,
+        node: &NodeView,
+        witnesses: &Witnesses<'_>,
+        (from, theirs): (NodeId, &DiskReport),
+        out: &mut Outbox,
+    ) -> Option<DiskReport> {
+        self.merge(&theirs.ledger);
+        self.review(node, witnesses, theirs.provenance == Provenance::Refilling, out);
+        node.verified.then(|| DiskReport {
+            other_disk: witnesses.rollback.other_incarnation(from, theirs.incarnation),
+            noted: witnesses.rollback.is_noted_by(from) && self.stored.unheard.is_empty(),
+            ..self.report(node, witnesses)
+        })
+    }
+
+    /// A peer has answered, or will not.
+    pub(crate) fn on_answer(&mut self, from: NodeId, report: Option<DiskReport>) {
+        if let Some(report) = &report {
+            self.merge(&report.ledger);
+            self.had_other |= report.other_disk.is_some();
+            self.answered.insert(from);
+            self.told.extend((report.ledger == self.stored.ledger).then_some(from));
+            self.trusted.extend(report.noted.then_some(from));
+        }
+        if let Some(round) = &mut self.round
+            && round.waits_for.remove(&from)
+        {
+            round.reports.extend(report.map(|report| (from, report)));
+        }
+    }
+
+    /// A member has found that this disk is an old copy. If other nodes have relied on the disk before that member
+    /// heard of it, they may have dropped writes that only the newer copy and that member had.
+    pub(crate) fn on_superseded(&mut self, node: &NodeView, by: NodeId, now: u64, out: &mut Outbox) {
+        if self.stored.unheard.contains(&by) {
+            let ring = node.ring_config.ring();
+            let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, node.me));
+            let partitions = homes.map(|partition| partition.0).collect();
+            let entry = Entry { noticed_ms: self.wall_ms(now), partitions, ..Entry::default() };
+            let changed = self.stored.ledger.add((node.me, node.incarnation), &entry);
+            self.ledger_changed(changed);
+            self.store(None, out);
+        }
+    }
+
+    /// An administrator accepts the loss with this name. [`Effect::Done`] follows.
+    pub(crate) fn accept(&mut self, request: u64, id: &str, out: &mut Outbox) {
+        if let Some(open) = self.open.as_ref().filter(|open| open.id != id) {
+            let why = format!(
+                "the cluster reports {}, and not {id}: nothing was accepted; more disks may be lost than you have \
+                 seen, so look at `dynamo status` again",
+                open.id
+            );
+            return out.push(Effect::Done { request, result: Err(ChangeError::Refused(why)) });
+        }
+        self.stored.ledger.accept_all();
+        self.ledger_changed(true);
+        self.store(Some(request), out);
+    }
+
+    /// The value is durable, or could not be written.
+    pub(crate) fn on_stored(&mut self, request: Option<u64>, kept: bool, version: u64, out: &mut Outbox) {
+        self.unwritten |= !kept;
+        if let Some(request) = request {
+            let result = if kept { Ok(version) } else { Err(ChangeError::Unknown) };
+            out.push(Effect::Done { request, result });
+        }
+    }
+
+    /// Updates what this node knows about its own disk, and stores it. `relied_on` says that a peer is being refilled.
+    pub(crate) fn review(&mut self, node: &NodeView, witnesses: &Witnesses<'_>, relied_on: bool, out: &mut Outbox) {
+        self.set_provenance(self.next_provenance(node, witnesses));
+        self.note_served(node);
+        // Replicas of buckets merge, so there an old copy does harm only as the source of a refill.
+        let serves = node.verified && !self.born && (relied_on || node.ring_config.has_tables());
+        let counts = |id: &NodeId| (serves || self.stored.unheard.contains(id)) && !witnesses.rollback.is_noted_by(*id);
+        let unheard: Vec<NodeId> = other_members(node).filter(counts).collect();
+        self.unwritten |= unheard != self.stored.unheard;
+        self.stored.unheard = unheard;
+        if self.unwritten {
+            self.store(None, out);
+        }
+    }
+
+    fn next_provenance(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> Provenance {
+        let replaced = self.had_other || witnesses.registry.to_admit().is_some();
+        match (self.stored.provenance, node.ring_config.voter(node.me)) {
+            // A node that joins again under its old name owes nothing.
+            (Provenance::Refilling, None) => Provenance::Unknown,
+            (known @ (Provenance::Refilling | Provenance::Refilled), _) | (known, None) => known,
+            (_, Some(voter)) if voter.incarnation == node.incarnation => Provenance::Original,
+            _ if replaced => Provenance::Refilling,
+            _ if other_members(node).all(|id| self.answered.contains(&id)) => Provenance::Original,
+            (known, _) => known,
+        }
+    }
+
+    /// Ends the round if it is over, and begins the next if one is due. Returns the ring configuration that gives the
+    /// register a majority again, if it is time to propose that.
+    pub(crate) fn on_time(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        witnesses: &Witnesses<'_>,
+        now: u64,
+        out: &mut Outbox,
+    ) -> Option<RingConfig> {
+        let ended = self.round.take_if(|round| round.waits_for.is_empty() || now >= round.until);
+        let recovery = ended.and_then(|round| self.judge(node, peers, witnesses, round, now));
+        self.review(node, witnesses, false, out);
+        if self.round.is_none() && now >= self.next_round {
+            self.begin_round(node, peers, witnesses, now, out);
+        }
+        recovery
+    }
+
+    fn is_judge(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> bool {
+        let lacks_vote = self.stored.provenance == Provenance::Refilled && witnesses.registry.to_admit().is_some();
+        node.verified && (self.stored.provenance == Provenance::Refilling || lacks_vote)
+    }
+
+    fn begin_round(&mut self, node: &NodeView, peers: &Peers, witnesses: &Witnesses<'_>, now: u64, out: &mut Outbox) {
+        let judge = self.is_judge(node, witnesses);
+        let is_member = |id: NodeId| node.ring_config.ring().member(id).is_some();
+        let has_news = |id: &NodeId| {
+            !self.told.contains(id) || (is_member(node.me) && is_member(*id) && !self.trusted.contains(id))
+        };
+        let due = peers.upgraded().filter(|id| (judge || has_news(id)) && !out.is_asked(*id, Asked::Disk));
+        let waits_for: BTreeSet<NodeId> = due.collect();
+        if waits_for.is_empty() && !judge {
+            return;
+        }
+        for id in &waits_for {
+            out.ask(*id, Asked::Disk, Question::Disk(self.report(node, witnesses)));
+        }
+        let filled = witnesses.has_records && (self.has_items || !node.ring_config.has_tables());
+        let (version, until) = (node.version, now.saturating_add(PATIENCE_US));
+        self.round = Some(Round { version, until, filled, waits_for, reports: BTreeMap::new() });
+        self.next_round = now.saturating_add(ROUND_US);
+    }
+
+    fn judge(
+        &mut self,
+        node: &NodeView,
+        peers: &Peers,
+        witnesses: &Witnesses<'_>,
+        Round { version, filled, mut reports, .. }: Round,
+        now: u64,
+    ) -> Option<RingConfig> {
+        if !self.is_judge(node, witnesses) || version != node.version {
+            return None;
+        }
+        reports.insert(node.me, self.report(node, witnesses));
+        let census = Census { config: &node.ring_config, reports: &reports };
+        let current = census.is_current(version);
+        if current {
+            self.was_current = true;
+            self.lacks_majority = census.lost_voters().is_some();
+            for (disk, entry) in census.findings(self.served.values().map(Arc::as_ref), self.wall_ms(now)) {
+                let changed = self.stored.ledger.add(disk, &entry);
+                self.ledger_changed(changed);
+            }
+        }
+        // Nodes of an earlier release can't be asked. To wait for them would make the next lost disk look like a loss.
+        if filled && ((current && census.settles(node.me)) || !peers.older().is_empty()) {
+            self.set_provenance(Provenance::Refilled);
+        }
+        let earlier = |id, incarnation| witnesses.rollback.other_incarnation(id, incarnation);
+        census.recovery(version, &self.stored.ledger, earlier).filter(|_| !node.proposing)
+    }
+
+    fn report(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> DiskReport {
+        DiskReport {
+            version: node.version,
+            incarnation: node.incarnation,
+            voter: witnesses.registry.voter().incarnation,
+            provenance: self.stored.provenance,
+            other_disk: None,
+            noted: false,
+            ledger: self.stored.ledger.clone(),
+        }
+    }
+
+    fn set_provenance(&mut self, provenance: Provenance) {
+        self.unwritten |= std::mem::replace(&mut self.stored.provenance, provenance) != provenance;
+    }
+
+    fn merge(&mut self, ledger: &Ledger) {
+        let changed = self.stored.ledger.merge(ledger);
+        self.ledger_changed(changed);
+    }
+
+    fn ledger_changed(&mut self, changed: bool) {
+        if changed {
+            self.open = self.stored.ledger.open().map(Arc::new);
+            self.unwritten = true;
+            self.told.clear();
+        }
+    }
+
+    fn store(&mut self, request: Option<u64>, out: &mut Outbox) {
+        self.unwritten = false;
+        let mut value = vec![FORMAT];
+        self.stored.put(&mut value);
+        out.store(Ticket::Losses(request), StoreAsk::Put { key: LOSSES_KEY, value: value.into() });
+    }
+
+    fn wall_ms(&self, now: u64) -> u64 {
+        self.started.0 + now.saturating_sub(self.started.1) / 1000
+    }
+}
+
+fn other_members(node: &NodeView) -> impl Iterator<Item = NodeId> {
+    node.ring_config.ring().members().iter().map(|member| member.id).filter(|id| *id != node.me)
+}

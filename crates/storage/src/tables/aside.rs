@@ -1,0 +1,48 @@
+//! Items that were set aside: a replica has replaced them by its leader's, although they may have been acknowledged.
+//!
+//! The batch that replaces an item keeps its record among the node program's values. The node program reads them here,
+//! and removes each with [`Op::PutMeta`](crate::Op::PutMeta).
+
+use bytes::Bytes;
+use dynamo_item::{Item, Key, TableId};
+
+use super::layout;
+use crate::{
+    StoreError,
+    engine::{Reading, Scan, Space},
+    plan::node_meta_key,
+    record::Record,
+};
+
+const PREFIX: &[u8] = b"aside/";
+
+/// An item that was set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetAside {
+    /// Its key among the node program's values.
+    pub meta_key: Bytes,
+    /// Its table, its key and the item. `None` if the record is damaged.
+    pub found: Option<(TableId, Key, Item)>,
+}
+
+/// The key in the engine under which the item of this slot is set aside.
+pub(crate) fn place_of(slot: &[u8]) -> Bytes {
+    node_meta_key(&[PREFIX, slot].concat())
+}
+
+pub(crate) fn item_in(slot: &[u8], stored: Bytes) -> Option<Item> {
+    Item::from_record(Record::decode(slot, stored).ok()?.set).ok()
+}
+
+pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<SetAside>, StoreError> {
+    let (prefix, after) = (node_meta_key(PREFIX), after.map(node_meta_key));
+    let (space, after) = (Space::Meta, after.as_deref());
+    let scan = Scan { space, prefix: &prefix, after, until: None, limit: 256, bytes_max: 1 << 20 };
+    let entries = engine.scan(scan).map_err(|error| StoreError::running(&error))?.entries;
+    let read = |(place, stored): (Bytes, Bytes)| {
+        let slot = place.slice(prefix.len()..);
+        let found = || Some((layout::table_of(&slot)?, layout::key_of(&slot)?, item_in(&slot, stored)?));
+        SetAside { meta_key: place.slice(prefix.len() - PREFIX.len()..), found: found() }
+    };
+    Ok(entries.into_iter().map(read).collect())
+}

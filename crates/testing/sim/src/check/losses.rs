@@ -1,0 +1,200 @@
+//! Checks the reports of possible losses against what has happened to the disks.
+//!
+//! - A node reports a partition only if a majority of its homes had lost their disks at the same time, or if an old
+//!   copy of a disk has served.
+//! - The other checkers excuse a write only if it began before a loss that covers it, and an administrator has seen
+//!   that loss. So they notice each lost write that no report covers.
+//! - If an old copy has cost an item its last write, a home has set that write aside.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_history::tables::{Command, Operation, Outcome};
+use dynamo_maintenance::loss::PossibleLoss;
+use dynamo_ring::Partition;
+
+use crate::{
+    coverage::cover,
+    history::{Ending, Evidence, WriteOutcome, lost},
+    table_client::partition_of,
+    world::{EPOCH_MS, Kernel},
+};
+
+/// What has happened to the disks, and what administrators have accepted.
+#[derive(Default)]
+pub struct Losses {
+    incarnations: BTreeMap<u8, u64>,
+    /// The nodes whose disks are replaced, and not yet refilled and admitted.
+    lost: BTreeSet<u8>,
+    /// What `lost` was each time that it grew.
+    lost_together: Vec<BTreeSet<u8>>,
+    /// Nodes that got an old copy of their disk, with its incarnation.
+    old_copies: BTreeSet<(u8, u64)>,
+    old_copy_served: bool,
+    votes_lost: bool,
+    faults: u32,
+    /// For each accepted partition, the time before which its writes may be missing, microseconds.
+    excused: BTreeMap<u16, u64>,
+}
+
+impl Losses {
+    pub fn started(&mut self, node: u8, incarnation: u64) {
+        if self.incarnations.insert(node, incarnation).is_some_and(|before| before != incarnation) {
+            self.lost.insert(node);
+            self.lost_together.push(self.lost.clone());
+        }
+    }
+
+    pub fn put_back(&mut self, node: u8, incarnation: Option<u64>) {
+        self.old_copies.extend(incarnation.map(|incarnation| (node, incarnation)));
+    }
+
+    /// The node acts as if its disk were no old copy.
+    pub fn serves(&mut self, node: u8, incarnation: u64) {
+        self.old_copy_served |= self.old_copies.contains(&(node, incarnation));
+    }
+
+    /// Whether so many of these nodes had lost their disks at the same time.
+    fn took(&self, nodes: &[u8], least: usize) -> bool {
+        self.lost_together.iter().any(|lost| nodes.iter().filter(|node| lost.contains(node)).count() >= least)
+    }
+
+    fn took_most_of(&self, homes: &[u8]) -> bool {
+        self.took(homes, homes.len() / 2 + 1)
+    }
+
+    pub fn is_lost(&self, node: u8) -> bool {
+        self.lost.contains(&node)
+    }
+
+    pub fn refilled(&mut self, node: u8) {
+        self.lost.remove(&node);
+    }
+
+    pub fn fault(&mut self, begins: bool) {
+        self.faults = if begins { self.faults + 1 } else { self.faults - 1 };
+    }
+
+    /// Whether nothing keeps a disk from being refilled and admitted.
+    pub fn is_calm(&self) -> bool {
+        self.faults == 0 && !self.votes_lost
+    }
+
+    pub fn has_lost_votes(&self) -> bool {
+        self.votes_lost
+    }
+
+    pub fn votes_recovered(&mut self) {
+        self.votes_lost = false;
+    }
+
+    pub fn accepted(&mut self, loss: &PossibleLoss) {
+        // A node's clock counts whole milliseconds from its start.
+        let before_us = (loss.noticed_ms.saturating_sub(EPOCH_MS) + 2) * 1000;
+        for partition in &loss.partitions {
+            let excused = self.excused.entry(*partition).or_default();
+            *excused = before_us.max(*excused);
+        }
+    }
+}
+
+/// A node reports a loss.
+pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
+    cover!("loss.reported");
+    let losses = &kernel.losses;
+    let is_lost = |partition: &u16| kernel.views().any(|view| losses.took_most_of(view.homes(Partition(*partition))));
+    let safe = loss.partitions.iter().find(|partition| !is_lost(partition));
+    let has_lost_half = |members: &[u8]| losses.took(members, members.len().div_ceil(2));
+    let has_votes = loss.ring && !kernel.views().any(|view| has_lost_half(view.walk(Partition(0))));
+    match safe {
+        Some(_) if losses.old_copy_served => cover!("loss.old_copy"),
+        Some(safe) => {
+            kernel.broken("losses", format!("node-{node} reports p{safe}, and a majority of it has survived"))
+        }
+        None => {}
+    }
+    if has_votes {
+        kernel.broken("losses", format!("node-{node} reports the ring, and a majority of its voters has survived"));
+    }
+    kernel.losses.votes_lost |= loss.ring;
+}
+
+/// Ends a run: takes the promises that accepted losses have voided out of its histories.
+pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], set_aside: &[i64]) {
+    if kernel.losses.lost_together.is_empty() {
+        return;
+    }
+    excuse_keys(kernel, endings);
+    let mut by_item: BTreeMap<u16, Vec<Operation>> = BTreeMap::new();
+    kernel.table_clients.history.drain(..).for_each(|its| by_item.entry(its.item).or_default().push(its));
+    for (item, mut operations) in by_item {
+        if let Some(before_us) = kernel.losses.excused.get(&partition_of(item, &kernel.shape)).copied() {
+            check_set_aside(kernel, &operations, set_aside);
+            operations = after(operations, before_us);
+        }
+        kernel.table_clients.history.extend(operations);
+    }
+}
+
+fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
+    let (shape, losses) = (kernel.shape.clone(), &kernel.losses);
+    let terms = shape.plan.terms();
+    // A sloppy write may have been only at fallbacks. The report says that this holds for all partitions. Without a
+    // report it is a documented limit.
+    let w = usize::from(terms.replication) / 2 + 1;
+    let unreported = terms.nodes > terms.replication && losses.lost_together.iter().any(|lost| lost.len() >= w);
+    let last_loss_us = losses.incarnations.values().max().map(|ms| (ms.saturating_sub(EPOCH_MS) + 1) * 1000);
+    let sloppy = losses.excused.values().max().copied().max(last_loss_us.filter(|_| unreported));
+    let excused = |key: u16| match shape.bucket_of(key).strict {
+        true => losses.excused.get(&shape.partition(key).0).copied(),
+        false => sloppy,
+    };
+    if lost(&Evidence::new(&terms, &kernel.history, endings)).any(|(key, _)| excused(key).is_some()) {
+        cover!("loss.write_lost");
+    }
+    // Former homes that have lost their fences take strict writes until they hear of the present ring. They hand them
+    // over later, so these writes must not be lost, but a read may miss them.
+    let unfenced = |key: &u16| {
+        let homes: Vec<&[u8]> = kernel.views().map(|view| view.homes(shape.partition(*key))).collect();
+        homes.iter().any(|former| Some(former) != homes.last() && losses.took_most_of(former))
+    };
+    let unfenced: BTreeSet<u16> = (0..shape.plan.keys).filter(unfenced).collect();
+    kernel.history.reads.retain(|read| excused(read.key).is_none() && !unfenced.contains(&read.key));
+    for write in &mut kernel.history.writes {
+        if write.outcome == WriteOutcome::Acknowledged && Some(write.began_us) < excused(write.key) {
+            write.outcome = WriteOutcome::Unknown;
+        }
+    }
+}
+
+/// An item's requests after a loss. They begin with one that ran alone and shows the item's value, as a write of it.
+fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
+    operations.retain(|operation| operation.command != Command::EventualGet);
+    let ran_alone = |one: &Operation| {
+        operations.iter().filter(|other| other.began_us <= one.ended_us && other.ended_us >= one.began_us).count() == 1
+    };
+    let first = operations.iter().filter(|its| its.began_us > loss_us && ran_alone(its)).find_map(|its| {
+        let Outcome::Done(value) = its.outcome else { return None };
+        Some(Operation { command: Command::Set(value), ..*its })
+    });
+    let Some(first) = first else { return Vec::new() };
+    operations.retain(|operation| operation.began_us > first.ended_us);
+    operations.insert(0, first);
+    operations
+}
+
+/// With a single rolled-back disk, another home had each acknowledged write.
+fn check_set_aside(kernel: &mut Kernel, operations: &[Operation], set_aside: &[i64]) {
+    let may_write =
+        |its: &&Operation| its.command.is_write() && matches!(its.outcome, Outcome::Done(_) | Outcome::Unknown);
+    let (Some(last), Some(end)) = (operations.iter().rfind(may_write), operations.last()) else { return };
+    let is_last = operations.iter().filter(may_write).filter(|its| its.ended_us >= last.began_us).count() == 1;
+    let (Outcome::Done(Some(written)), Outcome::Done(left)) = (last.outcome, end.outcome) else { return };
+    if !is_last || left == Some(written) || kernel.losses.lost_together.iter().any(|lost| lost.len() > 1) {
+        return;
+    }
+    if set_aside.contains(&written) {
+        cover!("loss.set_aside");
+    } else if kernel.shape.plan.cluster.replication > 1 {
+        kernel.broken("losses", format!("item-{}: {last} is lost, and no home has set it aside", last.item));
+    }
+}

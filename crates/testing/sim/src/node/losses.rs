@@ -1,0 +1,70 @@
+//! Shows a node's possible loss to the checker and to administrators.
+
+use std::sync::Arc;
+
+use dynamo_maintenance::loss::{PossibleLoss, Provenance};
+use dynamo_storage::{Outcome, Read};
+
+use super::Node;
+use crate::{
+    check::check_report,
+    coverage::cover,
+    table_client::number_in,
+    world::{Kernel, say},
+};
+
+/// Maintenance reports the result of an acceptance under this number.
+pub const ACCEPT_REQUEST: u64 = 1 << 60;
+/// Without any fault, a disk is refilled and has its vote in this time, microseconds.
+const REFILL_US: u64 = 10_000_000;
+
+impl Node {
+    pub fn possible_loss(&self) -> Option<&Arc<PossibleLoss>> {
+        self.maintenance.machine.possible_loss()
+    }
+
+    /// Accepts the loss that this node reports. Returns whether there is one.
+    pub fn accept_loss(&mut self, kernel: &mut Kernel) -> bool {
+        let Some(loss) = self.possible_loss().cloned() else { return false };
+        cover!("loss.accepted");
+        say!(kernel, "an administrator accepts at node-{}: {loss:?}", self.me);
+        kernel.losses.accepted(&loss);
+        self.drive_maintenance(kernel, |maintenance, _, effects| {
+            maintenance.accept_loss(ACCEPT_REQUEST, &loss.id, effects)
+        });
+        true
+    }
+
+    /// Tells the checker what this node's disk does and reports.
+    pub(super) fn show_losses(&mut self, kernel: &mut Kernel) {
+        let machine = &self.maintenance.machine;
+        if machine.is_verified() {
+            kernel.losses.serves(self.me, self.maintenance.start.started.incarnation);
+        }
+        if kernel.losses.is_lost(self.me) && self.view.version == kernel.newest().version {
+            let refilled = machine.provenance() != Provenance::Unknown && self.upkeep().1 == 0 && machine.votes();
+            let had_time = kernel.losses.is_calm() && kernel.calm_for(REFILL_US);
+            let involved = self.view.ring_config.takes_from(crate::world::id_of(self.me));
+            if refilled || had_time || !involved {
+                kernel.losses.refilled(self.me);
+            }
+        }
+        if self.maintenance.shown.as_ref() != machine.possible_loss() {
+            self.maintenance.shown = machine.possible_loss().cloned();
+            say!(kernel, "node-{} reports {:?}", self.me, self.maintenance.shown);
+            self.maintenance.shown.iter().for_each(|loss| check_report(kernel, self.me, loss));
+        }
+    }
+
+    /// The numbers in the items that this node has set aside.
+    pub fn set_aside(&self) -> Vec<i64> {
+        let (mut numbers, mut after) = (Vec::new(), None);
+        while let Ok(Outcome::SetAside(items)) = self.read_now(&Read::SetAside { after })
+            && let Some(last) = items.last()
+        {
+            after = Some(last.meta_key.clone());
+            numbers.extend(items.iter().flat_map(|item| &item.found).map(|(.., item)| number_in(&item.value)));
+        }
+        numbers
+    }
+}

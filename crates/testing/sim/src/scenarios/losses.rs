@@ -1,0 +1,103 @@
+//! Scenarios that lose as many disks as a cluster can bear, or more. They have buckets and mostly a table.
+
+use super::{
+    ring::edit,
+    tables::{any_fault, cluster, cut, others, scatter, slow_down},
+    workload::{Mix, add, faults, fill},
+};
+use crate::{
+    chance::Chance,
+    edit::Edit,
+    fault::Fault,
+    plan::{BucketPlan, Plan},
+    table_plan::RequestKind,
+};
+
+fn with_buckets(mut plan: Plan, shape: &mut Chance) -> Plan {
+    (plan.buckets, plan.keys) = (vec![BucketPlan::DEFAULT, BucketPlan::STRICT], 24);
+    // Few writes replace others, because those hide what was lost.
+    fill(&mut plan, Mix { clients: 3, per_second: 4, get: 40, put: 5, blind: 30, update: 15, anywhere: 50 });
+    plan.table = plan.table.take().filter(|_| shape.permille(750));
+    plan
+}
+
+/// A node is away, or not. Then several others lose their disks, all but one at most.
+pub fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
+    let members = *shape.pick(&[3, 3, 5, 6]);
+    let (plan, chance) = (cluster(seed, shape, &[1, 2, 3, 3, 3, 3, 3, 4, 5], members, 1), &mut faults(seed));
+    let (mut plan, at) = (with_buckets(plan, shape), chance.between(10_000, 13_000));
+    let spare = plan.cluster.nodes - 1;
+    slow_down(&mut plan, chance);
+    let roles = chance.some_of(spare, spare.into());
+    let (survivor, lost) = (roles[0], &roles[1..=chance.between(2, u64::from(spare) - 1) as usize]);
+    let away = [Fault::Crash { node: survivor, power: false }, cut(vec![survivor], others(&plan, &[survivor]), true)];
+    if chance.permille(800) {
+        let missed = chance.between(1_000, 3_000);
+        add(&mut plan, at - missed, missed + chance.below(6_000), chance.pick(&away).clone());
+    }
+    for node in lost.iter().copied() {
+        let loss = chance.pick(&[Fault::Wipe { node }, Fault::Wipe { node }, Fault::RollBack { node }]).clone();
+        if loss != (Fault::Wipe { node }) {
+            add(&mut plan, chance.between(3_000, 5_000), 50, loss.clone());
+        }
+        let later = *chance.pick(&[1, 1, 2_000]);
+        add(&mut plan, at + chance.below(later), chance.between(20, 3_000), loss);
+    }
+    if chance.permille(400) {
+        scatter(&mut plan, chance, 10_000, any_fault);
+    }
+    if chance.permille(700) {
+        edit(&mut plan, at + chance.below(9_000), survivor, Edit::AcceptLoss);
+    }
+    let joins = *chance.pick(&[at - 1_500, 22_000, 22_000]);
+    edit(&mut plan, joins, roles[1], Edit::Join { node: spare });
+    plan
+}
+
+/// One home misses writes. An old copy of a second one starts and reaches only the first. The third comes back last.
+pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
+    (plan.cluster.nodes, plan.run_ms) = (3, 36_000);
+    let table = plan.table.take();
+    plan = Plan { table, ..with_buckets(plan, shape) };
+    let roles = chance.some_of(3, 3);
+    let (behind, node, ahead) = (roles[0], roles[1], roles[2]);
+    let (copied, at) = (chance.between(5_000, 6_000), chance.between(13_000, 15_000));
+    add(&mut plan, copied - 500, at + 500 - copied + chance.below(500), Fault::Crash { node: behind, power: false });
+    add(&mut plan, copied, 50, Fault::PutBack { node });
+    add(&mut plan, at, chance.between(20, 1_000), Fault::PutBack { node });
+    let away = [Fault::Crash { node: ahead, power: false }, cut(vec![ahead], others(&plan, &[ahead]), true)];
+    add(&mut plan, at, chance.between(3_000, 14_000), chance.pick(&away).clone());
+    if chance.permille(300) {
+        add(
+            &mut plan,
+            at + chance.between(7_000, 13_000),
+            chance.between(100, 6_000),
+            Fault::Crash { node, power: false },
+        );
+    }
+    // Later writes would replace most of what is lost.
+    let written = *chance.pick(&[0, 8]);
+    for request in plan.table.iter_mut().flat_map(|table| &mut table.requests) {
+        request.via %= 3;
+        if u64::from(request.at_ms) + 200 > at && request.item >= written {
+            request.what = RequestKind::Get;
+        }
+    }
+    plan
+}
+
+/// Each partition keeps a majority at all times.
+pub fn borne(seed: u64, shape: &mut Chance) -> Plan {
+    let (members, chance) = (*shape.pick(&[3, 6]), &mut faults(seed));
+    let mut plan = cluster(seed, shape, &[3], members, 0);
+    (plan.cluster.zones, plan.run_ms) = (3, 45_000);
+    let mut plan = with_buckets(plan, shape);
+    for zone in 0..3 {
+        let at = 4_000 + 14_000 * u64::from(zone);
+        for node in (zone..plan.cluster.nodes).step_by(3).take(usize::from(members / 3)) {
+            add(&mut plan, at + chance.below(500), chance.between(20, 2_000), Fault::Wipe { node });
+        }
+    }
+    plan
+}

@@ -554,6 +554,13 @@ spec:
                   planOnly: false
                 description: Maintenance requests to the operator, such as a pause or a restart.
                 properties:
+                  acceptLoss:
+                    description: |-
+                      Set this to the value of status.possibleLoss.id to accept that loss. That ends its report, lets backups go on,
+                      and recovers no data. It applies to that loss only.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
                   caRequestedAt:
                     description: |-
                       The time of the last request for a new certificate authority. Set a later time to create one and move all nodes
@@ -3494,8 +3501,8 @@ spec:
                 description: |-
                   `Available`: every key can be read and written. `Progressing`: something is being changed. `Degraded`: something
                   needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
-                  every key is on all its replicas, no hints wait and no disk is being filled. `Restored`, only with
-                  spec.bootstrap: the backup is restored.
+                  every key is on all its replicas, no hints wait, no disk is being filled and no loss is reported.
+                  `Restored`, only with spec.bootstrap: the backup is restored.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3659,6 +3666,31 @@ spec:
                       type: object
                     maxItems: 32
                     type: array
+                type: object
+              possibleLoss:
+                description: Set while the nodes report that acknowledged writes may be lost. Accept it with spec.maintenance.acceptLoss.
+                properties:
+                  id:
+                    description: Its name. It changes when another disk is lost.
+                    maxLength: 64
+                    type: string
+                  message:
+                    description: Which disks were lost, and what follows from that.
+                    maxLength: 1024
+                    type: string
+                  noticedAt:
+                    description: When the nodes noticed it. Later writes are not affected.
+                    format: date-time
+                    type: string
+                  partitions:
+                    description: The number of partitions in which acknowledged writes may be missing. With 0, only the ring has lost its majority.
+                    minimum: 0.0
+                    type: integer
+                required:
+                - id
+                - message
+                - noticedAt
+                - partitions
                 type: object
               readyReplicas:
                 default: 0

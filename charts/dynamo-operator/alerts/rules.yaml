@@ -4,6 +4,16 @@ groups:
   # Alerts on the operator's metrics. A gauge disappears five minutes after it was last set.
   - name: dynamo-clusters
     rules:
+      # Either source is enough: a cluster may have no operator, and its nodes may not be scraped.
+      - alert: DynamoPossibleLoss
+        expr: >-
+          max by (namespace, cluster) (dynamo_cluster_waits{reason="PossibleLoss"}
+          or label_replace(dynamo_possible_loss, "cluster", "$1", "dynamo_k8s_io_cluster", "(.+)")) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has lost more disks than its replicas can bear"
+          description: >-
+            Acknowledged writes may be missing, and backups wait. `kubectl dynamo why` says which disks, and what to do.
       - alert: DynamoKeysUnavailable
         expr: dynamo_cluster_condition{condition="Available"} == 0
         for: 1m

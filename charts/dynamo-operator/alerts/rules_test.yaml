@@ -4,6 +4,23 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
+  - name: DynamoPossibleLoss
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_cluster_waits{namespace="prod", cluster="shop", reason="PossibleLoss"}', values: '1x120'}
+      - {series: 'dynamo_possible_loss{namespace="prod", dynamo_k8s_io_cluster="shop"}', values: '1x120'}
+      - {series: 'dynamo_possible_loss{namespace="test", dynamo_k8s_io_cluster="shop"}', values: '0x120'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: DynamoPossibleLoss
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, severity: critical}
+            exp_annotations:
+              summary: >-
+                prod/shop has lost more disks than its replicas can bear
+              description: >-
+                Acknowledged writes may be missing, and backups wait. `kubectl dynamo why` says which disks, and what
+                to do.
   - name: DynamoKeysUnavailable
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-//! Maintenance requests to the operator: pause, restart, rotate certificates, replace disks.
+//! Maintenance requests to the operator: pause, restart, rotate certificates, replace disks, accept a loss.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -34,6 +34,11 @@ pub struct Maintenance {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub restart_anyway: Option<String>,
+    /// Set this to the value of status.possibleLoss.id to accept that loss. That ends its report, lets backups go on,
+    /// and recovers no data. It applies to that loss only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub accept_loss: Option<String>,
     /// Disks to replace, up to 16. Each node keeps its name, gets an empty disk, and is filled from the other replicas.
     /// The operator waits as long as that would lose keys. An entry acts once, and you may remove it afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -63,6 +63,11 @@ pub fn founders(cluster: &str) -> String {
     format!("{cluster}-founders")
 }
 
+/// The ConfigMap that tells nodes when their cluster was founded.
+pub fn founded(cluster: &str) -> String {
+    format!("{cluster}-founded")
+}
+
 /// The Secret with the certificate authority's key. Only the operator reads it, and no pod mounts it.
 pub fn authority(cluster: &str) -> String {
     format!("{cluster}-ca")
@@ -141,6 +146,7 @@ pub fn objects(cluster: &str, zones: &[&str]) -> BTreeSet<Object> {
         ("PodDisruptionBudget", disruption_budget(cluster)),
         ("ConfigMap", config(cluster)),
         ("ConfigMap", founders(cluster)),
+        ("ConfigMap", founded(cluster)),
         ("ConfigMap", trust(cluster)),
         ("Secret", authority(cluster)),
         ("Secret", context_key(cluster)),

@@ -131,6 +131,13 @@ pub enum Command {
         #[command(flatten)]
         sure: Sure,
     },
+    /// Accepts that writes may be lost, after too many disks were: backups and ring changes then go on
+    AcceptLoss {
+        /// The loss, as `why` names it [default: the one that is reported now]
+        id: Option<String>,
+        #[command(flatten)]
+        sure: Sure,
+    },
     /// Takes back what was asked by replace, drain and restart --anyway, as far as it has not begun
     Cancel,
     /// New keys and certificates for all nodes, of a new authority, in steps and without a restart

@@ -83,6 +83,21 @@ pub async fn drain(target: &Target, machine: &str, sure: &Sure) -> Result<(), Fa
     replace(target, &nodes, sure).await
 }
 
+pub async fn accept_loss(target: &Target, id: Option<&str>, sure: &Sure) -> Result<(), Failure> {
+    let Some(loss) = target.cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref()) else {
+        return say(&format!("{} reports no possible loss: nothing was changed", target.name));
+    };
+    if let Some(id) = id.filter(|id| *id != loss.id) {
+        return Err(Failure::Usage(format!(
+            "{} reports {}, and not {id}: nothing was accepted; look at `{} why` again",
+            target.name, loss.id, target.called
+        )));
+    }
+    confirm(sure, &format!("{}; backups will go on, and prune those from before the loss", loss.message))?;
+    edit(target, |_| Ok(Some(json!({ "acceptLoss": loss.id })))).await?;
+    say(&format!("the operator accepts {}: `{} status` shows when it has", loss.id, target.called))
+}
+
 pub async fn cancel(target: &Target) -> Result<(), Failure> {
     let maintenance = &target.cluster.spec.maintenance;
     if maintenance.replace.is_empty() && maintenance.restart_anyway.is_none() {

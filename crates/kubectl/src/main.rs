@@ -66,6 +66,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Restart { anyway, sure } => ask::restart(&target, anyway, &sure).await?,
         Command::Replace { nodes, sure } => ask::replace(&target, &nodes, &sure).await?,
         Command::Drain { machine, sure } => ask::drain(&target, &machine, &sure).await?,
+        Command::AcceptLoss { id, sure } => ask::accept_loss(&target, id.as_deref(), &sure).await?,
         Command::Cancel => ask::cancel(&target).await?,
         Command::Rotate { authority, sure } => ask::rotate(&target, authority, &sure).await?,
         Command::Pause { plan_only } => ask::pause(&target, plan_only).await?,

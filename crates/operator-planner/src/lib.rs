@@ -42,7 +42,8 @@ pub use action::{Action, Edit, PARKED, Plan};
 pub use memory::{Fact, Memory};
 pub use names::{PodId, Uid, Version, listed, said_of};
 pub use observed::{
-    ChangeView, ClaimView, Founders, HostView, Mark, NodeView, Observed, PodView, ReceiptView, RingView, SetView,
+    ChangeView, ClaimView, Founders, HostView, LossView, Mark, NodeView, Observed, PodView, ReceiptView, RingView,
+    SetView,
 };
 pub use plan::plan;
 pub use receipt::Cleared;

@@ -180,6 +180,21 @@ pub struct RingView {
     pub quorum: u32,
     /// The largest max(R, N - R + 1) of the buckets. So many complete homes together have every acknowledged write.
     pub sources: u32,
+    /// The possible loss that the nodes report.
+    pub loss: Option<LossView>,
+}
+
+/// More disks were lost than the replicas can bear. The nodes report that until a person accepts it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LossView {
+    /// Its name.
+    pub id: String,
+    /// The facts, in the nodes' words.
+    pub summary: String,
+    /// When the nodes noticed it, in seconds since 1970.
+    pub noticed_s: u64,
+    /// The number of partitions in which acknowledged writes may be missing.
+    pub partitions: u32,
 }
 
 /// A change of the ring.

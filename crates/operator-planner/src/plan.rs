@@ -38,6 +38,10 @@ impl Plan {
 pub fn plan(wanted: &Wanted, observed: &Observed, memory: &Memory) -> Plan {
     let mut plan = Plan::default();
     let all = All { wanted, observed, memory };
+    // The first wait is the one that the status shows.
+    if let Some(loss) = observed.ring.as_ref().and_then(|ring| ring.loss.as_ref()) {
+        plan.wait(Why::PossibleLoss { id: loss.id.clone(), summary: loss.summary.clone() });
+    }
     if let Some(MemoryShort { limit_bytes, needed_bytes }) = wanted.memory_short {
         plan.wait(Why::MemoryShort { limit_bytes, needed_bytes });
     }

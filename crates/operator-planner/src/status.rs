@@ -3,7 +3,7 @@
 use crate::{
     action::Plan,
     names::{PodId, listed, said_of},
-    observed::Observed,
+    observed::{LossView, Observed},
     quorum,
     why::Why,
     words::about,
@@ -98,12 +98,16 @@ fn settled(observed: &Observed) -> Condition {
     }
 }
 
-/// Whether every replica of every range is up and complete, and no node holds data for others.
+/// Whether no write may be lost, every replica of every range is up and complete, and no node holds data for others.
 fn safe(observed: &Observed) -> Condition {
     let kind = "DataSafe";
     let Some(ring) = &observed.ring else {
         return Condition::new(kind, false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
     };
+    if let Some(LossView { id, summary, .. }) = ring.loss.clone().filter(|loss| loss.partitions > 0) {
+        let why = Why::PossibleLoss { id, summary };
+        return Condition::new(kind, false, &why.name(), why.to_string());
+    }
     let whole = |pod: &&PodId| ring.nodes.get(*pod).is_some_and(|node| node.up && node.refilling == 0);
     let lacking: Vec<&PodId> = ring.members.keys().filter(|pod| !whole(pod)).collect();
     if !lacking.is_empty() {

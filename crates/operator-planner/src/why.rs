@@ -19,6 +19,7 @@ pub enum Why {
     VolumesElsewhere { pods: Vec<PodId> },
     FoundersLost,
     NoNodeAnswers,
+    PossibleLoss { id: String, summary: String },
     RingNotConfirmed,
     PodsNotReady { pods: Vec<PodId> },
     ChangeUnderWay { id: u64, what: &'static str },
@@ -87,6 +88,7 @@ impl Why {
                 | Why::NoHostIn { .. }
                 | Why::ZoneClosed { .. }
                 | Why::FoundersLost
+                | Why::PossibleLoss { .. }
                 | Why::LeaverIsDown { .. }
                 | Why::RemovalWouldLose { .. }
                 | Why::OnlyCopies { .. }
@@ -146,6 +148,9 @@ impl fmt::Display for Why {
                 backup, or, if nothing on the volumes is needed, delete them",
             ),
             Why::NoNodeAnswers => f.write_str("no node answers: the ring is unknown, so nothing that needs it is done"),
+            Why::PossibleLoss { id, summary } => {
+                write!(f, "{summary}; restore what you need, then run `kubectl dynamo accept-loss {id}`")
+            }
             Why::RingNotConfirmed => {
                 f.write_str("no majority of the members confirms the ring: nothing that depends on its members is done")
             }

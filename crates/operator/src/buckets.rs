@@ -1,4 +1,6 @@
 //! Creates the buckets of the spec, through any node. The settings of a bucket can't change later.
+//!
+//! Each pass asks a node which buckets exist, because they may be gone with the disks.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -22,12 +24,6 @@ pub struct Kept {
     pub created: Vec<String>,
     /// The buckets that exist with other settings, or could not be created.
     pub troubles: Vec<Trouble>,
-}
-
-/// Whether no node has to be asked, because status already lists all buckets of the spec.
-pub fn is_settled(cluster: &DynamoCluster) -> bool {
-    let there = cluster.status.as_ref().map(|status| status.buckets.as_slice()).unwrap_or_default();
-    cluster.spec.buckets.iter().all(|bucket| there.contains(&bucket.name))
 }
 
 /// Creates the missing buckets, through the first of these nodes that answers. `None`: no node answers.
@@ -131,22 +127,14 @@ fn conflict(wanted: &v1::Bucket, found: Option<&v1::Bucket>) -> Trouble {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_crd::{Bucket, DynamoClusterSpec, DynamoClusterStatus};
+    use dynamo_crd::{Bucket, DynamoClusterSpec};
 
     use super::*;
 
-    fn cluster(there: &[&str]) -> DynamoCluster {
+    fn cluster() -> DynamoCluster {
         let bucket = Bucket { name: "carts".to_owned(), mode: BucketMode::Siblings, r: None, w: Some(3), sloppy: None };
         let spec = DynamoClusterSpec { buckets: vec![bucket], ..DynamoClusterSpec::default() };
-        let mut cluster = DynamoCluster::new("shop", spec);
-        let buckets = there.iter().map(|name| (*name).to_owned()).collect();
-        cluster.status = Some(DynamoClusterStatus { buckets, ..DynamoClusterStatus::default() });
-        cluster
-    }
-
-    #[test]
-    fn nobody_is_asked_where_all_buckets_are_there() {
-        assert!(!is_settled(&cluster(&[])) && is_settled(&cluster(&["carts", "other"])));
+        DynamoCluster::new("shop", spec)
     }
 
     #[test]
@@ -157,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_bucket_that_is_another_is_told_with_both_sides_settings() {
-        let cluster = cluster(&[]);
+        let cluster = cluster();
         let wanted = of("carts", cluster.spec.bucket_settings(&cluster.spec.buckets[0]));
         let found = v1::Bucket { w: 1, strict: true, ..wanted.clone() };
         let told = conflict(&wanted, Some(&found)).message;

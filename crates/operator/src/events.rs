@@ -99,6 +99,7 @@ pub fn of_bucket(name: &str) -> Told {
 /// The events for the changes between two statuses. The first status of a cluster causes none.
 pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Told> {
     let mut told = Vec::new();
+    told.extend(loss(before, after));
     told.extend(turned(before, after, ConditionKind::Available, "Available", "Unavailable", false));
     told.extend(turned(before, after, ConditionKind::DataSafe, "DataSafe", "DataAtRisk", false));
     told.extend(turned(before, after, ConditionKind::Degraded, "Degraded", "Recovered", true));
@@ -115,6 +116,15 @@ pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> V
     }
     told.extend(waits(before, after));
     told
+}
+
+fn loss(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Told> {
+    match (&before.possible_loss, &after.possible_loss) {
+        (Some(former), Some(now)) if former.id == now.id => None,
+        (_, Some(now)) => Some(Told::warning("PossibleLoss", format!("{}: {}", now.id, now.message))),
+        (Some(former), None) => Some(Told::normal("LossAccepted", format!("{} is accepted", former.id))),
+        (None, None) => None,
+    }
 }
 
 fn is_starting(status: &DynamoClusterStatus) -> bool {

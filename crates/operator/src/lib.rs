@@ -8,6 +8,7 @@
 //! - `apply`: objects that need no decision.
 //! - `authority`: certificates.
 //! - `backups`: backups, schedules, drills, and the restore into a new cluster.
+//! - `losses`: lets the nodes notice that all disks are lost, and passes on that a person accepts a loss.
 //! - `report`, `status`, `events`: what people see.
 //! - `controller`: the control loop.
 //! - `leader`: ensures that only one replica works.
@@ -27,6 +28,7 @@ pub mod edited;
 pub mod events;
 pub mod leader;
 pub mod listen;
+pub mod losses;
 pub mod metrics;
 pub mod observe;
 pub mod operator;

@@ -12,7 +12,7 @@ use crate::{
     backups::restore::{self, Record, State},
     buckets,
     context::Context,
-    events, metrics,
+    events, losses, metrics,
     observe::Seen,
     status::{self, ChangeFacts, NodeFacts, Told, Trouble},
 };
@@ -35,10 +35,13 @@ pub async fn looked(
     troubles.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
     let mut told: Vec<events::Told> = done.actions.iter().filter_map(events::of_action).collect();
     let mut there: Option<BTreeSet<String>> = None;
+    troubles.extend(losses::tend(context, cluster, seen).boxed().await.err());
     let restore = restore::tend(context, cluster, seen, plan).boxed().await;
     troubles.extend(restore.as_ref().and_then(State::trouble));
     // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
-    if seen.observed.ring.is_some() && seen.restore != Record::Pending && !buckets::is_settled(cluster) {
+    if cluster.spec.buckets.is_empty() {
+        there = Some(BTreeSet::new());
+    } else if seen.observed.ring.is_some() && seen.restore != Record::Pending {
         let nodes = context.rings.nodes(crate::context::id_of(cluster), seen.targets.clone(), seen.security.clone());
         if let Some(kept) = buckets::keep(cluster, &nodes.lines()).await {
             told.extend(kept.created.iter().map(|name| events::of_bucket(name)));

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub use condition::ConditionKind;
 pub use node::{DiskState, NodeState, NodeStatus};
 pub use plan::{PlanStatus, PlannedStep, StepState};
-pub use ring::{RingChange, RingStatus};
+pub use ring::{PossibleLoss, RingChange, RingStatus};
 pub use tls::{CertificateAuthorityStatus, RotationPhase, TlsStatus};
 
 /// The observed state of the cluster. Only the operator writes it. The operator does not depend on it, and can rebuild
@@ -37,8 +37,8 @@ pub struct DynamoClusterStatus {
     pub summary: String,
     /// `Available`: every key can be read and written. `Progressing`: something is being changed. `Degraded`: something
     /// needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
-    /// every key is on all its replicas, no hints wait and no disk is being filled. `Restored`, only with
-    /// spec.bootstrap: the backup is restored.
+    /// every key is on all its replicas, no hints wait, no disk is being filled and no loss is reported.
+    /// `Restored`, only with spec.bootstrap: the backup is restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
@@ -86,6 +86,9 @@ pub struct DynamoClusterStatus {
     /// The ring.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ring: Option<RingStatus>,
+    /// Set while the nodes report that acknowledged writes may be lost. Accept it with spec.maintenance.acceptLoss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub possible_loss: Option<PossibleLoss>,
     /// The zones, as listed or as found when the cluster was created.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

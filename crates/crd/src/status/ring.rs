@@ -1,5 +1,6 @@
 //! The status of the ring.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,4 +36,20 @@ pub struct RingChange {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(max = 512)))]
     pub waits_for: Vec<String>,
+}
+
+/// More disks were lost or rolled back than the replicas can bear.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PossibleLoss {
+    /// Its name. It changes when another disk is lost.
+    #[schemars(length(max = 64))]
+    pub id: String,
+    /// When the nodes noticed it. Later writes are not affected.
+    pub noticed_at: Time,
+    /// The number of partitions in which acknowledged writes may be missing. With 0, only the ring has lost its majority.
+    pub partitions: u32,
+    /// Which disks were lost, and what follows from that.
+    #[schemars(length(max = 1024))]
+    pub message: String,
 }

@@ -77,6 +77,15 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
         let message = format!("waiting until cluster {} has started and has its data", backup.spec.cluster);
         return Ok(Progress::Waiting(trouble("ClusterNotReady", message)));
     };
+    let loss = cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref());
+    if let Some(loss) = loss.filter(|loss| loss.partitions > 0) {
+        let message = format!(
+            "the cluster reports {}, and a backup of it would displace good ones: restore what you need, then run \
+             `kubectl dynamo accept-loss`",
+            loss.id
+        );
+        return Ok(Progress::Waiting(trouble("PossibleLoss", message)));
+    }
     let (place, all) = (task.location.to_string(), ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup")));
     let writes_there =
         |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&place);

@@ -124,7 +124,11 @@ fn environment(basis: &Basis<'_>, zone: &ZonePlace) -> Vec<EnvVar> {
     ];
     let told = told.map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() });
     let theirs = basis.cluster.spec.pod_template.env.clone();
-    [pod_name(), context_key(basis), retired_incarnations(basis)].into_iter().chain(told).chain(theirs).collect()
+    [pod_name(), context_key(basis), retired_incarnations(basis), founded(basis)]
+        .into_iter()
+        .chain(told)
+        .chain(theirs)
+        .collect()
 }
 
 /// The addresses where a joining node finds others if no founder is left: the first pod of each zone. The first pod
@@ -176,6 +180,17 @@ fn retired_incarnations(basis: &Basis<'_>) -> EnvVar {
     EnvVar {
         name: "DYNAMO_NODE__CLUSTER__RETIRED".to_owned(),
         value_from: Some(EnvVarSource { config_map_key_ref: Some(incarnations), ..EnvVarSource::default() }),
+        ..EnvVar::default()
+    }
+}
+
+/// When the cluster was founded. The ConfigMap does not exist before that.
+fn founded(basis: &Basis<'_>) -> EnvVar {
+    let (name, key) = (names::founded(&basis.resource()), crate::losses::founded_key(basis.name));
+    let time = ConfigMapKeySelector { name, key, optional: Some(true) };
+    EnvVar {
+        name: "DYNAMO_FOUNDED_MS".to_owned(),
+        value_from: Some(EnvVarSource { config_map_key_ref: Some(time), ..EnvVarSource::default() }),
         ..EnvVar::default()
     }
 }

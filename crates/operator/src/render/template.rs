@@ -74,6 +74,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         certificates_requested_at: _,
         ca_requested_at: _,
         restart_anyway: _,
+        accept_loss: _,
         replace: _,
     } = maintenance;
     let Clients { advertise, service_type: _, service_annotations: _ } = clients;

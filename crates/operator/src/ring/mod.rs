@@ -126,6 +126,11 @@ impl Nodes<'_> {
         self.order().into_iter().map(|target| self.line(target)).collect()
     }
 
+    /// The connection to a pod's node, if it can be asked.
+    pub fn line_to(&self, pod: &PodId) -> Option<Line> {
+        self.target(pod).ok().map(|target| self.line(target))
+    }
+
     fn line(&self, target: &Target) -> Line {
         let channel = self.asker.links.to(&self.cluster, target, self.asker.port, &self.security);
         Line::new(channel, Names::new(self.name.as_deref()))

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_operator_planner::{ChangeView, NodeView, PodId, RingView};
+use dynamo_operator_planner::{ChangeView, LossView, NodeView, PodId, RingView};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{ViewChange, ViewNode, ViewResponse};
 
@@ -27,6 +27,12 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
         confirmed: response.confirmed,
         quorum: response.quorum,
         sources: response.sources,
+        loss: response.possible_loss.as_ref().map(|loss| LossView {
+            id: loss.id.clone(),
+            summary: loss.summary.clone(),
+            noticed_s: loss.noticed_ms.div_ceil(1000),
+            partitions: loss.partitions.len() as u32,
+        }),
         ..RingView::default()
     };
     for node in &response.nodes {

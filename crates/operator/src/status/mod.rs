@@ -24,9 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus, GROUP, VERSION, names,
-    status::{ConditionKind, DiskState, RingChange, RingStatus, ZoneStatus},
+    status::{ConditionKind, DiskState, PossibleLoss, RingChange, RingStatus, ZoneStatus},
 };
-use dynamo_operator_planner::{Observed, Plan, PodId, Wanted, Why, quantity};
+use dynamo_operator_planner::{LossView, Observed, Plan, PodId, Wanted, Why, quantity};
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
     jiff::Timestamp,
@@ -142,6 +142,7 @@ pub fn status(told: &Told<'_>) -> DynamoClusterStatus {
         operator: Some(told.operator.to_owned()),
         volume_size: told.volume_bytes.map(quantity),
         ring: ring(told).or(before.ring.clone()),
+        possible_loss: told.observed.ring.as_ref().map_or(before.possible_loss, |ring| ring.loss.as_ref().map(loss)),
         zones: zones(told, &nodes),
         // An empty plan would be applied as null if there were steps before, and the API server refuses that.
         plan: Some(steps::plan(told)).filter(|plan| !plan.steps.is_empty()),
@@ -258,6 +259,10 @@ fn ring(told: &Told<'_>) -> Option<RingStatus> {
         }
     });
     Some(RingStatus { epoch: ring.epoch, members: number(ring.members.len()), change })
+}
+
+fn loss(LossView { id, summary, noticed_s, partitions }: &LossView) -> PossibleLoss {
+    PossibleLoss { id: cut(id, 64), noticed_at: time(*noticed_s), partitions: *partitions, message: cut(summary, 1024) }
 }
 
 /// Rounds down to tenths, so that a ring change leads to some writes and not one for each partition. The end is

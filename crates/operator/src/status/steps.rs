@@ -61,6 +61,7 @@ fn goal(why: &Why, has_served: bool) -> Option<&'static str> {
         Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } if has_served => "run nodes in every zone",
         Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } => "found the cluster",
         Why::FoundersLost => "manage the cluster",
+        Why::PossibleLoss { .. } => "end the report of a possible loss",
         Why::NewZone { .. } => "use the new zone",
         Why::VolumesElsewhere { .. } => "run nodes in their zone",
         Why::NoNodeAnswers | Why::RingNotConfirmed => "everything that needs the ring",

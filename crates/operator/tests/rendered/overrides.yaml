@@ -235,6 +235,12 @@ spec:
               key: nodes
               name: shop-retired
               optional: true
+        - name: DYNAMO_FOUNDED_MS
+          valueFrom:
+            configMapKeyRef:
+              key: prod.shop.1a2b3c4d
+              name: shop-founded
+              optional: true
         - name: DYNAMO_NODE_CONFIG
           value: /etc/dynamo/config/node.yaml
         - name: DYNAMO_NODE__NODE__NAME
@@ -465,6 +471,12 @@ spec:
               key: nodes
               name: shop-retired
               optional: true
+        - name: DYNAMO_FOUNDED_MS
+          valueFrom:
+            configMapKeyRef:
+              key: prod.shop.1a2b3c4d
+              name: shop-founded
+              optional: true
         - name: DYNAMO_NODE_CONFIG
           value: /etc/dynamo/config/node.yaml
         - name: DYNAMO_NODE__NODE__NAME
@@ -694,6 +706,12 @@ spec:
             configMapKeyRef:
               key: nodes
               name: shop-retired
+              optional: true
+        - name: DYNAMO_FOUNDED_MS
+          valueFrom:
+            configMapKeyRef:
+              key: prod.shop.1a2b3c4d
+              name: shop-founded
               optional: true
         - name: DYNAMO_NODE_CONFIG
           value: /etc/dynamo/config/node.yaml

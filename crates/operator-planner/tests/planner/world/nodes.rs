@@ -347,6 +347,7 @@ impl Nodes {
             nodes,
             quorum: self.quorum(),
             sources: self.sources(),
+            loss: None,
         })
     }
 }

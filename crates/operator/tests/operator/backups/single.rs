@@ -2,8 +2,9 @@
 
 use dynamo_crd::{DynamoBackup, DynamoCluster, names};
 use dynamo_operator::authority::uri;
+use dynamo_wire::v1::PossibleLoss;
 use k8s_openapi::{
-    api::{batch::v1::Job, core::v1::Namespace},
+    api::{batch::v1::Job, core::v1::Namespace, events::v1::Event},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
 };
 use kube::Api;
@@ -66,6 +67,41 @@ async fn a_backup_says_what_it_waits_for_and_runs_with_credentials_of_its_own() 
     world.discard::<DynamoCluster>("c").await;
     world.backup_reports("token", "ClusterDeleted").await;
     assert!(!world.has::<Job>("token-backup").await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_possible_loss_shows_and_holds_up_backups_until_the_spec_accepts_it_by_its_name() {
+    let Some(world) = World::start("a possible loss").await else { return };
+    let _operator = world.operator().await;
+    world.create(3, json!({"maintenance": {"acceptLoss": "loss-earlier"}})).await;
+    world.settles_at(3).await;
+    patient("the founding is recorded", async || world.config_map("c-founded").await.is_some()).await;
+    let (id, summary) = ("loss-1".to_owned(), "two disks were lost".to_owned());
+    *world.cluster.loss.lock().unwrap() =
+        Some(PossibleLoss { id, summary, partitions: vec![3], ..PossibleLoss::default() });
+    world.edit(json!({"maintenance": {"acceptLoss": "loss-another"}})).await;
+    let message = world.reports::<DynamoCluster>("c", "Degraded", "PossibleLoss").await;
+    assert!(
+        message.contains("two disks were lost") && message.contains("kubectl dynamo accept-loss loss-1"),
+        "{message}"
+    );
+    world.reports::<DynamoCluster>("c", "DataSafe", "PossibleLoss").await;
+    world.add_keys().await;
+    world.add::<DynamoBackup>("first", json!({"cluster": "c", "destination": s3("c")})).await;
+    world.backup_reports("first", "PossibleLoss").await;
+    assert!(!world.has::<Job>("first-backup").await);
+
+    world.edit(json!({"maintenance": {"acceptLoss": "loss-1"}})).await;
+    world.job_pod("first").await;
+    assert_eq!(world.resource().await.status.unwrap().possible_loss, None);
+    patient("events tell both", async || {
+        let events = world.api::<Event>().list(&ListParams::default()).await.unwrap().items;
+        ["PossibleLoss", "LossAccepted"].iter().all(|reason| {
+            let is_of_cluster = |event: &&Event| event.regarding.as_ref().unwrap().name.as_deref() == Some("c");
+            events.iter().filter(is_of_cluster).any(|event| event.reason.as_deref() == Some(reason))
+        })
+    })
+    .await;
 }
 
 async fn takes_the_user_s_settings(world: &World) {

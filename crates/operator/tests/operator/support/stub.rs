@@ -21,7 +21,7 @@ use dynamo_wire::{
         DescribeBucketRequest, DescribeBucketResponse, ErrorCode, GoneLife, ListBucketsRequest, ListBucketsResponse,
         NodeStatus, PlanRequest, PlanResponse, PreferenceList, ProgressRequest, ProgressResponse, ReceiptRequest,
         ReceiptResponse, RingChange, StatusRequest, StatusResponse, ViewChange, ViewNode, ViewRequest, ViewResponse,
-        admin_server, ring_admin_server, ring_edit,
+        admin_server, losses_server, ring_admin_server, ring_edit,
     },
 };
 use tokio::task::JoinSet;
@@ -46,6 +46,8 @@ pub struct Cluster {
     name: OnceLock<String>,
     /// Whether the nodes are of release 0.1.0, which also answers operators that look for another cluster.
     pub is_older: AtomicBool,
+    /// What the nodes report until it is accepted.
+    pub loss: Mutex<Option<v1::PossibleLoss>>,
 }
 
 struct Inner {
@@ -76,7 +78,7 @@ impl Cluster {
         };
         let (inner, asked, began) = (Mutex::new(inner), AtomicU64::new(0), Instant::now());
         let (name, is_older) = (OnceLock::new(), AtomicBool::new(false));
-        Arc::new(Cluster { id, port, net, speed, began, inner, tls, asked, name, is_older })
+        Arc::new(Cluster { id, port, net, speed, began, inner, tls, asked, name, is_older, loss: Mutex::default() })
     }
 
     /// Sets the nodes' name for their cluster. Only the first call counts.
@@ -167,6 +169,7 @@ impl Cluster {
             let node = Node { pod: pod.clone(), cluster: Arc::clone(self) };
             let serve = Server::builder()
                 .add_service(admin_server::AdminServer::new(node.clone()))
+                .add_service(losses_server::LossesServer::new(node.clone()))
                 .add_service(ring_admin_server::RingAdminServer::new(node))
                 .serve_with_incoming(TcpListenerStream::new(listener));
             self.lock().servers.spawn(async move { serve.await.unwrap() });
@@ -214,6 +217,18 @@ impl Node {
     fn up(&self) -> Result<MutexGuard<'_, Inner>, Status> {
         let inner = self.cluster.lock();
         if inner.nodes.is_up(&self.pod) { Ok(inner) } else { Err(Status::unavailable("it is down")) }
+    }
+}
+
+#[tonic::async_trait]
+impl losses_server::Losses for Node {
+    async fn accept(
+        &self,
+        request: Request<v1::AcceptLossRequest>,
+    ) -> Result<Response<v1::AcceptLossResponse>, Status> {
+        drop(self.up_for(&request)?);
+        self.cluster.loss.lock().unwrap().take_if(|loss| loss.id == request.get_ref().id);
+        Ok(Response::new(v1::AcceptLossResponse {}))
     }
 }
 
@@ -287,6 +302,7 @@ impl ring_admin_server::RingAdmin for Node {
         let view = inner.nodes.view(self.cluster.now()).ok_or_else(|| Status::unavailable("there is no ring"))?;
         let mut response = answer(&view, self.cluster.name());
         response.asked = self.pod.to_string();
+        response.possible_loss.clone_from(&self.cluster.loss.lock().unwrap());
         response.confirmed &= request.into_inner().confirm;
         self.cluster.asked.fetch_add(1, Ordering::Relaxed);
         if let Some(tls) = &self.cluster.tls {

@@ -10,7 +10,7 @@ use dynamo_maintenance::admin::{
     view::View,
 };
 use dynamo_maintenance::driver::WATCH_US;
-use dynamo_operator_planner::{ChangeView, NodeView, ReceiptView, RingView};
+use dynamo_operator_planner::{ChangeView, LossView, NodeView, ReceiptView, RingView};
 use dynamo_ring::NodeId;
 
 use super::Node;
@@ -132,6 +132,7 @@ impl Node {
         });
         RingView {
             version: view.version,
+            loss: self.possible_loss().map(|loss| LossView { id: loss.id.clone(), ..LossView::default() }),
             epoch: ring_config.ring().epoch(),
             confirmed,
             members: ring_config.ring().members().iter().map(|member| (pod(member.id), member.weight)).collect(),

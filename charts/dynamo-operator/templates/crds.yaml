@@ -3686,7 +3686,7 @@ spec:
                     format: date-time
                     type: string
                   partitions:
-                    description: The number of partitions in which acknowledged writes may be missing. With 0, only the ring has lost its majority.
+                    description: In how many partitions acknowledged writes may be missing. With 0, only the ring has lost its majority.
                     minimum: 0.0
                     type: integer
                 required:

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::{
-    config::{self, Config, ENV_PREFIX, Setting, Taken},
+    config::{self, Config, Setting, Taken, is_setting},
     lifecycle::{
         drain, prestop,
         run::{self, Ended},
@@ -221,7 +221,7 @@ fn load(args: &Sources) -> Result<Config, String> {
 
 /// The variables for this program. Those of other programs may have values that are not text.
 fn variables() -> Result<Vec<(String, String)>, config::ConfigError> {
-    let ours = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(ENV_PREFIX.as_bytes()));
+    let ours = std::env::vars_os().filter(|(name, _)| is_setting(name));
     let as_text = |(name, value): (OsString, OsString)| match (name.into_string(), value.into_string()) {
         (Ok(name), Ok(value)) => Ok((name, value)),
         (Ok(name), Err(_)) => Err(format!("environment variable {name}: its value is not UTF-8 text").into()),

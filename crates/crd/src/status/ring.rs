@@ -47,7 +47,7 @@ pub struct PossibleLoss {
     pub id: String,
     /// When the nodes noticed it. Later writes are not affected.
     pub noticed_at: Time,
-    /// The number of partitions in which acknowledged writes may be missing. With 0, only the ring has lost its majority.
+    /// In how many partitions acknowledged writes may be missing. With 0, only the ring has lost its majority.
     pub partitions: u32,
     /// Which disks were lost, and what follows from that.
     #[schemars(length(max = 1024))]

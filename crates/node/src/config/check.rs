@@ -89,6 +89,7 @@ impl Config {
         vec![
             ("cluster.replication", cluster.replication.into(), 1..=16),
             ("cluster.partitions", cluster.partitions.into(), 1..=PartitionCount::MAX.into()),
+            ("cluster.founded_ms", cluster.founded_ms, 0..=LIFE_MAX),
             ("node.weight", node.weight.into(), 1..=WEIGHT_MAX),
             ("node.retired", node.retired, 0..=LIFE_MAX),
             ("storage.interval_ms", storage.interval_ms, 1..=MS),

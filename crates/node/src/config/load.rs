@@ -12,6 +12,11 @@ pub const ENV_PREFIX: &str = "DYNAMO_NODE__";
 /// Another name of the variable for `cluster.founded_ms`. Earlier releases refuse an unknown key, and ignore this name.
 const FOUNDED: &str = "DYNAMO_FOUNDED_MS";
 
+/// Whether an environment variable is meant for the node.
+pub fn is_setting(name: &std::ffi::OsStr) -> bool {
+    name == FOUNDED || name.as_encoded_bytes().starts_with(ENV_PREFIX.as_bytes())
+}
+
 /// The key whose value is shown nowhere.
 const SECRET: &str = "cluster.secret";
 

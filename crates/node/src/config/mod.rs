@@ -22,7 +22,7 @@ use std::{fmt, path::PathBuf};
 use dynamo_ring::NodeId;
 pub use dynamodb::{DynamoDbAuth, DynamoDbConfig};
 pub use files::read;
-pub use load::{ENV_PREFIX, Setting, load};
+pub use load::{ENV_PREFIX, Setting, is_setting, load};
 use serde::{Deserialize, Serialize};
 pub use sizes::Taken;
 pub use tls::{ClientAuth, TlsConfig, TlsMode};

@@ -212,6 +212,7 @@ mod tests {
             "/dynamo.v1.Buckets/FinishDeletion",
             "/dynamo.v1.RingAdmin/Apply",
             "/dynamo.v1.RingAdmin/Cancel",
+            "/dynamo.v1.Losses/Accept",
         ];
         let writing =
             ["/dynamo.v1.Kv/Put", "/dynamo.v1.Kv/Delete", "/dynamo.v1.Kv/BatchPut", "/dynamo.v1.Tables/Write"];

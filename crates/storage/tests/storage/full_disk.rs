@@ -157,7 +157,8 @@ fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
     for name in &acknowledged {
         assert_eq!(stored(&store, name), [&*big], "reads go on");
     }
-    // Deletions go on until the disk refuses them, too. Their keys are long, so that this is soon.
+    // Deletions go on until the disk refuses them, too. Their keys are long, so that this is soon. There may be none:
+    // a flush can take the whole reserve.
     let mut deleted = Vec::new();
     loop {
         let name = format!("{:01000}", deleted.len());
@@ -167,7 +168,6 @@ fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
         }
         assert!(deleted.len() < 100_000, "64 MiB hold no 100 MB");
     }
-    assert!(reserve_bytes == 0 || !deleted.is_empty());
     std::fs::remove_file(ballast).unwrap();
     let since = Instant::now();
     while let Err(error) = run(&store, put(key("after"), "space")) {

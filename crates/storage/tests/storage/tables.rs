@@ -270,6 +270,7 @@ fn an_item_of_an_earlier_leader_is_set_aside_on_request_and_survives_a_power_fai
 
     engine.lose_power();
     drop(store);
+    engine.lose_power();
     let (store, _) = in_memory(&engine, small());
     let aside = || match store.read_now(&Read::SetAside { after: None }) {
         Ok(Outcome::SetAside(items)) => items,

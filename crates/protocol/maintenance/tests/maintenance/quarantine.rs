@@ -193,7 +193,7 @@ fn no_rollback_resurrects_a_collected_key() {
                         }
                     }
                 }
-                2 if round == 1 => world.propose(1, seed, (1..=6).map(member).collect(), vec![], 2),
+                2 if round == 1 => _ = world.propose(1, seed, (1..=6).map(member).collect(), vec![], 2),
                 _ => {}
             }
             let found_out = world.superseded.len();

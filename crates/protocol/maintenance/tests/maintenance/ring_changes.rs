@@ -26,12 +26,13 @@ fn a_node_joins_in_steps_and_the_old_homes_delete_what_they_surrendered() {
     world.run_for(2 * S);
     world.add(5);
     world.run_for(S);
-    world.propose(2, 7, (1..=5).map(member).collect(), vec![], 3);
+    let steps = world.propose(2, 7, (1..=5).map(member).collect(), vec![], 3);
+    assert!(steps > 1);
     world.run_until(60 * S, "the join is settled", |world| {
         world.settled() && world.newest().ring().member(id(5)).is_some()
     });
     assert!(matches!(world.done[..], [(7, Ok(2))]), "{:?}", world.done);
-    assert_eq!(world.newest().ring().epoch(), 1 + 3);
+    assert_eq!(world.newest().ring().epoch(), 1 + steps);
     world.run_for(2 * S);
     world.check_nothing_lost();
     assert!(world.maintenance(5).is_some_and(|maintenance| maintenance.votes()));

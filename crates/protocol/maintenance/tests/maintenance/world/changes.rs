@@ -76,14 +76,16 @@ impl World {
         moves.chunks(size).map(<[Move]>::to_vec).collect()
     }
 
-    pub fn propose(&mut self, by: u128, request: u64, members: Vec<Member>, lost: Vec<NodeId>, steps: usize) {
+    /// Returns the number of steps. It is lower than `steps` if few tokens move.
+    pub fn propose(&mut self, by: u128, request: u64, members: Vec<Member>, lost: Vec<NodeId>, steps: usize) -> u64 {
         let ring_config = self.ring_config(by);
         let moves = World::moves(&ring_config, &members, steps, &mut self.chance);
         let incarnations: BTreeMap<NodeId, u64> =
             self.nodes.iter().map(|(id, node)| (*id, node.disk.incarnation)).collect();
-        let (what, accept_loss) = ("a change".into(), self.accept_loss);
+        let (what, accept_loss, planned) = ("a change".into(), self.accept_loss, moves.len() as u64);
         let proposed = Proposed { what, members, steps: moves, lost, accept_loss, incarnations };
         self.change(by, request, |ring_config, version| ring_config.begin(version, proposed).ok());
+        planned
     }
 
     pub fn settled(&self) -> bool {

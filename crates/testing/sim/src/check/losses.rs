@@ -14,7 +14,7 @@ use dynamo_ring::Partition;
 
 use crate::{
     coverage::cover,
-    history::{Ending, Evidence, WriteOutcome, lost},
+    history::{Ending, Evidence, Promise, WriteOutcome, lost},
     table_client::partition_of,
     world::{EPOCH_MS, Kernel},
 };
@@ -27,6 +27,9 @@ pub struct Losses {
     lost: BTreeSet<u8>,
     /// What `lost` was each time that it grew.
     lost_together: Vec<BTreeSet<u8>>,
+    /// Those of `lost` that were members then. The others had left the ring, and handed everything over.
+    lost_members: BTreeSet<u8>,
+    most_lost_members: usize,
     /// Nodes that got an old copy of their disk, with its incarnation.
     old_copies: BTreeSet<(u8, u64)>,
     old_copy_served: bool,
@@ -37,10 +40,12 @@ pub struct Losses {
 }
 
 impl Losses {
-    pub fn started(&mut self, node: u8, incarnation: u64) {
+    pub fn started(&mut self, node: u8, incarnation: u64, is_member: bool) {
         if self.incarnations.insert(node, incarnation).is_some_and(|before| before != incarnation) {
             self.lost.insert(node);
             self.lost_together.push(self.lost.clone());
+            self.lost_members.extend(is_member.then_some(node));
+            self.most_lost_members = self.most_lost_members.max(self.lost_members.len());
         }
     }
 
@@ -68,6 +73,7 @@ impl Losses {
 
     pub fn refilled(&mut self, node: u8) {
         self.lost.remove(&node);
+        self.lost_members.remove(&node);
     }
 
     pub fn fault(&mut self, begins: bool) {
@@ -141,7 +147,7 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
     // A sloppy write may have been only at fallbacks. The report says that this holds for all partitions. Without a
     // report it is a documented limit.
     let w = usize::from(terms.replication) / 2 + 1;
-    let unreported = terms.nodes > terms.replication && losses.lost_together.iter().any(|lost| lost.len() >= w);
+    let unreported = terms.nodes > terms.replication && losses.most_lost_members >= w;
     let last_loss_us = losses.incarnations.values().max().map(|ms| (ms.saturating_sub(EPOCH_MS) + 1) * 1000);
     let sloppy = losses.excused.values().max().copied().max(last_loss_us.filter(|_| unreported));
     let excused = |key: u16| match shape.bucket_of(key).strict {
@@ -161,7 +167,7 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
     kernel.history.reads.retain(|read| excused(read.key).is_none() && !unfenced.contains(&read.key));
     for write in &mut kernel.history.writes {
         if write.outcome == WriteOutcome::Acknowledged && Some(write.began_us) < excused(write.key) {
-            write.outcome = WriteOutcome::Unknown;
+            (write.outcome, write.promise) = (WriteOutcome::Unknown, Promise::None);
         }
     }
 }

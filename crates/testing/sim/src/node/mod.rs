@@ -172,7 +172,8 @@ impl Node {
         let (replaces, wall_ms) =
             (kernel.known_bad == Some(crate::known_bad::KnownBad::FirstDisksCounted), kernel.wall_ms(me));
         let start = Start { started, temporary_incarnation, born, empty: opened.new, replaces, wall_ms };
-        kernel.losses.started(me, incarnation);
+        let is_member = kernel.views().last().is_some_and(|view| view.walk(dynamo_ring::Partition(0)).contains(&me));
+        kernel.losses.started(me, incarnation, is_member);
         let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
         let (version, ring_config) = (maintenance.machine.version(), maintenance.machine.ring_config().clone());
         if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {

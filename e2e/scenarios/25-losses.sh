@@ -79,4 +79,4 @@ begins "the resource accepts it, and backups go on"
 cluster_edited shop "{\"maintenance\": {\"acceptLoss\": \"$(k get dc shop -o jsonpath='{.status.possibleLoss.id}')\"}}"
 wait_for 300 "nothing is left to do" has_nodes shop 3
 wait_for 180 "the table takes a write" kd put --bucket stock apples 8
-wait_for 300 "the backup is made, and replaces the first" backups_are Completed
+wait_for 300 "the backup that has waited is made" backups_are "Completed Completed"

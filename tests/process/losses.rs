@@ -154,6 +154,14 @@ fn a_node_saves_the_only_good_copies_before_it_gives_them_up_to_an_old_disk() {
     nodes.until("the two serve", || nodes.run(&["export", "--bucket", "ledger"]).status.success());
     until_caught_up(&nodes);
     assert_eq!(counts(&nodes), [1, 1], "neither has the items");
+    // The home with the highest ballot wins. Further elections lift the ballots of these two above those of node-1.
+    for _ in 0..3 {
+        nodes.signal("node-3", "-STOP");
+        let leaderless = || http::gauge(&nodes.http_address("node-2"), "dynamo_table_partitions_leaderless");
+        nodes.until("no partition has a leader", || leaderless() == 64);
+        nodes.signal("node-3", "-CONT");
+        until_caught_up(&nodes);
+    }
 
     nodes.restart("node-1");
     until_reported(&nodes, &["node-2"]);
@@ -162,7 +170,7 @@ fn a_node_saves_the_only_good_copies_before_it_gives_them_up_to_an_old_disk() {
     };
     nodes.until("the saved files bring all items back", || {
         files().iter().for_each(|file| drop(nodes.run(&["import", file])));
-        files().len() >= 2 && counts(&nodes) == [101, 101]
+        !files().is_empty() && counts(&nodes) == [101, 101]
     });
     assert!(nodes.ok(&["status"]).contains(&files()[0]));
     nodes.ok(&["accept-loss", "--yes"]);

@@ -75,11 +75,19 @@ fn without_last_copies<'a>(
     if view.rolled {
         return all.into_iter().filter(|pod| !is_held(pod)).collect();
     }
-    if all[first..].iter().any(|pod| !is_held(pod) && is_broken(observed, pod)) && !plan.touches(set) {
+    if all[first..].iter().any(|pod| !is_held(pod) && is_broken(observed, pod)) {
+        forget_old_revisions((set, view), plan);
+    }
+    all[..first].to_vec()
+}
+
+/// Deletes a StatefulSet and keeps its pods, so that it is created again. That waits until its controller has seen it:
+/// one that was just created again would otherwise be deleted over and over.
+fn forget_old_revisions((set, view): (&String, &SetView), plan: &mut Plan) {
+    if view.seen && !plan.touches(set) {
         let (set, uid, version) = (set.clone(), view.uid.clone(), view.version.clone());
         plan.act(Action::DeleteSet { set, uid, version, orphan: true });
     }
-    all[..first].to_vec()
 }
 
 /// The pods that may restart whatever else is broken, because they do not serve. These are the highest ones down to
@@ -103,11 +111,8 @@ fn remake(wanted: &Wanted, observed: &Observed, plan: &mut Plan) {
         let mut old = outdated(wanted, observed, set).into_iter();
         old.any(|pod| is_broken(observed, pod) && !serving.contains(&observed.pods[pod].template))
     };
-    for (set, view) in observed.sets.iter().filter(|(set, view)| !view.rolled && astray(set)) {
-        if !plan.touches(set) {
-            let (set, uid, version) = (set.clone(), view.uid.clone(), view.version.clone());
-            plan.act(Action::DeleteSet { set, uid, version, orphan: true });
-        }
+    for set in observed.sets.iter().filter(|(set, view)| !view.rolled && astray(set)) {
+        forget_old_revisions(set, plan);
     }
 }
 

@@ -156,4 +156,6 @@ fn cases_that_once_failed() {
     // A pod that was seen as down came up in the very second in which it was restarted.
     case(5416829318452991719, 3, 3, None, 2, (1, 3, 837));
     case(2490646444576101935, 1, 2, Some("dcba"), 2, (3, 2, 870));
+    // One operator created a StatefulSet again, and the other deleted it before its controller had seen it.
+    case(14999625185329399930, 3, 1, Some("dcba"), 2, (3, 0, 178));
 }

@@ -43,7 +43,7 @@ pub fn set_view(set: &StatefulSet) -> SetView {
     let status = set.status.clone().unwrap_or_default();
     let rolling = spec.update_strategy.and_then(|strategy| strategy.rolling_update);
     let generation = set.meta().generation.unwrap_or_default();
-    let is_seen = status.observed_generation.is_some_and(|observed| observed >= generation);
+    let seen = status.observed_generation.is_some_and(|observed| observed >= generation);
     let label = |name: &str| set.labels().get(name).cloned().unwrap_or_default();
     SetView {
         uid: set.uid().unwrap_or_default(),
@@ -54,8 +54,9 @@ pub fn set_view(set: &StatefulSet) -> SetView {
         partition: unsigned(rolling.and_then(|rolling| rolling.partition).unwrap_or(0)),
         template: if is_edited(set) { EDITED.to_owned() } else { label(LABEL_TEMPLATE) },
         storage_bytes: spec.volume_claim_templates.iter().flatten().map(claim_bytes).next().unwrap_or_default(),
+        seen,
         // From then on, pods that restart are created from the present template.
-        rolled: is_seen && status.current_revision.is_some() && status.current_revision == status.update_revision,
+        rolled: seen && status.current_revision.is_some() && status.current_revision == status.update_revision,
     }
 }
 
@@ -223,6 +224,7 @@ mod tests {
         assert!(set_view(&with(3, "one")).rolled);
         assert!(!set_view(&with(2, "one")).rolled, "its controller has not seen the latest yet");
         assert!(!set_view(&with(3, "two")).rolled);
+        assert!(set_view(&with(3, "two")).seen && !set_view(&with(2, "two")).seen);
         assert!(!set_view(&set(json!({"metadata": {"generation": 1}}))).rolled);
     }
 

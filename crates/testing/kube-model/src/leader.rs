@@ -59,6 +59,7 @@ impl<S: Store> World<S> {
                 partition: set.partition,
                 template: set.template.clone(),
                 storage_bytes: set.storage_bytes,
+                seen: set.status.generation >= set.generation,
                 rolled: set.rolled(),
             };
             (name.clone(), view)

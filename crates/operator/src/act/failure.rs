@@ -147,6 +147,12 @@ pub fn said(error: &kube::Error) -> String {
     }
 }
 
+/// Whether a patch has named a uid, and another object has that name by now. The API server takes such a patch for an
+/// attempt to change the uid.
+pub fn is_replaced(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.code == 422 && status.message.contains("metadata.uid: Invalid"))
+}
+
 /// Turns the API server's answer to a write into a [`Failure`].
 pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &kube::Error) -> Failure {
     let message = said(error);
@@ -154,7 +160,7 @@ pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &k
         return ActError::Unreached { verb, resource, name: name.to_owned(), message }.into();
     };
     // The object is missing, exists already, or has changed: the observation is out of date.
-    let stale = status.is_conflict() || status.is_already_exists() || status.is_not_found();
+    let stale = status.is_conflict() || status.is_already_exists() || status.is_not_found() || is_replaced(error);
     if stale {
         return Dropped::Stale(format!("{resource} {name} has changed ({})", status.message)).into();
     }
@@ -183,6 +189,10 @@ mod tests {
         for (code, reason) in [(409, "Conflict"), (409, "AlreadyExists"), (404, "NotFound")] {
             assert!(matches!(of(code, reason, ""), Failure::Dropped(Dropped::Stale(_))), "{reason}");
         }
+        let replaced = r#"Pod "a" is invalid: metadata.uid: Invalid value: "1a2b": field is immutable"#;
+        assert!(matches!(of(422, "Invalid", replaced), Failure::Dropped(Dropped::Stale(_))));
+        let invalid = r#"Pod "a" is invalid: metadata.labels: Invalid value: "?""#;
+        assert!(matches!(of(422, "Invalid", invalid), Failure::Error(ActError::Refused { .. })));
     }
 
     #[test]

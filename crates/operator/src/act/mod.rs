@@ -39,7 +39,7 @@ use crate::{
 };
 
 use failure::Failure;
-pub use failure::{ActError, Dropped, right_that_lacks, said};
+pub use failure::{ActError, Dropped, is_replaced, right_that_lacks, said};
 pub use refresh_mounts::ANNOTATION_TRUST;
 use write::{Writer, once};
 

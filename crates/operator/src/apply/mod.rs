@@ -25,7 +25,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    act::{right_that_lacks, said},
+    act::{is_replaced, right_that_lacks, said},
     context,
     render::{Basis, Kind, Rendered, objects},
 };
@@ -249,9 +249,12 @@ impl Work<'_> {
             params = params.force();
         }
         let call = self.call("patch", rendered.kind, &rendered.name);
-        let done = self.api(rendered.kind).patch(&rendered.name, &params, &Patch::Apply(&object)).await;
-        done.map_err(|source| ApplyError::of(call.clone(), source))?;
-        self.changed.applied.push(call);
+        match self.api(rendered.kind).patch(&rendered.name, &params, &Patch::Apply(&object)).await {
+            Ok(_) => self.changed.applied.push(call),
+            // The next pass sees the new object.
+            Err(source) if is_replaced(&source) => {}
+            Err(source) => return Err(ApplyError::of(call, source)),
+        }
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use std::{
 };
 
 pub use crate::cluster::Cluster;
+use crate::processes::run_tool;
 
 /// Starts a cluster with few partitions. `flags` are further flags of `dynamo local`.
 pub fn cluster(nodes: usize, flags: &[&str]) -> Cluster {
@@ -48,7 +49,7 @@ pub fn client(program: impl AsRef<OsStr>, endpoint: &str) -> Command {
 
 /// Runs a command. Returns its standard output, or all that it printed if it failed.
 pub fn run(command: &mut Command) -> Result<String, String> {
-    let output = command.output().map_err(|error| format!("{:?} can't be started: {error}", command.get_program()))?;
+    let output = run_tool(command).map_err(|error| format!("{:?} can't be started: {error}", command.get_program()))?;
     let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
     if output.status.success() { Ok(out) } else { Err(format!("{command:?}: {}\n{out}{err}", output.status)) }
 }

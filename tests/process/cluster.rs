@@ -238,9 +238,9 @@ fn kill_all(pids: &[String]) {
     assert!(Command::new("kill").arg("-9").args(pids).status().unwrap().success());
     let until = Instant::now() + PATIENCE;
     for pid in pids {
-        let stat = || std::fs::read_to_string(format!("/proc/{pid}/stat")).ok();
-        // A zombie holds no ports or files any more.
-        while stat().is_some_and(|stat| !stat.rsplit(')').next().unwrap_or_default().starts_with(" Z")) {
+        let status = || std::fs::read_to_string(format!("/proc/{pid}/status")).ok();
+        // The main thread may be a zombie while other threads still hold the ports and files.
+        while status().is_some_and(|status| !(status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n"))) {
             assert!(Instant::now() < until, "process {pid} does not die");
             std::thread::sleep(Duration::from_millis(2));
         }

@@ -32,8 +32,9 @@ fn fields(stanza: &str) -> Vec<(String, String)> {
 /// Writes the machine's package index as JSON lines, one record for each package, and returns their number. On other
 /// systems than Debian, it makes up as many records, and says so. With `DYNAMO_REQUIRE_REAL_INPUT`, that is a failure.
 pub fn write_records(path: &Path) -> usize {
-    let dumped =
-        Command::new("apt-cache").arg("dumpavail").output().ok().filter(|output| output.stdout.len() > 1 << 20);
+    let dumped = crate::processes::run_tool(Command::new("apt-cache").arg("dumpavail"))
+        .ok()
+        .filter(|output| output.stdout.len() > 1 << 20);
     let mut out = BufWriter::new(File::create(path).unwrap());
     let Some(dumped) = dumped else {
         assert!(

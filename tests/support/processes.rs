@@ -4,6 +4,7 @@
 
 use std::{
     ffi::OsStr,
+    io,
     process::{Child, Command, ExitStatus, Output, Stdio},
     sync::mpsc::{RecvTimeoutError, channel},
     thread,
@@ -27,10 +28,15 @@ pub fn with_default_signals(program: impl AsRef<OsStr>) -> Command {
 /// process is killed, and the test fails.
 #[track_caller]
 pub fn in_time<T>(pid: u32, wait: impl FnOnce() -> T) -> T {
+    within(DEADLINE, pid, wait)
+}
+
+#[track_caller]
+fn within<T>(deadline: Duration, pid: u32, wait: impl FnOnce() -> T) -> T {
     let more = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
     let (waiting, over) = channel::<()>();
     let watchdog = thread::spawn(move || {
-        let is_late = over.recv_timeout(DEADLINE + Duration::from_secs(more)) == Err(RecvTimeoutError::Timeout);
+        let is_late = over.recv_timeout(deadline + Duration::from_secs(more)) == Err(RecvTimeoutError::Timeout);
         if is_late {
             let _ = kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL);
         }
@@ -58,4 +64,11 @@ pub fn output_of(child: Child) -> Output {
 #[track_caller]
 pub fn run_to_end(command: &mut Command) -> Output {
     output_of(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+}
+
+/// As [`run_to_end`], for a program that may be missing. It may also take longer, to install or compile something.
+#[track_caller]
+pub fn run_tool(command: &mut Command) -> io::Result<Output> {
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    within(4 * DEADLINE, child.id(), || child.wait_with_output())
 }

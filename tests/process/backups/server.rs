@@ -5,7 +5,7 @@ use std::{env, fs, net::TcpListener, path::PathBuf, process::Command};
 use serde_json::json;
 
 use super::user::{Running, User};
-use crate::cluster::ten_ports;
+use crate::{cluster::ten_ports, processes::run_to_end};
 
 /// As in `.ci/s3`.
 const VERSION: &str = "2025.01.20.14.49.07";
@@ -71,7 +71,7 @@ impl Server {
         command.envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|name| (name, "off")));
         command.env("MINIO_DOMAIN", "localhost").env("MINIO_KMS_SECRET_KEY", format!("{KMS_KEY}:{}=", "A".repeat(43)));
         let mut process = Running::start(&mut command);
-        let is_ready = || self.curl("s3", "/minio/health/cluster").output().unwrap().status.success();
+        let is_ready = || run_to_end(&mut self.curl("s3", "/minio/health/cluster")).status.success();
         process.until("the S3 server is ready", is_ready);
         self.process = Some(process);
     }

@@ -11,14 +11,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{fixture, fixture_text, released};
-use crate::{cluster::DYNAMO, http, nodes::Nodes, tables};
+use crate::{cluster::DYNAMO, http, nodes::Nodes, processes::run_to_end, tables};
 
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
 fn help(program: &Path, command: &[String]) -> String {
-    let output = Command::new(program).args(command).arg("--help").output().unwrap();
+    let output = run_to_end(Command::new(program).args(command).arg("--help"));
     assert!(output.status.success(), "{command:?} --help: {}", text(&output));
     text(&output)
 }
@@ -67,7 +67,7 @@ fn every_command_flag_and_configuration_key_of_0_1_0_is_there() {
 }
 
 fn check_configuration(file: &Path) {
-    let checked = Command::new(DYNAMO).args(["node", "--check", "--config"]).arg(file).output().unwrap();
+    let checked = run_to_end(Command::new(DYNAMO).args(["node", "--check", "--config"]).arg(file));
     assert!(checked.status.success(), "{}\n{}", text(&checked), std::fs::read_to_string(file).unwrap());
 }
 

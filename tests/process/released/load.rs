@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use super::sample::Api;
-use crate::{cluster::PATIENCE, nodes::Nodes, tables::counters::Counters};
+use crate::{cluster::PATIENCE, nodes::Nodes, processes::run_to_end, tables::counters::Counters};
 
 /// How many more writes must be acknowledged in each state of the cluster.
 const ENOUGH: usize = 40;
@@ -75,7 +75,7 @@ async fn write_and_read(config: Config, bucket: &'static str, name: String, goin
 /// The same with the released command, one process after the other.
 fn write_and_read_with(program: &Path, endpoints: &str, going: &Going) -> Told {
     let run = |args: &[&str]| -> Output {
-        std::process::Command::new(program).args(args).env("DYNAMO_ENDPOINT", endpoints).output().unwrap()
+        run_to_end(std::process::Command::new(program).args(args).env("DYNAMO_ENDPOINT", endpoints))
     };
     let mut told = Told::default();
     for number in 0.. {

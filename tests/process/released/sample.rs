@@ -3,13 +3,13 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Command, Output, Stdio},
+    process::{Command, Output},
     time::{Duration, Instant},
 };
 
 use serde_json::{Value, json};
 
-use crate::cluster::PATIENCE;
+use crate::{cluster::PATIENCE, processes::run_to_end};
 
 /// A `dynamo` program with a cluster's endpoints.
 pub struct Caller<'a> {
@@ -26,7 +26,7 @@ impl Caller<'_> {
         if self.dir.join("profile.json").exists() {
             command.env("DYNAMO_PROFILE", "profile.json");
         }
-        command.stdin(Stdio::null()).output().unwrap()
+        run_to_end(&mut command)
     }
 
     /// Runs a command that must succeed, and returns its output.
@@ -77,7 +77,7 @@ impl Api {
             curl.args(["-H", "content-type: application/x-amz-json-1.0", "-d", &request.to_string()]);
             curl.args(["-H", &format!("x-amz-target: DynamoDB_20120810.{operation}")]);
             curl.args(self.trust.iter().flat_map(|file| ["--cacert", file.to_str().unwrap()]));
-            let output = curl.arg(url).output().unwrap();
+            let output = run_to_end(curl.arg(url));
             match String::from_utf8_lossy(&output.stdout).rsplit_once('\n') {
                 Some((body, "200")) if output.status.success() => return body.parse().unwrap(),
                 Some((body, code)) if code.starts_with('4') => panic!("{operation} {request} at {url}: {body}"),

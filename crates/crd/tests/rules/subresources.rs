@@ -159,7 +159,7 @@ async fn a_list_shows_what_a_person_wants_to_know_under_a_short_name() {
 
     // Where there is a kubectl, a person's own words.
     if let Some(mut kubectl) = plane.kubectl() {
-        let output = kubectl.args(["get", "dc", "shop"]).output().unwrap();
+        let output = kubectl.args(["get", "dc", "shop", "--request-timeout=2m"]).output().unwrap();
         let shown = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         println!("{shown}");

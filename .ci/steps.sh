@@ -17,6 +17,8 @@ begin() {
 
 record() { printf '%-7s %5d s  %s\n' "$@" >>"$scratch/steps"; } # RESULT SECONDS NAME
 
+has_passed() { grep -qx "passed *[0-9]* s  $1" "$scratch/steps"; } # STEP
+
 # run STEP...: one after another. Never call it in a condition: bash would ignore `set -e` inside the steps.
 run() {
   local step began code
@@ -60,11 +62,13 @@ lane() {
   "$@"
 }
 
-when_idle() { # STEP...
+# shellcheck disable=SC2154  # .ci/run sets the lists
+when_idle() { # SECONDS in which the slow steps may begin
   # A kernel with autogroups weighs sessions against each other, and nice counts only within a session.
   [ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup || true
   renice -n 19 -p $$ >/dev/null
-  run "$@"
+  run "${computing[@]}"
+  by_turns $(($1 - SECONDS)) "${slow_computing[@]}"
 }
 
 by_turns() { # SECONDS STEP...

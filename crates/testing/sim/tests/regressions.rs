@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use dynamo_sim::{Plan, Telling, run};
+use dynamo_sim::{Plan, Scenario, Telling, run};
 
 #[test]
 fn every_kept_run_passes() {
@@ -17,4 +17,20 @@ fn every_kept_run_passes() {
         kept += 1;
     }
     assert!(kept > 0, "no run is kept");
+}
+
+/// The plans of these runs are too long to be saved.
+#[test]
+fn seeds_that_once_failed_pass() {
+    let seeds: [(&str, &[u64]); 3] = [
+        ("loss-most-disks", &[1, 248, 790, 1478, 1650]),
+        ("loss-old-copy", &[10, 110, 260, 310, 416, 524, 926, 1182, 1224, 1278]),
+        ("operator-scale", &[1_033_347_001_502_568]),
+    ];
+    for (name, seeds) in seeds {
+        let scenario = Scenario::named(name).expect("there is such a scenario");
+        for &seed in seeds {
+            assert_eq!(run(&scenario.plan(seed), Telling::No, None).violation, None, "{name} {seed}");
+        }
+    }
 }

@@ -107,6 +107,7 @@ fn two_lost_disks_of_three_are_reported_until_a_person_accepts_that_and_one_is_n
     assert_eq!(until_reported(&nodes, &["node-1", "node-2"]), loss);
     let (shown, id) = (nodes.ok(&["status"]), loss["id"].as_str().unwrap());
     assert!(shown.contains(&format!("POSSIBLE LOSS {id}")) && shown.contains("dynamo accept-loss"), "{shown}");
+    assert!(nodes.ok(&["ring", "status"]).contains(&format!("POSSIBLE LOSS {id}")));
     assert_eq!(http::gauge(&nodes.http_address("node-3"), "dynamo_possible_loss_partitions"), 64);
     let place = tempfile::tempdir().unwrap();
     let backup = ["backup", "create", "--to", place.path().to_str().unwrap()];

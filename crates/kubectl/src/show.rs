@@ -150,13 +150,20 @@ fn plan_text(steps: &[PlannedStep]) -> String {
 }
 
 fn why_text(status: &DynamoClusterStatus, waits: &[PlannedStep]) -> String {
-    let mut text = String::new();
+    let (mut text, mut is_described) = (String::new(), false);
+    // Two conditions and a step have the long sentence about a loss.
+    let mut once = |why: &String| match &status.possible_loss {
+        Some(loss) if why.contains(&loss.message) && std::mem::replace(&mut is_described, true) => {
+            format!("{}, as above", loss.id)
+        }
+        _ => why.clone(),
+    };
     for condition in status.conditions.iter().filter(|condition| is_bad(&condition.type_, &condition.status)) {
-        text += &format!("{} is {}: {}\n", condition.type_, condition.status, condition.message);
+        text += &format!("{} is {}: {}\n", condition.type_, condition.status, once(&condition.message));
     }
     for step in waits {
         text += &format!("the step \"{}\" waits:\n", step.what);
-        text.extend(step.waits_for.iter().map(|why| format!("  - {why}\n")));
+        text.extend(step.waits_for.iter().map(|why| format!("  - {}\n", once(why))));
     }
     text
 }
@@ -203,6 +210,15 @@ mod tests {
             "1. changing the ring (under way)\n2. restart nodes (waits)\n   - up to 10 hints are not delivered yet\n";
         assert_eq!(plan_text(&steps), expected);
         assert!(plan_text(&[]).contains("nothing is to be done"));
+    }
+
+    #[test]
+    fn a_loss_is_described_once() {
+        let loss = json!({"id": "loss-1", "noticedAt": "2026-01-01T00:00:00Z", "partitions": 1, "message": "gone"});
+        let status = DynamoClusterStatus { possible_loss: serde_json::from_value(loss).unwrap(), ..Default::default() };
+        let waits = [step("go on", StepState::Blocked, &["gone; accept it", "no majority", "gone; accept it"])];
+        let expected = "the step \"go on\" waits:\n  - gone; accept it\n  - no majority\n  - loss-1, as above\n";
+        assert_eq!(why_text(&status, &waits), expected);
     }
 
     #[test]

@@ -68,7 +68,7 @@ pub(crate) struct Scrubber {
     partition: u16,
     after: Option<Bytes>,
     not_before: u64,
-    /// The bytes and the damaged items of the last page, until maintenance is told of them.
+    /// The bytes and the damaged items of the last page that are not reported to maintenance yet.
     unreported: Option<(u64, u64)>,
 }
 

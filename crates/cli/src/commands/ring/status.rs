@@ -12,6 +12,7 @@ use crate::{
         tracker,
         watch::{self, Waited},
     },
+    commands::accept_loss,
     failure::{Exit, Failure},
     output,
 };
@@ -49,7 +50,15 @@ impl Command {
             (false, _) => {}
         }
         let progress = client.ring_changes().progress().await?;
-        if self.output.json() { output::document(&document(&progress)) } else { output::line(text(&progress)) }
+        if self.output.json() {
+            return output::document(&document(&progress));
+        }
+        output::line(text(&progress))?;
+        // A loss may keep the ring from changing.
+        match client.status().await.ok().and_then(|status| status.possible_loss) {
+            Some(loss) => output::line(format!("\n{}\n{}", accept_loss::describe(&loss), accept_loss::advice(&loss))),
+            None => Ok(()),
+        }
     }
 }
 

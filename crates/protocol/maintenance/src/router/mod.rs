@@ -195,8 +195,8 @@ impl Maintenance {
         self.completeness.flags(true)
     }
 
-    /// Partitions of which this node is a home and that are not filled yet. It is not 0 before a replaced disk counts
-    /// as refilled: until then the loss of another disk is a possible loss.
+    /// How many of this node's partitions are not filled yet. It stays at 1 or more until a replaced disk counts as
+    /// refilled, because losing another disk before that may lose writes.
     pub fn refilling(&self) -> usize {
         self.completeness.refilling().max((self.provenance() == Provenance::Refilling).into())
     }

@@ -59,8 +59,8 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
             find(context, input, Access::Describe).await.map(|_| describe::backups())?
         }
         Operation::UpdateContinuousBackups => {
-            input.check_supported()?;
-            find(context, input, Access::Manage).await.map(|_| describe::backups())?
+            find(context, input, Access::Manage).await?;
+            input.check_supported().map(|()| describe::backups())?
         }
         Operation::DescribeLimits => describe::limits(),
         Operation::DescribeEndpoints => {

@@ -34,6 +34,13 @@ fn only_a_valid_create_table_switches_tables_on() {
 }
 
 #[test]
+fn switching_on_continuous_backups_reports_a_missing_table_first() {
+    let on = json!({"PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": true}});
+    Node::empty().refuses("UpdateContinuousBackups", on.clone(), "TableNotFoundException: Table not found: things");
+    Node::with_table("N").refuses("UpdateContinuousBackups", on, "continuous backups are not supported");
+}
+
+#[test]
 fn tables_are_listed_in_pages() {
     let (node, names) = (Node::empty(), Vec::from_iter((0..20).map(|number| format!("{number:0255}"))));
     for name in &names {

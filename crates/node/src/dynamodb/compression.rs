@@ -26,7 +26,9 @@ impl Compression {
     pub fn of(content_encoding: &str, body: &[u8]) -> Option<Self> {
         let names = [("gzip", Self::Gzip), ("x-gzip", Self::Gzip), ("deflate", Self::Deflate)];
         let is_named = |name| content_encoding.split(',').any(|coding| coding.trim().eq_ignore_ascii_case(name));
-        names.into_iter().find(|(name, _)| is_named(name) && !body.starts_with(b"{")).map(|(_, found)| found)
+        // A deflate stream may also begin with white space and a brace, so the body must be text too.
+        let is_plain = || body.trim_ascii_start().starts_with(b"{") && std::str::from_utf8(body).is_ok();
+        names.into_iter().find(|(name, _)| is_named(name) && !is_plain()).map(|(_, found)| found)
     }
 
     /// Enlarges the body's reservation as the result grows. It runs on another thread, because it may take long.
@@ -86,6 +88,15 @@ mod tests {
         let (spaces, mut packed) = (std::io::repeat(b' ').take(length as u64), Vec::new());
         GzEncoder::new(spaces, flate2::Compression::fast()).read_to_end(&mut packed).unwrap();
         packed
+    }
+
+    #[test]
+    fn a_body_that_a_proxy_has_unpacked_is_read_as_it_is() {
+        for body in ["{}", " {}", "\r\n{}"] {
+            assert!(Compression::of("gzip", body.as_bytes()).is_none(), "{body:?}");
+        }
+        assert!(Compression::of("gzip", &gzip(1)).is_some());
+        assert!(Compression::of("deflate", b"\r{\xff").is_some());
     }
 
     #[test]

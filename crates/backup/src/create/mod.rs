@@ -110,7 +110,13 @@ impl Repository {
         let ledger = self.ledger().await?;
         let receipts = ledger.iter().filter_map(|object| Some(names::parse_receipt(&object.name)?.sequence));
         let listed = catalog.iter().flat_map(|entry| &entry.summary).map(|backup| backup.sequence);
-        summary.sequence = listed.chain(receipts).max().unwrap_or(0).saturating_add(1);
+        let highest = match receipts.max() {
+            Some(highest) => highest,
+            // Without receipts their numbers are unknown, but the time in seconds is higher than any count.
+            None if self.has_parts_of_unlisted(&catalog).await? => summary.started.as_second().unsigned_abs(),
+            None => 0,
+        };
+        summary.sequence = listed.fold(highest, u64::max).saturating_add(1);
         let base = Base::find(self, &catalog, &summary).await?;
         summary.full = base.backup.is_none();
 

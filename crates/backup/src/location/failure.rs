@@ -133,7 +133,10 @@ fn root_cause(error: &(dyn StdError + 'static)) -> String {
 }
 
 fn of_connection(server: &str, cause: &str) -> Error {
-    if cause.contains("certificate") {
+    if cause.contains("UnsupportedCertVersion") {
+        let advice = "Give the server one of version 3, as `openssl req -x509` makes it";
+        Error::new(Kind::Refused, format!("{server} has a certificate of X.509 version 1"), advice)
+    } else if cause.contains("certificate") {
         let advice = "Give its authority or its own certificate with --s3-ca. The certificate must not have expired, \
                       and has to name this host";
         Error::new(Kind::Refused, format!("{server} is not trusted: {cause}"), advice)
@@ -149,7 +152,10 @@ fn of_connection(server: &str, cause: &str) -> Error {
 
 fn of_answer(server: &str, answer: &Answer, keys: &str) -> Error {
     let Answer { status, code, region, message, lists_buckets } = answer;
-    let words = format!("{code} {message}").to_lowercase();
+    // The name of a bucket or a role says nothing about the cause.
+    let is_name = |word: &&str| ["arn:aws:s3:", "arn:aws:iam:", "arn:aws:sts:"].iter().any(|its| word.contains(its));
+    let prose = Vec::from_iter(message.split(' ').filter(|word| !is_name(word))).join(" ");
+    let words = format!("{code} {prose}").to_lowercase();
     let error = |kind, what: &str, advice| {
         let label = format!("{} {code}", status.as_u16());
         let colon = if message.is_empty() { "" } else { ": " };
@@ -170,7 +176,8 @@ fn of_answer(server: &str, answer: &Answer, keys: &str) -> Error {
             "Use the other --s3-addressing: path or virtual-hosted",
         ),
         _ if NO_PATH_STYLE.contains(&code.as_str())
-            || ["virtual host", "virtual-host"].iter().any(|its| words.contains(its)) =>
+            || (!status.is_server_error()
+                && ["virtual host", "virtual-host"].iter().any(|its| words.contains(its))) =>
         {
             error(Kind::Refused, "wants the bucket in the host name", "Add --s3-addressing virtual-hosted")
         }
@@ -204,5 +211,28 @@ fn of_answer(server: &str, answer: &Answer, keys: &str) -> Error {
             "refuses the request",
             "Check --s3-endpoint, --s3-region, --s3-addressing and the server's log",
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kind(status: u16, code: &str, message: &str) -> Kind {
+        let (status, code, message) = (status.try_into().unwrap(), code.to_owned(), message.to_owned());
+        of_answer("server", &Answer { status, code, region: String::new(), message, lists_buckets: false }, "keys").kind
+    }
+
+    #[test]
+    fn a_certificate_of_version_1_is_not_asked_for_again() {
+        let error = of_connection("server", "invalid peer certificate: Other(OtherError(UnsupportedCertVersion))");
+        assert!(error.to_string().contains("version 1") && !error.to_string().contains("--s3-ca"), "{error}");
+    }
+
+    #[test]
+    fn a_word_in_a_name_or_in_an_outage_is_not_the_cause() {
+        assert_eq!(kind(503, "", "No virtual host is available"), Kind::Passing);
+        assert_eq!(kind(403, "AccessDenied", "may not s3:PutObject on arn:aws:s3:::backups-kms/x"), Kind::Denied);
+        assert_eq!(kind(403, "AccessDenied", "may not kms:GenerateDataKey"), Kind::Refused);
     }
 }

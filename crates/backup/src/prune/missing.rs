@@ -1,5 +1,7 @@
 //! Looks for traces of backups whose manifests a listing lacks, as in a copy that is not whole yet.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 
 use super::{PruneOptions, garbage::Garbage, retention};
@@ -11,12 +13,16 @@ use crate::{
 const IF_MISSING: &str = "If it is a copy, complete it. If you have deleted manifests, or release 0.2 has pruned or \
                           was interrupted here, run `dynamo backup prune --forget-missing` once";
 
+/// The run of each part.
+fn writers(inventory: &Inventory) -> impl Iterator<Item = &str> {
+    inventory.objects.keys().filter_map(|object| names::run_of(names::part_of(object)?))
+}
+
 impl Repository {
     /// For a place with parts and no manifest. Fails unless all parts belong to runs that never finished.
     pub(super) fn check_only_unfinished(&self, inventory: &Inventory, runs: &[Run], ledger: &[Object]) -> Result<()> {
-        let mut writers = inventory.objects.keys().filter_map(|object| names::run_of(names::part_of(object)?));
         let has_receipt = ledger.iter().any(|object| names::parse_receipt(&object.name).is_some());
-        if !has_receipt && writers.all(|writer| runs.iter().any(|run| run.name == writer)) {
+        if !has_receipt && writers(inventory).all(|writer| runs.iter().any(|run| run.name == writer)) {
             return Ok(());
         }
         Err(Error::Damaged(format!(
@@ -24,6 +30,14 @@ impl Repository {
              `manifests`, too. If you want none of its backups, delete the whole location",
             self.location
         )))
+    }
+
+    /// Whether a run has written parts that is neither unfinished nor in the catalog. Its backup is missing or pruned.
+    pub(crate) async fn has_parts_of_unlisted(&self, catalog: &[Entry]) -> Result<bool> {
+        let (inventory, runs) = (self.inventory().await?, self.runs().await?);
+        let known =
+            BTreeSet::from_iter(catalog.iter().map(|entry| &*entry.run).chain(runs.iter().map(|run| &*run.name)));
+        Ok(writers(&inventory).any(|writer| !known.contains(writer)))
     }
 
     /// Release 0.2 wrote no receipts, so only a gap in their sequence shows that one of its backups is missing. Its

@@ -88,6 +88,19 @@ async fn a_backup_that_is_made_meanwhile_prunes_no_data_and_stays_the_newest() {
 }
 
 #[tokio::test]
+async fn a_backup_beside_missing_ones_without_receipts_stays_the_newest() {
+    let (whole, cluster) = five_backups().await;
+    let manifests = whole.names("manifests").await;
+    for missing in [&manifests[..], &manifests[2..]] {
+        let place = without_ledger(&whole).await;
+        delete(&place, missing).await;
+        place.back_up(&cluster, "new").await;
+        put_back(&place, &whole, missing).await;
+        assert_eq!(place.repository().prune(&keep_last(1)).await.unwrap().kept[0].id, "new");
+    }
+}
+
+#[tokio::test]
 async fn the_user_can_give_up_a_missing_backup() {
     let (whole, cluster) = five_backups().await;
     for place in [without_ledger(&whole).await, whole] {

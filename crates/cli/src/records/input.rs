@@ -148,8 +148,14 @@ impl Shape {
         let begin = begin.trim_ascii_start();
         let after = |first: &[u8]| Some(begin.strip_prefix(first)?.trim_ascii_start().first().copied());
         let line = begin.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let goes_on_indented =
-            !line.trim_ascii_end().ends_with(b"}") && matches!(begin.get(line.len() + 1), Some(b' ' | b'\t'));
+        let next = begin.get(line.len() + 1..).unwrap_or_default();
+        let goes_on_indented = matches!(next.first(), Some(b' ' | b'\t'))
+            && match line.trim_ascii_end().last() {
+                Some(b'}') => false,
+                Some(b'[' | b',' | b':') => true,
+                // No object can follow here, so the first line was cut.
+                _ => !next.trim_ascii_start().starts_with(b"{"),
+            };
         match after(b"[") {
             // `[1]` is a line that is no record, and not the beginning of an array of records.
             Some(None | Some(b'{' | b']')) => Self::Array,
@@ -335,6 +341,7 @@ mod tests {
         assert_eq!(told.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2, 3, 5]);
         assert!(told[3].1.starts_with("half-written"), "{}", told[3].1);
         assert_eq!(items[3], record(4, "a", "{\"id\":\"a\"}"));
+        assert_eq!(read(b"{\"id\":\"half\n {\"id\":\"a\"}\n")[1], record(2, "a", " {\"id\":\"a\"}"));
     }
 
     #[test]

@@ -92,6 +92,11 @@ pub fn read(
                 note(format!("line {line} repeats the header, and is left out"));
                 continue;
             }
+            // The rows below it would get their cells under the wrong names, so no flag skips this line.
+            _ if header.is_reordered_by(&cells) => {
+                let why = "is a header with the columns in another order: name the files, and do not join them";
+                return Err(io::Error::other(format!("line {line} {why}")));
+            }
             _ => header.item(&cells, declared),
         };
         if each(line, item).is_break() {
@@ -147,12 +152,14 @@ impl Header {
 
     /// Files that were joined with `cat` repeat it, perhaps with a byte order mark.
     fn is_repeated_by(&self, cells: &ByteRecord) -> bool {
-        let plain = cells.iter().map(|cell| match cell.strip_prefix("\u{feff}".as_bytes()) {
-            Some([b'"', quoted @ .., b'"']) => quoted,
-            other => other.unwrap_or(cell),
-        });
+        let plain = cells.iter().map(without_mark);
         // In a single column, the header's text is as likely a key.
         self.columns.len() > 1 && plain.eq(self.columns.iter().map(String::as_bytes))
+    }
+
+    fn is_reordered_by(&self, cells: &ByteRecord) -> bool {
+        let has = |name: &String| cells.iter().any(|cell| without_mark(cell) == name.as_bytes());
+        self.columns.len() > 1 && cells.len() == self.columns.len() && self.columns.iter().all(has)
     }
 
     fn item(&self, cells: &ByteRecord, declared: &Declared) -> Text {
@@ -196,6 +203,14 @@ impl Header {
         } else {
             Ok(cell)
         }
+    }
+}
+
+/// Removes a byte order mark, and the quotes behind it.
+fn without_mark(cell: &[u8]) -> &[u8] {
+    match cell.strip_prefix("\u{feff}".as_bytes()) {
+        Some([b'"', quoted @ .., b'"']) => quoted,
+        other => other.unwrap_or(cell),
     }
 }
 
@@ -304,6 +319,14 @@ impl<R: Read> Read for Watched<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_second_header_with_another_order_ends_the_import() {
+        let declared = Declared::of_keys(&[("id".to_owned(), "S".to_owned())]).unwrap();
+        let text = "id,name,city\n1,ann,Rome\nid,city,name\n2,Oslo,ben\n";
+        let refused = read(text.as_bytes(), &declared, drop, |_, _| ControlFlow::Continue(())).unwrap_err();
+        assert!(refused.to_string().starts_with("line 3 is a header"), "{refused}");
+    }
 
     #[test]
     fn any_text_has_as_many_rows_as_were_watched_and_causes_no_panic() {

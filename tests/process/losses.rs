@@ -138,8 +138,8 @@ fn nodes_that_know_when_their_cluster_was_founded_report_the_loss_of_all_disks()
     assert!(nodes.ok(&["accept-loss"]).contains("reports no possible loss"));
 }
 
-#[test]
-fn a_node_saves_the_only_good_copies_before_it_gives_them_up_to_an_old_disk() {
+/// Only node-1 has 100 acknowledged items of each table, and it is down. The others serve, node-2 on an old copy.
+fn roll_back() -> Nodes {
     let nodes = start();
     let (data, old) = (nodes.data_dir("node-2"), nodes.data_dir("node-2").with_file_name("old"));
     nodes.kill("node-3");
@@ -163,17 +163,42 @@ fn a_node_saves_the_only_good_copies_before_it_gives_them_up_to_an_old_disk() {
         nodes.signal("node-3", "-CONT");
         until_caught_up(&nodes);
     }
+    nodes
+}
 
-    nodes.restart("node-1");
-    until_reported(&nodes, &["node-2"]);
+fn import_the_saved_items(nodes: &Nodes) {
     let files = || -> Vec<String> {
-        serde_json::from_value(status(&nodes, "node-1")["nodes"][0]["given_up_files"].take()).unwrap()
+        serde_json::from_value(status(nodes, "node-1")["nodes"][0]["given_up_files"].take()).unwrap()
     };
     nodes.until("the saved files bring all items back", || {
         files().iter().for_each(|file| drop(nodes.run(&["import", file])));
-        !files().is_empty() && counts(&nodes) == [101, 101]
+        !files().is_empty() && counts(nodes) == [101, 101]
     });
-    assert!(nodes.ok(&["status"]).contains(&files()[0]));
+    let shown = nodes.ok(&["status"]);
+    assert!(shown.contains(&files()[0]) && shown.contains("Some may be outdated"), "{shown}");
+}
+
+#[test]
+fn a_node_saves_the_only_good_copies_before_it_gives_them_up_to_an_old_disk() {
+    let nodes = roll_back();
+    nodes.restart("node-1");
+    until_reported(&nodes, &["node-2"]);
+    import_the_saved_items(&nodes);
     nodes.ok(&["accept-loss", "--yes"]);
     until_all_vote(&nodes);
+}
+
+#[test]
+fn a_node_saves_its_copies_although_it_restarts_after_the_loss_was_accepted() {
+    let nodes = roll_back();
+    // A file in the folder's place keeps node-1 from saving before it is killed.
+    let folder = nodes.data_dir("node-1").join("given-up");
+    fs::write(&folder, "").unwrap();
+    nodes.restart("node-1");
+    until_reported(&nodes, &["node-2"]);
+    nodes.ok(&["accept-loss", "--yes"]);
+    nodes.kill("node-1");
+    fs::remove_file(folder).unwrap();
+    nodes.restart("node-1");
+    import_the_saved_items(&nodes);
 }

@@ -60,7 +60,7 @@ impl Command {
         for node in status.nodes.iter().filter(|node| !node.given_up_files.is_empty()) {
             let files = node.given_up_files.join("\n  ");
             output::line(format!(
-                "\n{} has saved items that it had to give up, for `dynamo import`:\n  {files}",
+                "\n{} has saved items that it had to give up, for `dynamo import`. Some may be outdated:\n  {files}",
                 node.name
             ))?;
         }

@@ -1,7 +1,7 @@
 //! Saves the items that this node had to give up in a possible loss, as exports that `dynamo import` reads.
 //!
 //! The store sets an item aside whenever it might be such a one. Mostly it is not: once all members have answered and
-//! no loss is reported, this task deletes it.
+//! there was no loss since this node last caught up, this task deletes it.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -28,13 +28,13 @@ use tokio::{
 use crate::{dynamodb::NodeApi, local_node::LocalNode, store::Done, system::clock::Clock};
 
 const PAUSE: Duration = Duration::from_secs(1);
+/// The key under which the store keeps the number of accepted losses whose items this node has saved.
+const SAVED_KEY: &str = "losses-saved";
 
 /// Looks after the items that are set aside, until `stop` turns true.
 pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: watch::Receiver<bool>) {
-    // An acceptance must not delete the items of a loss before they are saved.
-    let mut owed = false;
     loop {
-        if let Err(error) = tend(&node, &api, &mut owed).await {
+        if let Err(error) = tend(&node, &api).await {
             let what = "items that this node has given up can't be saved yet: they stay in its store";
             tracing::warn!(target: "dynamo_node::losses", %error, "{what}");
         }
@@ -45,39 +45,50 @@ pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: wa
     }
 }
 
-async fn tend(node: &Arc<LocalNode>, api: &NodeApi, owed: &mut bool) -> anyhow::Result<()> {
-    let first = blocking(node, |node| {
-        *node.losses.files.lock() = files_in(&node.losses.folder);
-        page(node, None)
-    });
-    let first = first.await?;
-    // Read after the items, so that it covers the doubt under which they were set aside.
-    let (reported, trusts_all) = {
+async fn tend(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
+    // Read before the items, so that they are all that these losses have made this node give up.
+    let (accepted, trusted_all) = {
         let known = node.losses.known.lock();
-        (known.open.is_some(), known.trusts_all)
+        (known.accepted, known.trusts_all)
     };
-    *owed = !first.is_empty() && (*owed || reported);
-    if *owed && node.tables.summary().behind == 0 {
-        let tables = portable::tables(api).await.map_err(|error| anyhow!("{}", error.message()))?;
-        return blocking(node, |node| remove(node, save(node, tables)?)).await;
-    }
-    if *owed || !trusts_all || first.is_empty() {
-        return Ok(());
-    }
-    blocking(node, |node| {
-        let mut items = first;
-        loop {
-            let known = node.losses.known.lock();
-            if items.is_empty() || known.open.is_some() || !known.trusts_all {
-                return Ok(());
+    let has_caught_up = node.tables.summary().behind == 0;
+    let stored = blocking(node, |node| {
+        *node.losses.files.lock() = files_in(&node.losses.folder);
+        Ok((page(node, None)?, saved_losses(node)?))
+    });
+    let (mut items, saved) = stored.await?;
+    // Called after the items are read, so that it covers the doubt under which they were set aside.
+    let judge = move |node: &LocalNode| {
+        let known = node.losses.known.lock();
+        (known.open.is_some() || known.accepted > saved, known.trusts_all)
+    };
+    let (are_owed, _) = judge(node);
+    if !are_owed {
+        return blocking(node, move |node| {
+            while !items.is_empty() && judge(node) == (false, true) {
+                let last = items.last().map(|item| item.meta_key.clone());
+                remove(node, items.into_iter().map(|item| item.meta_key).collect())?;
+                items = page(node, last)?;
             }
-            drop(known);
-            let last = items.last().map(|item| item.meta_key.clone());
-            remove(node, items.into_iter().map(|item| item.meta_key).collect())?;
-            items = page(node, last)?;
-        }
-    })
-    .await
+            Ok(())
+        })
+        .await;
+    }
+    if has_caught_up && !items.is_empty() {
+        let tables = portable::tables(api).await.map_err(|error| anyhow!("{}", error.message()))?;
+        blocking(node, |node| remove(node, save(node, tables)?)).await?;
+    } else if has_caught_up && trusted_all && accepted > saved {
+        let value = Some(Bytes::copy_from_slice(&accepted.to_be_bytes()));
+        blocking(node, |node| write(node, [(SAVED_KEY.into(), value)])).await?;
+    }
+    Ok(())
+}
+
+fn saved_losses(node: &LocalNode) -> anyhow::Result<u64> {
+    let Outcome::Meta(value) = node.store.read_now(&Read::Meta { key: SAVED_KEY.into() })? else {
+        unreachable!("the store answers in kind")
+    };
+    Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
 async fn blocking<T: Send + 'static>(
@@ -112,15 +123,16 @@ fn for_each_page(node: &LocalNode, mut take: impl FnMut(Vec<SetAside>) -> io::Re
 }
 
 fn remove(node: &LocalNode, meta_keys: Vec<Bytes>) -> anyhow::Result<()> {
-    for some in meta_keys.chunks(256) {
-        let submit = |key: &Bytes| {
-            let (done, removed) = oneshot::channel();
-            let op = Op::PutMeta { key: key.clone(), value: None };
-            node.store.submit(op, Done::Task(done)).map(|()| removed).map_err(|(_, busy)| busy)
-        };
-        for removed in some.iter().map(submit).collect::<Result<Vec<_>, _>>()? {
-            removed.blocking_recv()??;
-        }
+    meta_keys.chunks(256).try_for_each(|some| write(node, some.iter().map(|key| (key.clone(), None))))
+}
+
+fn write(node: &LocalNode, values: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) -> anyhow::Result<()> {
+    let submit = |(key, value)| {
+        let (done, written) = oneshot::channel();
+        node.store.submit(Op::PutMeta { key, value }, Done::Task(done)).map(|()| written).map_err(|(_, busy)| busy)
+    };
+    for written in values.into_iter().map(submit).collect::<Result<Vec<_>, _>>()? {
+        written.blocking_recv()??;
     }
     Ok(())
 }

@@ -45,6 +45,8 @@ pub struct NodeLosses {
 #[derive(Default)]
 struct Known {
     open: Option<(Arc<PossibleLoss>, v1::PossibleLoss)>,
+    /// For how many disks a loss was ever accepted.
+    accepted: u64,
     /// Whether the peers that answer know the same.
     spread: bool,
     /// Whether this node has found that no member runs on an old copy of its disk.
@@ -79,6 +81,7 @@ impl NodeLosses {
     pub fn update(&self, maintenance: &Maintenance) {
         let (mut known, open) = (self.known.lock(), maintenance.possible_loss());
         (known.spread, known.trusts_all) = (maintenance.losses_are_spread(), maintenance.doubted().next().is_none());
+        known.accepted = maintenance.accepted_losses();
         if known.open.as_ref().map(|(loss, _)| loss) == open {
             return;
         }

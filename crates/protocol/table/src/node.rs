@@ -168,6 +168,8 @@ pub(crate) struct Node {
     /// The peers to which a stream has ended since maintenance was last told. They may come back on other disks.
     pub disconnected: BTreeSet<NodeId>,
     pub loss: Option<Arc<PossibleLoss>>,
+    /// Whether a loss was ever accepted. This node may catch up with it only afterwards.
+    pub had_loss: bool,
     /// Whether the disk has not finished an operation for a long time.
     stalled: bool,
     pub peers: Peers,
@@ -194,6 +196,7 @@ impl Node {
             doubted: BTreeSet::new(),
             disconnected: BTreeSet::new(),
             loss: None,
+            had_loss: false,
             stalled,
             peers,
             copies,

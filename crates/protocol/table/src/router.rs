@@ -97,6 +97,7 @@ impl Tables {
         (node.fitness, node.sealing) = (fitness, sealing);
         std::mem::take(&mut node.disconnected).into_iter().for_each(|peer| maintenance.doubt(peer));
         (node.doubted, node.loss) = (maintenance.doubted().collect(), maintenance.possible_loss().cloned());
+        node.had_loss = maintenance.accepted_losses() > 0;
         node.copies.pace(maintenance, node.now);
         self.scrubber.pace(maintenance, node.now);
         if self.adopt(&config) || changed {

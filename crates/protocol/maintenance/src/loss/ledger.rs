@@ -77,6 +77,10 @@ impl Ledger {
         self.0.get(&disk).is_some_and(|entry| entry.accepted)
     }
 
+    pub(super) fn accepted(&self) -> u64 {
+        self.0.values().filter(|entry| entry.accepted).count() as u64
+    }
+
     pub(super) fn accept_all(&mut self) {
         for entry in self.0.values_mut() {
             *entry = Entry { noticed_ms: entry.noticed_ms, accepted: true, ..Entry::default() };

@@ -129,6 +129,10 @@ impl LossWatch {
         self.open.as_ref()
     }
 
+    pub(crate) fn accepted(&self) -> u64 {
+        self.stored.ledger.accepted()
+    }
+
     pub(crate) fn provenance(&self) -> Provenance {
         self.stored.provenance
     }

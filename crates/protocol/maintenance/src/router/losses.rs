@@ -18,6 +18,11 @@ impl Maintenance {
         self.losses.open()
     }
 
+    /// For how many disks a loss was ever accepted. The number never falls.
+    pub fn accepted_losses(&self) -> u64 {
+        self.losses.accepted()
+    }
+
     /// Whether each peer that answers knows the same about losses as this node.
     pub fn losses_are_spread(&self) -> bool {
         self.losses.is_spread(&self.peers)

@@ -133,7 +133,7 @@ impl Replica {
     fn may_give_up_acknowledged(&self, node: &Node) -> bool {
         let doubted = |home: &NodeId| *home != node.me() && (node.doubted.contains(home) || node.is_absent(*home));
         let reported = node.loss.as_ref().is_some_and(|loss| loss.partitions.contains(&self.partition));
-        self.is_voter(node) && (reported || self.homes.all.iter().any(doubted))
+        self.is_voter(node) && (reported || node.had_loss || self.homes.all.iter().any(doubted))
     }
 
     pub fn promise_as_voter(&self, node: &Node) -> Option<Ballot> {

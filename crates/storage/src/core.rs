@@ -292,7 +292,7 @@ impl Core {
         let found = Totals::load(&*engine)?;
         let (committed, commit) = (self.totals.commit, found.commit);
         // These commits were durable, and the engine has lost them. The next opening has to report it.
-        self.lost_tail |= commit < self.live.counters.synced();
+        self.lost_tail |= commit < self.live.counters.synced.fetch_min(commit, Ordering::AcqRel);
         if commit < committed {
             error!(committed, found = commit, "the engine lost commits while it was opened again");
             self.epochs.raise_floor();

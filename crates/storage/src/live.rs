@@ -35,7 +35,8 @@ impl Live {
         let commit = self.counters.commits();
         // The applying thread reopens a broken engine, even if there is nothing to commit.
         self.engine.sync().inspect_err(|_| self.broken.store(true, Ordering::Release))?;
-        self.counters.synced.store(commit, Ordering::Release);
+        // Two threads may sync at once, and the one that began first may end last.
+        let commit = self.counters.synced.fetch_max(commit, Ordering::AcqRel).max(commit);
         self.counters.syncs.fetch_add(1, Ordering::Relaxed);
         Ok(commit)
     }

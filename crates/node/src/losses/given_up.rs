@@ -28,7 +28,7 @@ use tokio::{
 use crate::{dynamodb::NodeApi, local_node::LocalNode, store::Done, system::clock::Clock};
 
 const PAUSE: Duration = Duration::from_secs(1);
-/// The key under which the store keeps the number of accepted losses whose items this node has saved.
+/// The key under which the store keeps up to which accepted loss this node has saved its items.
 const SAVED_KEY: &str = "losses-saved";
 
 /// Looks after the items that are set aside, until `stop` turns true.

@@ -45,7 +45,7 @@ pub struct NodeLosses {
 #[derive(Default)]
 struct Known {
     open: Option<(Arc<PossibleLoss>, v1::PossibleLoss)>,
-    /// For how many disks a loss was ever accepted.
+    /// See [`Maintenance::accepted_losses`].
     accepted: u64,
     /// Whether the peers that answer know the same.
     spread: bool,

@@ -12,17 +12,25 @@ use dynamo_ring::NodeId;
 /// A node, and an incarnation of its disk.
 pub(super) type DiskId = (NodeId, u64);
 
-/// What may be lost with one disk. An accepted entry keeps only its time.
+/// What may be lost with one disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Entry {
     pub noticed_ms: u64,
+    /// The partitions that are not accepted.
     pub partitions: Vec<u16>,
-    /// Whether the ring's register has lost its majority.
+    /// Whether the ring's register has lost its majority, and that is not accepted.
     pub ring: bool,
-    pub accepted: bool,
+    /// The partitions that are accepted, if the disk's loss is. Others may be found later, and are a new loss.
+    pub accepted: Option<Vec<u16>>,
 }
 
 struct_codec!(Entry { noticed_ms, partitions, ring, accepted });
+
+impl Entry {
+    fn is_open(&self) -> bool {
+        self.accepted.is_none() || !self.partitions.is_empty()
+    }
+}
 
 /// All disks that were part of a possible loss. An entry names the disk that replaced the lost one, or the old copy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,7 +39,7 @@ pub struct Ledger(BTreeMap<DiskId, Entry>);
 /// All entries of a ledger that are not accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PossibleLoss {
-    /// Its name. It changes when another disk is lost, so an acceptance covers only what the administrator has seen.
+    /// Its name. It changes with its disks and partitions, so an acceptance covers only what the administrator has seen.
     pub id: String,
     /// When the last of its disks was noticed, in milliseconds since the Unix epoch. Later writes are not affected.
     pub noticed_ms: u64,
@@ -48,13 +56,14 @@ impl Ledger {
     pub(super) fn add(&mut self, disk: DiskId, news: &Entry) -> bool {
         let before = self.0.get(&disk);
         let known = before.unwrap_or(news);
-        let accepted = known.accepted || news.accepted;
-        let partitions = known.partitions.iter().chain(&news.partitions).copied().filter(|_| !accepted);
+        let is_accepted = known.accepted.is_some() || news.accepted.is_some();
+        let accepted = BTreeSet::from_iter(known.accepted.iter().chain(&news.accepted).flatten().copied());
+        let partitions = BTreeSet::from_iter(known.partitions.iter().chain(&news.partitions).copied());
         let merged = Entry {
             noticed_ms: known.noticed_ms.min(news.noticed_ms),
-            partitions: BTreeSet::from_iter(partitions).into_iter().collect(),
-            ring: (known.ring || news.ring) && !accepted,
-            accepted,
+            partitions: partitions.difference(&accepted).copied().collect(),
+            ring: (known.ring || news.ring) && !is_accepted,
+            accepted: is_accepted.then(|| accepted.into_iter().collect()),
         };
         let changed = before != Some(&merged);
         self.0.insert(disk, merged);
@@ -63,7 +72,7 @@ impl Ledger {
 
     /// Gives a disk the partitions of an earlier one, unless these are accepted.
     pub(super) fn prolong(&mut self, earlier: DiskId, disk: DiskId, noticed_ms: u64) {
-        if let Some(entry) = self.0.get(&earlier).filter(|entry| !entry.accepted) {
+        if let Some(entry) = self.0.get(&earlier).filter(|entry| entry.is_open()) {
             self.add(disk, &Entry { noticed_ms, partitions: entry.partitions.clone(), ..Entry::default() });
         }
     }
@@ -74,29 +83,32 @@ impl Ledger {
     }
 
     pub(super) fn is_accepted(&self, disk: DiskId) -> bool {
-        self.0.get(&disk).is_some_and(|entry| entry.accepted)
+        self.0.get(&disk).is_some_and(|entry| entry.accepted.is_some())
     }
 
     pub(super) fn accepted(&self) -> u64 {
-        self.0.values().filter(|entry| entry.accepted).count() as u64
+        self.0.values().flat_map(|entry| &entry.accepted).map(|partitions| 1 + partitions.len() as u64).sum()
     }
 
     pub(super) fn accept_all(&mut self) {
-        for entry in self.0.values_mut() {
-            *entry = Entry { noticed_ms: entry.noticed_ms, accepted: true, ..Entry::default() };
+        for (disk, entry) in self.0.clone() {
+            self.add(disk, &Entry { accepted: Some(entry.partitions.clone()), ..entry });
         }
     }
 
     /// The loss that is not accepted, if there is one.
     pub fn open(&self) -> Option<PossibleLoss> {
-        let open = || self.0.iter().filter(|(_, entry)| !entry.accepted);
+        let open = || self.0.iter().filter(|(_, entry)| entry.is_open());
         let noticed_ms = open().map(|(_, entry)| entry.noticed_ms).max()?;
         let disks: Vec<DiskId> = open().map(|(disk, _)| *disk).collect();
+        let partitions: BTreeSet<u16> = open().flat_map(|(_, entry)| &entry.partitions).copied().collect();
+        let nodes = disks.iter().map(|(node, _)| *node).collect();
+        let seen = (disks, Vec::from_iter(partitions.clone())).encode();
         Some(PossibleLoss {
-            id: format!("loss-{:08x}", dynamo_ring::Position::of(&disks.encode()).0 as u32),
+            id: format!("loss-{:08x}", dynamo_ring::Position::of(&seen).0 as u32),
             noticed_ms,
-            nodes: disks.iter().map(|(node, _)| *node).collect(),
-            partitions: open().flat_map(|(_, entry)| &entry.partitions).copied().collect(),
+            nodes,
+            partitions,
             ring: open().any(|(_, entry)| entry.ring),
         })
     }
@@ -132,11 +144,17 @@ mod tests {
     }
 
     #[test]
-    fn an_acceptance_survives_a_late_finding_and_covers_no_other_disk() {
+    fn an_acceptance_survives_a_late_finding_and_covers_no_other_partition_or_disk() {
         let mut accepted = ledger(1, 10, &[1]);
         let id = accepted.open().unwrap().id;
+        assert_ne!(ledger(1, 10, &[1, 2]).open().unwrap().id, id);
         accepted.accept_all();
-        assert!(!accepted.merge(&ledger(1, 10, &[1, 2])) && accepted.open().is_none());
+        assert!(!accepted.merge(&ledger(1, 10, &[1])) && accepted.open().is_none());
+        assert!(accepted.merge(&ledger(1, 10, &[1, 2])));
+        assert_eq!(accepted.open().unwrap().partitions, BTreeSet::from([2]));
+        let before = accepted.accepted();
+        accepted.accept_all();
+        assert!(accepted.accepted() > before && accepted.open().is_none());
         assert!(accepted.merge(&ledger(2, 30, &[4])));
         let next = accepted.open().unwrap();
         assert_ne!(next.id, id);

@@ -221,12 +221,25 @@ impl LossWatch {
     /// heard of it, they may have dropped writes that only the newer copy and that member had.
     pub(crate) fn on_superseded(&mut self, node: &NodeView, by: NodeId, now: u64, out: &mut Outbox) {
         if self.stored.unheard.contains(&by) {
-            let ring = node.ring_config.ring();
-            let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, node.me));
-            let partitions = homes.map(|partition| partition.0).collect();
-            let entry = Entry { noticed_ms: self.wall_ms(now), partitions, ..Entry::default() };
-            let changed = self.stored.ledger.add((node.me, node.incarnation), &entry);
-            self.ledger_changed(changed);
+            self.record_own_disk(node, now, out);
+        }
+    }
+
+    /// This disk is about to be emptied. With one replica it may have taken writes alone, also for partitions that have
+    /// moved on since it was written. The next disk will not know these partitions.
+    pub(crate) fn on_outlived(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
+        if node.ring_config.ring().homes() == 1 {
+            self.record_own_disk(node, now, out);
+        }
+    }
+
+    fn record_own_disk(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
+        let ring = node.ring_config.ring();
+        let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, node.me));
+        let partitions: Vec<u16> = homes.map(|partition| partition.0).collect();
+        let entry = Entry { noticed_ms: self.wall_ms(now), partitions, ..Entry::default() };
+        if !entry.partitions.is_empty() && self.stored.ledger.add((node.me, node.incarnation), &entry) {
+            self.ledger_changed(true);
             self.store(None, out);
         }
     }
@@ -235,7 +248,7 @@ impl LossWatch {
     pub(crate) fn accept(&mut self, request: u64, id: &str, out: &mut Outbox) {
         if let Some(open) = self.open.as_ref().filter(|open| open.id != id) {
             let why = format!(
-                "the cluster reports {}, and not {id}: nothing was accepted; more disks may be lost than you have \
+                "the cluster reports {}, and not {id}: nothing was accepted; more may be lost than you have \
                  seen, so look at `dynamo status` again",
                 open.id
             );

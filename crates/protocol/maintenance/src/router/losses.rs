@@ -18,7 +18,7 @@ impl Maintenance {
         self.losses.open()
     }
 
-    /// For how many disks a loss was ever accepted. The number never falls.
+    /// A number that grows with each accepted loss. It is 0 before the first one.
     pub fn accepted_losses(&self) -> u64 {
         self.losses.accepted()
     }
@@ -75,6 +75,9 @@ impl Maintenance {
 
     pub(super) fn watch_for_losses(&mut self, at: &Situation<'_>) {
         let (node, has_records) = (self.view(), self.completeness.refilling() == 0);
+        if self.quarantine.is_to_be_emptied() {
+            self.losses.on_outlived(&node, at.now, &mut self.outbox);
+        }
         let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
         if let Some(recovered) = self.losses.on_time(&node, &self.peers, &witnesses, at.now, &mut self.outbox) {
             let mut out = Vec::new();

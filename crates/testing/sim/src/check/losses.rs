@@ -63,7 +63,7 @@ impl Losses {
         self.lost_together.iter().any(|lost| nodes.iter().filter(|node| lost.contains(node)).count() >= least)
     }
 
-    fn took_most_of(&self, homes: &[u8]) -> bool {
+    pub fn took_most_of(&self, homes: &[u8]) -> bool {
         self.took(homes, homes.len() / 2 + 1)
     }
 

@@ -222,7 +222,10 @@ impl Kernel {
         if let Some(known) = self.views.get(&version) {
             let known = known.clone();
             if *known.ring_config != **ring_config {
-                self.broken("ring", format!("there are two values of version {version} of the register"));
+                // A register that has lost most of its voters may forget a value.
+                if !self.losses.took_most_of(known.walk(dynamo_ring::Partition(0))) {
+                    self.broken("ring", format!("there are two values of version {version} of the register"));
+                }
                 return Rc::new(View::new(version, ring_config.clone()));
             }
             return known;

@@ -115,7 +115,7 @@ impl Node {
     }
 
     /// Whether a stream to a peer is open.
-    pub(super) fn is_open(&self, peer: u8, class: Class) -> bool {
+    pub fn is_open(&self, peer: u8, class: Class) -> bool {
         self.links[usize::from(peer) * 2 + class as usize].up
     }
 

@@ -306,7 +306,9 @@ impl World {
 
     pub(super) fn stream_opens(&mut self, stream: u16, client_life: u32, server_life: u32) {
         let (client, server, class) = self.kernel.network.ends(stream);
-        if self.kernel.lives[usize::from(client)] != client_life {
+        // News about a stream of its former life can make a node connect twice. A real node has one attempt at a time.
+        let is_open = self.hosts[usize::from(client)].node.as_ref().is_some_and(|node| node.is_open(server, class));
+        if self.kernel.lives[usize::from(client)] != client_life || is_open {
             return;
         }
         let same = self.kernel.is_on(server) && self.kernel.lives[usize::from(server)] == server_life;

@@ -66,9 +66,9 @@ pub fn run_to_end(command: &mut Command) -> Output {
     output_of(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
 }
 
-/// As [`run_to_end`], for a program that may be missing. It may also take longer, to install or compile something.
+/// Runs a program that may be missing, with the input that the caller has set. It has time to install or compile.
 #[track_caller]
 pub fn run_tool(command: &mut Command) -> io::Result<Output> {
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     within(4 * DEADLINE, child.id(), || child.wait_with_output())
 }

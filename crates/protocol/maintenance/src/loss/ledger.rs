@@ -39,7 +39,7 @@ pub struct Ledger(BTreeMap<DiskId, Entry>);
 /// All entries of a ledger that are not accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PossibleLoss {
-    /// Its name. It changes with its disks and partitions, so an acceptance covers only what the administrator has seen.
+    /// Its name. It changes with its disks and partitions, so an acceptance covers only what was seen.
     pub id: String,
     /// When the last of its disks was noticed, in milliseconds since the Unix epoch. Later writes are not affected.
     pub noticed_ms: u64,

@@ -1,7 +1,6 @@
 //! Nodes that create their own keys, with a signer that is available, away, or uses another authority.
 
 use std::{
-    net::TcpListener,
     os::unix::fs::PermissionsExt,
     sync::{Arc, Mutex},
 };
@@ -82,7 +81,7 @@ fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_aut
     let (own, old, new) = (Authority::new("signer"), Authority::new("old"), Arc::new(Authority::new("new")));
     let old = Arc::new(old);
     let pki = Pki::new(0, &old);
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = dynamo_test_ports::reserve().port();
     let settings = pki.settings(&json!({
         "certificate_file": null, "key_file": null,
         "signer_url": format!("https://127.0.0.1:{port}/sign"),

@@ -81,7 +81,7 @@ fn io_error(status: &Status) -> Option<&io::Error> {
 
 #[cfg(test)]
 mod tests {
-    use std::{net::TcpListener, sync::Arc, time::Duration};
+    use std::{sync::Arc, time::Duration};
 
     use dynamo_ring::NodeId;
     use dynamo_wire::v1::{GossipEnvelope, gossip_client::GossipClient};
@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_host_where_nothing_listens_refuses() {
-        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = dynamo_test_ports::reserve();
         assert_eq!(dialled(&free.to_string()).await, [Lost::Refused; 2]);
     }
 

@@ -3,7 +3,6 @@
 use std::{
     io::{BufRead, BufReader},
     process::{Child, Stdio},
-    sync::atomic::{AtomicU8, Ordering},
     task::{Context, Poll},
 };
 
@@ -51,13 +50,8 @@ impl Drop for One {
     }
 }
 
-/// A free address, with another IP address each time. On 127.0.0.1, an outgoing connection could take the port before
-/// the node listens there.
 pub fn free() -> String {
-    static NEXT: AtomicU8 = AtomicU8::new(1);
-    let host = NEXT.fetch_add(1, Ordering::Relaxed);
-    let listener = std::net::TcpListener::bind(format!("127.77.{}.{host}:0", std::process::id() % 256)).unwrap();
-    listener.local_addr().unwrap().to_string()
+    dynamo_test_ports::reserve().to_string()
 }
 
 pub async fn channel(address: &str) -> Channel {

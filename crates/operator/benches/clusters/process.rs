@@ -13,10 +13,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::{
-    stage::Stage,
-    support::{OPERATOR, stub::free_port},
-};
+use crate::{stage::Stage, support::OPERATOR};
 
 /// The unit of CPU time in `/proc`, which is the same on every Linux.
 const TICKS_PER_S: f64 = 100.0;
@@ -45,7 +42,7 @@ impl Drop for Operator {
 impl Operator {
     /// Starts an operator with the rights of an installation, and waits until it is ready.
     pub async fn start(stage: &Stage, log_level: &str) -> Operator {
-        let local = || SocketAddr::from(([127, 0, 0, 1], free_port()));
+        let local = dynamo_test_ports::reserve;
         let (http, signer) = (local(), local());
         let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo-operator"));
         command

@@ -8,17 +8,14 @@ use dynamo_operator::{
 };
 use dynamo_operator_planner::{Edit, Founders, PodId};
 
-use crate::support::{
-    plane::Id,
-    stub::{Cluster, free_port},
-};
+use crate::support::{plane::Id, stub::Cluster};
 
 const OURS: &str = "shop/c/1";
 const THEIRS: &str = "shop/c/2";
 
 /// Founds a cluster of one node with the name `OURS`, and returns how to reach that node.
 async fn founded() -> (Arc<Cluster>, Target) {
-    let cluster = Cluster::new(Id::new("shop", "c"), (3, free_port()), 1, 1);
+    let cluster = Cluster::new(Id::new("shop", "c"), (3, dynamo_test_ports::reserve().port()), 1, 1);
     cluster.call_it(OURS);
     cluster.found(&Founders { zones: [("a".to_owned(), 1)].into() });
     let pod = PodId::new("c-a", 0);

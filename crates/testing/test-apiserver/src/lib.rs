@@ -49,8 +49,6 @@ static STARTING: Mutex<()> = Mutex::const_new(());
 /// How often a part is asked whether it is ready, and how many times.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const ASK_TIMES: u32 = 1200;
-/// How often to try other ports. Another program may take a port between its choice and its use.
-const STARTS: u32 = 3;
 
 /// What runs besides etcd and the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -211,21 +209,14 @@ async fn start_server(
     dir: &Path,
     controllers: Controllers,
 ) -> (String, Process, Process) {
-    let mut last = String::new();
-    for _ in 0..STARTS {
-        let [etcd_port, peer_port, port] = process::free_ports();
-        let url = format!("https://127.0.0.1:{port}");
-        let mut etcd = Process::start(&binaries.etcd, &flags::etcd(dir, etcd_port, peer_port), &dir.join("etcd.log"));
-        let flags = flags::server(dir, etcd_port, port, controllers != Controllers::None);
-        let mut server = Process::start(&binaries.server, &flags, &dir.join("kube-apiserver.log"));
-        let admin = client(&authority.kubeconfig(&url, ADMIN, Some(MASTERS))).await;
-        match wait_until_ready(&admin, &mut etcd, &mut server).await {
-            Ok(()) => return (url, etcd, server),
-            Err(why) => last = why,
-        }
-        assert!(last.contains("address already in use"), "{last}");
-    }
-    panic!("all ports were taken, {STARTS} times: {last}");
+    let [etcd_port, peer_port, port] = [(); 3].map(|()| dynamo_test_ports::reserve().port());
+    let url = format!("https://127.0.0.1:{port}");
+    let mut etcd = Process::start(&binaries.etcd, &flags::etcd(dir, etcd_port, peer_port), &dir.join("etcd.log"));
+    let flags = flags::server(dir, etcd_port, port, controllers != Controllers::None);
+    let mut server = Process::start(&binaries.server, &flags, &dir.join("kube-apiserver.log"));
+    let admin = client(&authority.kubeconfig(&url, ADMIN, Some(MASTERS))).await;
+    wait_until_ready(&admin, &mut etcd, &mut server).await.unwrap_or_else(|why| panic!("{why}"));
+    (url, etcd, server)
 }
 
 async fn wait_until_ready(admin: &Client, etcd: &mut Process, server: &mut Process) -> Result<(), String> {

@@ -3,7 +3,6 @@
 use std::{
     ffi::OsString,
     fs::{self, OpenOptions},
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
@@ -70,11 +69,4 @@ fn spawn(program: &Path, flags: &[OsString], log: &Path) -> Child {
     let mut command = Command::new(program);
     command.args(flags).stdin(Stdio::null()).stdout(log.try_clone().expect("a log")).stderr(log);
     command.spawn().unwrap_or_else(|error| panic!("{}: {error}", program.display()))
-}
-
-/// Ports on which no program listens.
-pub fn free_ports<const COUNT: usize>() -> [u16; COUNT] {
-    // All ports are held before the first is released, so that they differ.
-    let held = [(); COUNT].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    held.map(|listener| listener.local_addr().expect("its address").port())
 }

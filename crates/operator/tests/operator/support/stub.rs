@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -161,7 +161,8 @@ impl Cluster {
         if is_new {
             let mut listener = tokio::net::TcpListener::bind(SocketAddr::new(address, self.port)).await.unwrap();
             if let Some(tls) = &self.tls {
-                let plain = tokio::net::TcpListener::bind(SocketAddr::new(address, 0)).await.unwrap();
+                // On the node's own address, this could take the port that another test has reserved for its nodes.
+                let plain = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
                 let outer = std::mem::replace(&mut listener, plain);
                 let front = tls.front(&pod.to_string(), outer, listener.local_addr().unwrap());
                 self.lock().servers.spawn(front);
@@ -181,17 +182,6 @@ impl Cluster {
     fn address_of(&self, pod: &PodId) -> IpAddr {
         let zone = pod.set.bytes().last().unwrap_or_default();
         Ipv4Addr::new(127, self.net, zone, 10 + u8::try_from(pod.ordinal).unwrap()).into()
-    }
-}
-
-/// A port that no program uses, and that no other test of this process gets.
-pub fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    loop {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        if GIVEN.lock().unwrap().insert(port) {
-            return port;
-        }
     }
 }
 

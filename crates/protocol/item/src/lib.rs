@@ -11,9 +11,11 @@ mod mutation;
 mod record;
 mod request;
 mod stamp;
+mod write;
 
 pub use error::Error;
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
 pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, TableId, partition_of};
 pub use stamp::{Ballot, Stamp};
+pub use write::{Draft, IfDamaged, write};

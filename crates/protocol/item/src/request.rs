@@ -65,6 +65,11 @@ pub struct Key {
 impl Key {
     /// The longest partition key, sort key or index key. Together, and escaped, they fit into a key of the engine.
     pub const BYTES_MAX: usize = 16 << 10;
+
+    /// The bytes of both parts.
+    pub fn bytes(&self) -> usize {
+        self.partition_key.len() + self.sort_key.len()
+    }
 }
 
 /// The partition of a partition key. It is the same as in a bucket, so a client's routing by the ring finds the leader.
@@ -114,6 +119,9 @@ pub enum Action {
     CountAll,
     /// Deletes some hundred of the table's items: [`Response::Purged`].
     Purge,
+    /// Changes several items in one write, in this order: [`Response::WrittenMany`]. A condition concerns only its own
+    /// item. Keys and new values may have [`PAGE_BYTES_MAX`] in all. A leader of 0.2.0 does not know this request.
+    WriteMany(Vec<(Key, Mutation)>),
 }
 
 /// A range of the items of one partition key.
@@ -180,6 +188,8 @@ pub enum Response {
         /// Whether the table has more items in the partition.
         left: bool,
     },
+    /// As `applied` in [`Response::Written`], for each mutation.
+    WrittenMany(Vec<bool>),
 }
 
 struct_codec!(TableId { 0 });
@@ -196,6 +206,7 @@ enum_codec!(Action {
     5 => Count,
     6 => CountAll,
     7 => Purge,
+    8 => WriteMany(writes),
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -203,24 +214,37 @@ enum_codec!(Response {
     3 => Page { items, end },
     4 => Counts(counts),
     5 => Purged { left },
+    6 => WrittenMany(applied),
 });
+
+impl Action {
+    /// The items that it names for a change.
+    pub fn mutations(&self) -> impl Iterator<Item = (&Key, &Mutation)> {
+        let (one, many) = match self {
+            Action::Write { key, mutation } => (Some((key, mutation)), &[][..]),
+            Action::WriteMany(writes) => (None, &writes[..]),
+            _ => (None, &[][..]),
+        };
+        one.into_iter().chain(many.iter().map(|(key, mutation)| (key, mutation)))
+    }
+}
 
 impl Request {
     /// Whether the request may change items.
     pub fn is_write(&self) -> bool {
-        matches!(self.action, Action::Write { .. } | Action::Purge)
+        matches!(self.action, Action::Write { .. } | Action::WriteMany(_) | Action::Purge)
     }
 
     /// Whether it is a write that may use a disk's reserve: a deletion, a drop marker, or a change to an existing
     /// definition. Such a change begins a table's deletion, lifts its protection, or lets its items expire.
     pub fn may_use_reserve(&self, is_deletion: IsDeletion) -> bool {
-        let Action::Write { mutation, .. } = &self.action else { return self.action == Action::Purge };
-        match mutation {
+        let may = |(_, mutation): (&Key, &Mutation)| match mutation {
             Mutation::Delete(_) => true,
             Mutation::Program(program) => is_deletion(program),
             Mutation::Put { condition: Condition::Version(_), .. } => self.table.is_metadata(),
             Mutation::Put { .. } | Mutation::Add(_) => self.table.marks().is_some(),
-        }
+        };
+        self.is_write() && self.action.mutations().all(may)
     }
 
     /// Whether any home may answer it, and not only the leader.
@@ -237,6 +261,7 @@ impl Request {
             Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => {
                 fits(&key.partition_key, key.sort_key.len())
             }
+            Action::WriteMany(writes) => writes.iter().all(|(key, _)| fits(&key.partition_key, key.sort_key.len())),
             Action::Query(Query { partition_key, from, until, .. }) => {
                 fits(partition_key, from.len().max(until.as_ref().map_or(0, Bytes::len)))
             }

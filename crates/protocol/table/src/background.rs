@@ -1,6 +1,9 @@
 //! Background work on items: the pace at which followers catch up (§6.5), and the scrubber.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use dynamo_maintenance::Maintenance;
@@ -25,6 +28,8 @@ pub(crate) struct CopyQueue {
     paced: BTreeSet<u16>,
     /// The open calls and store operations of followers that catch up.
     pub running: usize,
+    /// Each [`HeldChunk`] is a reference to this.
+    held: Arc<()>,
     /// The bytes that were moved ahead of the rate.
     debt: u64,
     /// The bytes that maintenance was not told of.
@@ -32,7 +37,16 @@ pub(crate) struct CopyQueue {
     paced_at: u64,
 }
 
+/// A chunk that waits in memory. It counts as running until this is dropped.
+pub(crate) struct HeldChunk {
+    _counted: Arc<()>,
+}
+
 impl CopyQueue {
+    pub fn hold(&self) -> HeldChunk {
+        HeldChunk { _counted: self.held.clone() }
+    }
+
     pub fn push(&mut self, partition: u16, urgent: bool) {
         let queue = if urgent { &mut self.urgent } else { &mut self.paced };
         queue.insert(partition);
@@ -41,7 +55,8 @@ impl CopyQueue {
     pub fn pop(&mut self) -> Option<u16> {
         /// What may be moved at once.
         const BURST_BYTES: u64 = 4 << 20;
-        if self.running >= CHUNKS_MAX {
+        let held = Arc::strong_count(&self.held) - 1;
+        if self.running + held >= CHUNKS_MAX {
             return None;
         }
         self.urgent.pop_first().or_else(|| if self.debt < BURST_BYTES { self.paced.pop_first() } else { None })

@@ -72,6 +72,10 @@ pub enum Event {
     Vouched,
     /// As a follower, it has taken so many records or deletions by a comparison.
     Copied(usize),
+    /// As a follower, it has held back an answer that had overtaken the leader's writes.
+    AnswerHeld,
+    /// Before it leads, it has restored so many records that a catch-up had changed.
+    Reverted(usize),
     /// As the leader, it has handed the partition over to the homes of the next ring.
     HandedOver,
     /// It has deleted the items of a surrendered partition.

@@ -134,7 +134,7 @@ pub(crate) enum Waiter {
     Seal {
         ballot: Ballot,
     },
-    Forget,
+    Tidy,
     Scrub,
 }
 

@@ -166,7 +166,10 @@ impl Tables {
                 })
             }
             Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {
-                Some(replica) if node.verified => return replica.on_ask(from, place, ask, node),
+                Some(replica) if node.verified => {
+                    replica.on_ask(from, place, ask, node);
+                    return replica.assert_invariants(node);
+                }
                 _ => Answer::Refused,
             },
         };
@@ -235,6 +238,7 @@ impl Tables {
             (asked, answer) => {
                 if let Some(replica) = replica {
                     replica.on_answer(call.to, asked, answer, node);
+                    replica.assert_invariants(node);
                 }
             }
         }
@@ -263,6 +267,7 @@ impl Tables {
             replica.on_durable(number, outcome.state);
         }
         replica.on_stored(ticket.waiter, result, &mut self.node);
+        replica.assert_invariants(&self.node);
     }
 
     /// Time has passed. Call this every [`Tables::tick_us`].
@@ -290,8 +295,8 @@ impl Tables {
         self.visit_replicas();
         self.scrubber.on_time(&self.replicas, &mut self.node);
         // One partition at a time, because a deletion holds up the writes behind it.
-        if let Some(replica) = self.replicas.values_mut().find(|replica| replica.is_surrendered(&self.node)) {
-            replica.forget_some(&mut self.node);
+        if let Some(replica) = self.replicas.values_mut().find(|replica| replica.is_untidy(&self.node)) {
+            replica.tidy(&mut self.node);
         }
     }
 
@@ -313,7 +318,10 @@ impl Tables {
     }
 
     fn visit_replicas(&mut self) {
-        self.replicas.values_mut().for_each(|replica| replica.on_time(&mut self.node));
+        for replica in self.replicas.values_mut() {
+            replica.on_time(&mut self.node);
+            replica.assert_invariants(&self.node);
+        }
     }
 
     fn set_time(&mut self, now: u64) {

@@ -130,7 +130,7 @@ impl<'a> Planner<'a> {
             match value {
                 Some(value) => {
                     hinted.extend(partition_of_hint(&key).filter(|_| space == Space::Hints));
-                    if space == Space::Data {
+                    if matches!(space, Space::Data | Space::Meta) {
                         self.sweeps.on_stored(&key);
                     }
                     batch.put(space, key, value);

@@ -1,4 +1,5 @@
-//! Remembers how far the deletion of a whole range has come: a table's purge, or a surrendered partition.
+//! Remembers how far the deletion of a whole range has come: a table's purge, a surrendered partition, or undo
+//! records.
 //!
 //! The engine keeps a marker for each deleted key, and a scan has to pass over them. If each step of a deletion began
 //! at the range's start, the deletion would take quadratic time. Nothing here is stored: after a restart, the first

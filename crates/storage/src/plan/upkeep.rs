@@ -53,7 +53,7 @@ impl Planner<'_> {
             fence => return Err(StoreError::Serving { fence }),
         }
         let prefix = &partition_prefix(partition);
-        let (found, go_on) = self.some_records(prefix, limit.max(1))?;
+        let (found, go_on) = self.some_records(Space::Data, prefix, limit.max(1))?;
         let end = go_on.is_none();
         let (mut removals, mut copies, mut strays) = (Vec::with_capacity(found.len()), Vec::new(), Vec::new());
         for (slot, value) in found {
@@ -222,13 +222,19 @@ impl Planner<'_> {
 
     /// Some records with a prefix, in key order, with the changes of this batch so far. Unless these are all, it also
     /// returns the key behind which the others are. The caller deletes the records, and gives that key to the sweeps.
-    pub(super) fn some_records(&self, prefix: &[u8], limit: usize) -> Result<(Records, Option<Bytes>), StoreError> {
-        let (space, bytes_max) = (Space::Data, FORGET_BYTES_MAX);
+    pub(super) fn some_records(
+        &self,
+        space: Space,
+        prefix: &[u8],
+        limit: usize,
+    ) -> Result<(Records, Option<Bytes>), StoreError> {
+        let bytes_max = FORGET_BYTES_MAX;
         let scan = Scan { space, prefix, after: self.sweeps.reached(prefix), until: None, limit, bytes_max };
         let page = self.live.engine.scan(scan).map_err(|error| StoreError::running(&error))?;
         let go_on = page.entries.last().filter(|_| !page.end).map(|(slot, _)| Bytes::copy_from_slice(slot));
-        let stored = page.entries.into_iter().filter(|(slot, _)| !self.is_touched(slot));
-        let touched = self.touched(prefix, None, None).filter_map(|(slot, value)| Some((slot.clone(), value?.clone())));
+        let stored = page.entries.into_iter().filter(|(slot, _)| !self.is_touched(space, slot));
+        let touched =
+            self.touched(space, prefix, None, None).filter_map(|(slot, value)| Some((slot.clone(), value?.clone())));
         let mut records: Records = stored.chain(touched).collect();
         records.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         Ok((records, go_on))
@@ -249,12 +255,12 @@ impl Planner<'_> {
             }
         };
         let stored = for_each_head(&*self.live.engine, prefix, after, until, |slot, head| {
-            if !self.is_touched(&slot) {
+            if !self.is_touched(Space::Data, &slot) {
                 counted(&slot, head);
             }
         });
         stored.map_err(|error: EngineError| StoreError::running(&error))?;
-        for (slot, value) in self.touched(prefix, after, until) {
+        for (slot, value) in self.touched(Space::Data, prefix, after, until) {
             if let Some(value) = value {
                 counted(slot, Head::decode(slot, value));
             }
@@ -262,21 +268,22 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn is_touched(&self, slot: &Bytes) -> bool {
-        self.overlay.contains_key(&(Space::Data, slot.clone()))
+    fn is_touched(&self, space: Space, slot: &Bytes) -> bool {
+        self.overlay.contains_key(&(space, slot.clone()))
     }
 
     /// The records in a range that this batch changes.
     fn touched<'b>(
         &'b self,
+        wanted: Space,
         prefix: &'b [u8],
         after: Option<&'b [u8]>,
         until: Option<&'b [u8]>,
     ) -> impl Iterator<Item = (&'b Bytes, Option<&'b Bytes>)> {
-        let from = (Space::Data, Bytes::copy_from_slice(after.unwrap_or(prefix)));
+        let from = (wanted, Bytes::copy_from_slice(after.unwrap_or(prefix)));
         let all = self.overlay.range(from..).map(|((space, slot), value)| (*space, slot, value.as_ref()));
         let within = move |space: Space, slot: &[u8]| {
-            space == Space::Data && slot.starts_with(prefix) && until.is_none_or(|until| slot < until)
+            space == wanted && slot.starts_with(prefix) && until.is_none_or(|until| slot < until)
         };
         all.take_while(move |(space, slot, _)| within(*space, slot)).map(|(_, slot, value)| (slot, value))
     }

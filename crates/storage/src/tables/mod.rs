@@ -5,17 +5,19 @@
 //! Every operation is done only when it is durable, whatever the store's durability is.
 //!
 //! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
-//! `aside` keeps items that a replica had to give up. The operations are planned in `plan::tables`.
+//! `aside` keeps items that a replica had to give up, and `undo` the records from before a catch-up. The operations are
+//! planned in `plan::tables`.
 
 pub(crate) mod aside;
 mod compare;
 pub(crate) mod layout;
 mod query;
 pub(crate) mod state;
+pub(crate) mod undo;
 
 pub use aside::SetAside;
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Error, Evaluate, Key, Mutation, Request, Response, Stamp, TableId, struct_codec};
+use dynamo_item::{Action, Ballot, Error, Evaluate, Request, Response, Stamp, TableId, struct_codec};
 pub use layout::{cursor_of, key_at};
 pub use state::ReplicaState;
 
@@ -31,6 +33,16 @@ use crate::{
 pub enum TableOp {
     /// Refuses lower ballots from now on.
     Promise(Ballot),
+    /// Takes back some of the changes since the replica was last complete: [`Detail::Reverted`]. An elected home
+    /// repeats this before it leads.
+    Revert {
+        /// The promised ballot.
+        ballot: Ballot,
+        /// As in [`TableOp::Copy`].
+        set_aside: bool,
+    },
+    /// Deletes some undo records that are [of no more use](ReplicaState::has_stale_undo).
+    DiscardUndo,
     /// Begins to lead under the promised ballot, with the items that are here. This makes the disk a voter.
     Lead {
         /// The ballot.
@@ -38,16 +50,14 @@ pub enum TableOp {
         /// The disk's incarnation.
         incarnation: u64,
     },
-    /// As the leader, evaluates a mutation, and gives its result the next stamp.
+    /// As the leader, makes a [write](dynamo_item::write()). All of its changes get the next stamp.
     Write {
         /// The ballot under which this node leads.
         ballot: Ballot,
         /// The table.
         table: TableId,
-        /// The item.
-        key: Key,
-        /// The change.
-        mutation: Mutation,
+        /// The items and their changes.
+        action: Action,
         /// Runs programs.
         evaluate: Evaluate,
         /// Whether the write may use the disk's reserve.
@@ -205,6 +215,13 @@ pub enum Detail {
         /// Whether there are more.
         left: bool,
     },
+    /// Records were restored.
+    Reverted {
+        /// How many.
+        records: usize,
+        /// Whether there are more.
+        left: bool,
+    },
 }
 
 impl Change {
@@ -217,7 +234,7 @@ impl Change {
 impl TableOp {
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            TableOp::Write { key, mutation, .. } => key.partition_key.len() + key.sort_key.len() + mutation.bytes(),
+            TableOp::Write { action, .. } => action.mutations().map(|(key, change)| key.bytes() + change.bytes()).sum(),
             TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } => changes.iter().map(Change::bytes).sum(),
             _ => 0,
         }
@@ -234,6 +251,8 @@ impl TableOp {
             TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } if changes.iter().any(adds_data) => {
                 if matches!(self, TableOp::Copy { urgent: true, .. }) { Room::Deletions } else { Room::Everything }
             }
+            // Even a deletion adds data here: its undo record.
+            TableOp::Copy { .. } => Room::Deletions,
             _ => Room::BookKeeping,
         }
     }

@@ -11,6 +11,7 @@ use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::undo;
 use crate::{
     engine::{EngineError, Reading, Scan, Space},
     per_partition::PerPartition,
@@ -24,7 +25,7 @@ const PREFIX: &[u8] = b"tables/";
 pub struct ReplicaState {
     /// The highest ballot that the replica has promised.
     pub promised: Ballot,
-    /// Each item is at least as new here as it was at the leader after this write.
+    /// The items are those that the leader had after this write, once the undo records are restored.
     pub complete: Stamp,
     /// The last write that was applied. It is ahead of `complete` while the replica catches up.
     pub applied: Stamp,
@@ -34,6 +35,21 @@ pub struct ReplicaState {
     /// Whether this node leads under `promised`. It is not stored: a reopened engine may have lost writes that
     /// followers have, and their stamps must not be used again.
     pub leading: bool,
+    /// Whether the partition has undo records, stale or not. It is not stored, but found at the start.
+    pub has_undo: bool,
+}
+
+impl ReplicaState {
+    /// Whether the replica has left a complete state behind, to which it may have to return. A disk that never was
+    /// complete has none.
+    pub fn keeps_undo(&self) -> bool {
+        self.complete != self.applied && self.complete != Stamp::default()
+    }
+
+    /// Whether it has undo records, and all of them are of no more use.
+    pub fn has_stale_undo(&self) -> bool {
+        self.has_undo && !self.keeps_undo()
+    }
 }
 
 #[derive(Default)]
@@ -84,6 +100,9 @@ impl TableStates {
             read_entry(key.slice(PREFIX.len()..), value, &mut found)
                 .ok_or_else(|| EngineError::Damaged("the stored state of the tables is damaged".into()))?;
         }
+        for partition in undo::partitions(engine)? {
+            found.entry(partition).or_default().state.has_undo = true;
+        }
         found.into_iter().for_each(|(partition, tables)| *self.lock(partition) = tables);
         Ok(())
     }
@@ -97,7 +116,7 @@ fn read_entry(mut key: Bytes, mut value: Bytes, found: &mut BTreeMap<u16, Partit
     }
     if key.is_empty() {
         let ((promised, incarnation), (complete, applied)) = Codec::decode(value)?;
-        tables.state = ReplicaState { promised, complete, applied, incarnation, leading: false };
+        tables.state = ReplicaState { promised, complete, applied, incarnation, ..ReplicaState::default() };
     } else {
         tables.counts.insert(TableId::decode(key)?, Count::decode(value)?);
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Condition, Key, Mutation, Response, TableId};
+use dynamo_item::{Action, Ballot, Condition, Key, Mutation, Response, TableId};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 use dynamo_storage::{
@@ -71,7 +71,16 @@ fn item(number: u16) -> Op {
     let key = Key { partition_key: "large".into(), sort_key: number.to_be_bytes().to_vec().into() };
     let mutation = Mutation::Put { condition: Condition::Always, value: "v".into() };
     let evaluate = |_: &_, _: Option<&_>| unreachable!("no program is sent");
-    Op::Table(0, TableOp::Write { ballot: BALLOT, table: TABLE, key, mutation, evaluate, uses_reserve: false })
+    Op::Table(
+        0,
+        TableOp::Write {
+            ballot: BALLOT,
+            table: TABLE,
+            action: Action::Write { key, mutation },
+            evaluate,
+            uses_reserve: false,
+        },
+    )
 }
 
 fn record(number: u16) -> Op {

@@ -34,7 +34,7 @@ fn key(partition_key: &[u8], sort_key: &[u8]) -> Key {
 
 fn write(table: TableId, key: Key, value: Option<&[u8]>) -> TableOp {
     let mutation = value.map_or(Mutation::Delete(Condition::Always), |value| Mutation::Program(value.to_vec().into()));
-    TableOp::Write { ballot: FIRST, table, key, mutation, evaluate, uses_reserve: false }
+    TableOp::Write { ballot: FIRST, table, action: Action::Write { key, mutation }, evaluate, uses_reserve: false }
 }
 
 fn apply(store: &Store<Tell>, op: TableOp) -> TableOutcome {

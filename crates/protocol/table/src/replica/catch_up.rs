@@ -3,11 +3,14 @@
 //! The follower compares hash trees, and then the leaves that differ, chunk by chunk. Where they differ it takes the
 //! leader's record, also an older one or none. So a write that an earlier leader left half done disappears, and a
 //! deleted item needs no tombstone.
+//!
+//! An answer of the leader can overtake the writes that it shows. The follower uses it only when these have arrived.
+//! Otherwise it could become complete with one record of a write, and without the others.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use dynamo_item::Ballot;
+use dynamo_item::{Ballot, Stamp};
 use dynamo_storage::{
     StoreError,
     tables::{Change, Chunk, Detail, Difference, TableOp, TableOutcome, TableRead},
@@ -16,6 +19,7 @@ use dynamo_storage::{
 use super::{Replica, Role};
 use crate::{
     Event,
+    background::HeldChunk,
     message::{Answer, Ask},
     node::{Asked, Node, Waiter},
 };
@@ -31,6 +35,8 @@ pub(super) struct CatchUp {
     leaves: Vec<u32>,
     /// The items up to this slot are done.
     after: Option<Bytes>,
+    /// An answer that waits for the leader's writes up to its stamp.
+    early: Option<(Stamp, Answer, HeldChunk)>,
 }
 
 /// What the follower waits for.
@@ -54,6 +60,11 @@ enum Step {
 }
 
 impl CatchUp {
+    /// The write for which an answer waits.
+    pub fn awaited(&self) -> Option<Stamp> {
+        self.early.as_ref().map(|(at, ..)| *at)
+    }
+
     pub fn on_write(&mut self, changes: &[Change]) {
         if let Step::Difference { written, .. } = &mut self.step {
             written.extend(changes.iter().map(|change| Bytes::copy_from_slice(&change.slot)));
@@ -154,18 +165,24 @@ impl Replica {
     pub(super) fn on_source_answer(&mut self, session: u64, answer: Option<Answer>, node: &mut Node) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(catch_up) = follower.catch_up.as_mut().filter(|_| session == self.session) else { return };
+        if let Some(Answer::Leaves { at, .. } | Answer::Difference { at, .. }) = answer
+            && at > follower.received
+        {
+            catch_up.early = answer.map(|answer| (at, answer, node.copies.hold()));
+            return node.observe(self.partition, Event::AnswerHeld);
+        }
         match (std::mem::replace(&mut catch_up.step, Step::Copy), answer) {
-            (Step::LeadersTree { own }, Some(Answer::Leaves { leaves, at })) => {
+            (Step::LeadersTree { own }, Some(Answer::Leaves { leaves, .. })) => {
                 let mut differing = self.damaged.clone();
                 if let Some(leaves) = leaves {
                     let [own, theirs] = [own, leaves].map(BTreeSet::from_iter);
                     differing.extend(own.symmetric_difference(&theirs).map(|(leaf, _)| *leaf));
                 }
-                (catch_up.leaves, follower.copied) = (differing.into_iter().collect(), at);
+                catch_up.leaves = differing.into_iter().collect();
                 self.caught_up &= catch_up.leaves.is_empty();
             }
-            (Step::Difference { own, written }, Some(Answer::Difference { difference, at })) => {
-                (catch_up.after, follower.copied) = (difference.reached.clone(), at);
+            (Step::Difference { own, written }, Some(Answer::Difference { difference, .. })) => {
+                catch_up.after = difference.reached.clone();
                 if catch_up.after.is_none() {
                     catch_up.leaves.clear();
                 }
@@ -184,6 +201,25 @@ impl Replica {
             _ => return self.stop_following(),
         }
         self.go_on(node);
+    }
+
+    /// A write has arrived, for which an answer may have waited.
+    pub(super) fn use_early_answer(&mut self, node: &mut Node) {
+        let Some(follower) = self.following(self.session) else { return };
+        let Some(catch_up) = &mut follower.catch_up else { return };
+        if let Some((_, answer, _)) = catch_up.early.take_if(|(at, ..)| *at <= follower.received) {
+            self.on_source_answer(self.session, Some(answer), node);
+        }
+    }
+
+    /// An answer that waits keeps other partitions from catching up. So it goes when its leader has.
+    pub(super) fn drop_orphaned_answer(&mut self, node: &Node) {
+        if let Role::Follower(follower) = &self.role
+            && follower.catch_up.as_ref().is_some_and(|catch_up| catch_up.early.is_some())
+            && self.leader(node) != Some(follower.leader)
+        {
+            self.stop_following();
+        }
     }
 
     /// Queues the next chunk, or notes that there is none.

@@ -3,10 +3,12 @@
 //! A candidate polls the homes, promises a new ballot itself, and asks the others to promise it. It counts only homes
 //! that have no more writes than it has. A quorum of these shows that it has every chosen write, so it leads with its
 //! own items. If another home has more, the candidate asks that one to run instead.
+//!
+//! A winner that was catching up first returns to its last complete state, so that it leads with no half write.
 
 use dynamo_item::{Ballot, Stamp};
 use dynamo_ring::NodeId;
-use dynamo_storage::tables::TableOp;
+use dynamo_storage::tables::{Detail, TableOp};
 
 use super::{Replica, Role, leader::Leader};
 use crate::{
@@ -56,6 +58,8 @@ enum Phase {
     /// Asks the same homes once more. With more than three homes, one may have promised, lost its disk, and been filled
     /// by the old leader before the last one promised.
     Recheck,
+    /// Restores the undo records, some in each operation.
+    Revert,
     Lead,
 }
 
@@ -185,11 +189,19 @@ impl Replica {
         node.submit(self.partition, TableOp::Promise(ballot), Waiter::Election { election });
     }
 
-    pub(super) fn on_election_stored(&mut self, id: u64, done: bool, node: &mut Node) {
+    pub(super) fn on_election_stored(&mut self, id: u64, detail: Option<Detail>, node: &mut Node) {
+        let done = matches!(detail, Some(Detail::Done | Detail::Reverted { .. }));
         match self.campaign.election.as_ref().filter(|election| election.id == id).map(|election| election.phase) {
             None => {}
             Some(_) if !done => self.campaign.fail(node),
+            Some(Phase::Revert) => {
+                if let Some(Detail::Reverted { records: records @ 1.., .. }) = detail {
+                    node.observe(self.partition, Event::Reverted(records));
+                }
+                self.take_office(matches!(detail, Some(Detail::Reverted { left: true, .. })), node);
+            }
             Some(Phase::Lead) => {
+                assert_eq!(self.durable.0.complete, self.promised.at(0), "a leader's ballot begins with its own items");
                 self.campaign.start_over();
                 self.caught_up = true;
                 self.role = Role::Leader(Box::new(Leader::new(self.partition, self.promised, &self.homes, node)));
@@ -233,11 +245,22 @@ impl Replica {
                 self.ask_homes(Phase::Recheck, election.votes.iter().map(|(home, _)| *home).collect(), node);
             }
             _ => {
-                let op = TableOp::Lead { ballot: self.promised, incarnation: node.settings.incarnation };
-                let election = self.enter(Phase::Lead, Nodes::new(), node);
-                node.submit(self.partition, op, Waiter::Election { election });
+                // After the loss of most disks, what this home has copied may be all that is left of later writes.
+                let has_all_chosen = self.homes.is_sound_quorum(vote);
+                self.take_office(has_all_chosen && self.durable.0.has_undo && self.durable.0.keeps_undo(), node);
             }
         }
+    }
+
+    /// Gives the store the winner's next operation.
+    fn take_office(&mut self, reverts: bool, node: &mut Node) {
+        let (ballot, incarnation) = (self.promised, node.settings.incarnation);
+        let (phase, op) = match reverts {
+            true => (Phase::Revert, TableOp::Revert { ballot, set_aside: self.may_give_up_acknowledged(node) }),
+            false => (Phase::Lead, TableOp::Lead { ballot, incarnation }),
+        };
+        let election = self.enter(phase, Nodes::new(), node);
+        node.submit(self.partition, op, Waiter::Election { election });
     }
 
     /// Asks a home to run that could win with the same votes. A fit one goes first: the home with the most writes is

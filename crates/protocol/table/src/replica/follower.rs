@@ -11,8 +11,6 @@ pub(super) struct Follower {
     pub leader: NodeId,
     /// The last write that was given to the store.
     pub received: Stamp,
-    /// Items that a comparison has brought may be as new as this.
-    pub copied: Stamp,
     /// The last write that is known to be chosen.
     chosen: Option<Stamp>,
     /// `None` once the follower has caught up.
@@ -55,8 +53,7 @@ impl Replica {
         if let Role::Follower(follower) = &self.role
             && follower.catch_up.is_none()
         {
-            let chosen_here = follower.chosen.map(|chosen| chosen.min(self.durable.0.complete));
-            self.readable = chosen_here.filter(|stamp| *stamp >= follower.copied);
+            self.readable = follower.chosen.map(|chosen| chosen.min(self.durable.0.complete));
         }
     }
 
@@ -72,7 +69,7 @@ impl Replica {
         self.campaign.start_over();
         (self.session, self.readable) = (node.fresh(), None);
         let catch_up = Some(CatchUp::default());
-        self.role = Role::Follower(Box::new(Follower { leader, received: from, copied: from, chosen: None, catch_up }));
+        self.role = Role::Follower(Box::new(Follower { leader, received: from, chosen: None, catch_up }));
         node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, place });
     }
 
@@ -84,7 +81,8 @@ impl Replica {
                 follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
                 let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
                 let op = TableOp::Append { stamp, changes, set_aside };
-                return node.submit(self.partition, op, Waiter::Append { session, place });
+                node.submit(self.partition, op, Waiter::Append { session, place });
+                return self.use_early_answer(node);
             }
             Some(follower) if stamp > follower.received => self.stop_following(),
             _ => {}

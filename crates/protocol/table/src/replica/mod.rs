@@ -11,6 +11,7 @@ mod catch_up;
 mod election;
 mod follower;
 mod handover;
+mod invariants;
 mod leader;
 mod progress;
 mod requests;
@@ -64,7 +65,8 @@ pub(crate) struct Replica {
     sealed_for: Option<Ballot>,
     /// The epoch in which this replica has handed the partition over.
     handed_over: Option<u64>,
-    forgetting: bool,
+    /// Whether the store has an operation of [`Replica::tidy`].
+    tidying: bool,
 }
 
 /// Whether an operation did what it was asked to.
@@ -88,7 +90,7 @@ impl Replica {
             damaged: BTreeSet::new(),
             sealed_for: None,
             handed_over: None,
-            forgetting: false,
+            tidying: false,
         }
     }
 
@@ -276,7 +278,9 @@ impl Replica {
             self.resign(node);
         }
         match waiter {
-            Waiter::Election { election } => self.on_election_stored(election, is_done(&result), node),
+            Waiter::Election { election } => {
+                self.on_election_stored(election, result.ok().map(|outcome| outcome.detail), node)
+            }
             Waiter::Status { place } if is_done(&result) => self.answer_status(place, node),
             Waiter::Status { place } => node.answer(place, Answer::Refused),
             Waiter::Write { ballot, unapplied } => self.on_write_stored(ballot, unapplied, result, node),
@@ -289,7 +293,7 @@ impl Replica {
             }
             Waiter::CatchUp { session } => self.on_catch_up_stored(session, result, node),
             Waiter::Seal { ballot } => self.on_own_seal(ballot, is_done(&result), node),
-            Waiter::Forget => self.forgetting = false,
+            Waiter::Tidy => self.tidying = false,
             Waiter::Scrub => {}
         }
     }
@@ -306,23 +310,34 @@ impl Replica {
     pub fn on_time(&mut self, node: &mut Node) {
         // A leader that was down may have restarted, and leads no more then.
         self.trusted = self.trusted.filter(|(leader, _)| !node.peers.is_down(*leader));
+        self.drop_orphaned_answer(node);
         self.review_leadership(node);
         self.lead(node);
         self.campaign_if_due(node);
     }
 
     /// Whether the disk has items that this node need not keep. The next homes had them before the epoch switched.
-    pub fn is_surrendered(&self, node: &Node) -> bool {
+    fn is_surrendered(&self, node: &Node) -> bool {
         node.verified && !self.homes.keeps(node.me()) && self.durable.0.applied != Stamp::default()
     }
 
-    pub fn forget_some(&mut self, node: &mut Node) {
-        if !std::mem::replace(&mut self.forgetting, true) {
-            let state = ReplicaState { complete: Stamp::default(), incarnation: None, ..self.durable.0 };
-            self.durable = (state, node.fresh());
-            self.damaged.clear();
-            node.submit(self.partition, TableOp::Forget, Waiter::Forget);
+    /// Whether the disk has something to delete.
+    pub fn is_untidy(&self, node: &Node) -> bool {
+        self.is_surrendered(node) || self.durable.0.has_stale_undo()
+    }
+
+    /// Deletes some of the surrendered items, or else of the stale undo records.
+    pub fn tidy(&mut self, node: &mut Node) {
+        if std::mem::replace(&mut self.tidying, true) {
+            return;
         }
+        if !self.is_surrendered(node) {
+            return node.submit(self.partition, TableOp::DiscardUndo, Waiter::Tidy);
+        }
+        let state = ReplicaState { complete: Stamp::default(), incarnation: None, ..self.durable.0 };
+        self.durable = (state, node.fresh());
+        self.damaged.clear();
+        node.submit(self.partition, TableOp::Forget, Waiter::Tidy);
     }
 
     pub fn summarize(&self, summary: &mut Summary, node: &Node) {

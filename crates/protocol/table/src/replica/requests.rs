@@ -134,7 +134,9 @@ impl Leader {
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
-            Action::Write { key, mutation } => TableOp::Write { ballot, table, key, mutation, evaluate, uses_reserve },
+            action @ (Action::Write { .. } | Action::WriteMany(_)) => {
+                TableOp::Write { ballot, table, action, evaluate, uses_reserve }
+            }
             Action::Purge => TableOp::Purge { ballot, table },
             _ if request.consistent => {
                 let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);
@@ -208,11 +210,12 @@ impl Replica {
         let Some(leader) = self.leading(ballot) else {
             return node.finish(origin, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
         };
-        leader.requests.unapplied.remove(&number);
+        assert!(leader.requests.unapplied.remove(&number), "the store applies a write once");
         leader.start_reads(node);
         if let Detail::Served { result, changes } = &outcome.detail {
             if wrote {
                 leader.replicate(changes, node);
+                assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write under its own stamp");
             } else {
                 leader.round += 1;
             }

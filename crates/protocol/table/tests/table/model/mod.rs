@@ -14,8 +14,9 @@ use state::{Bounds, Flaw, State};
 use steps::Step;
 
 const ELECTIONS: Bounds =
-    Bounds { homes: 3, items: 1, elections: 2, writes: 1, reads: 0, wipes: 0, replaced: 0, flaw: None };
+    Bounds { homes: 3, items: 1, pairs: false, elections: 2, writes: 1, reads: 0, wipes: 0, replaced: 0, flaw: None };
 const TWO_ITEMS: Bounds = Bounds { items: 2, elections: 1, writes: 2, ..ELECTIONS };
+const PAIRS: Bounds = Bounds { pairs: true, ..TWO_ITEMS };
 const READS: Bounds = Bounds { reads: 1, ..ELECTIONS };
 const WIPE: Bounds = Bounds { elections: 1, wipes: 1, ..ELECTIONS };
 const TWO_HOMES: Bounds = Bounds { homes: 2, elections: 2, reads: 1, ..WIPE };
@@ -48,7 +49,7 @@ fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
 
 #[test]
 fn no_order_of_events_gives_a_client_a_wrong_answer() {
-    for bounds in [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES] {
+    for bounds in [ELECTIONS, TWO_ITEMS, PAIRS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES] {
         let states = check(bounds).unwrap_or_else(|way| panic!("{bounds:?}: {way:#?}"));
         assert!(states > 10_000, "{bounds:?} gets stuck after {states} states");
     }
@@ -68,6 +69,9 @@ fn each_rule_is_needed() {
         (Flaw::BlankDiskFollowsAtOnce, WIPE),
         (Flaw::SealsBeforeLearnersHaveAll, RING_CHANGE),
         (Flaw::SwitchesWithoutSeals, TWO_NEW_HOMES),
+        (Flaw::LeadsWithoutUndoing, PAIRS),
+        (Flaw::DiscardsUndoOfEarlierCatchUp, PAIRS),
+        (Flaw::CopiesFromTheFuture, PAIRS),
     ] {
         assert!(check(Bounds { flaw: Some(flaw), ..bounds }).is_err(), "{flaw:?} does no harm");
     }

@@ -1,7 +1,7 @@
 //! The model's state, and the judge of what clients see.
 //!
-//! Each write adds its own bit to one item. So a value shows all writes that it builds on, and the items are
-//! linearizable if each answer contains the earlier ones. Sets of nodes are bits, too.
+//! Each write adds a bit of its own to one item, or to both. So a value shows all writes that it builds on, and the
+//! items are linearizable if each answer contains the earlier ones. Sets of nodes are bits, too.
 
 pub const NODES: usize = 5;
 pub const WRITES: usize = 2;
@@ -18,6 +18,8 @@ pub struct Bounds {
     pub homes: u8,
     /// One or two.
     pub items: u8,
+    /// Whether each write changes both items.
+    pub pairs: bool,
     /// In the first epoch. The second has one.
     pub elections: u8,
     pub writes: u8,
@@ -40,9 +42,11 @@ pub enum Flaw {
     CountsUnsyncedWrite,
     ReadsWithoutRound,
     BlankDiskFollowsAtOnce,
-
     SealsBeforeLearnersHaveAll,
     SwitchesWithoutSeals,
+    LeadsWithoutUndoing,
+    DiscardsUndoOfEarlierCatchUp,
+    CopiesFromTheFuture,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -62,6 +66,8 @@ pub struct Disk {
     pub applied: Stamp,
     pub voter: bool,
     pub values: u8,
+    /// The values at `complete`, while a voter has left that state behind.
+    pub undo: Option<u8>,
     /// The number of items that the follower still has to compare.
     pub to_compare: u8,
 }
@@ -135,7 +141,17 @@ impl Bounds {
         ((1 << self.homes) - 1) << if ballot >= SEAL { self.replaced } else { 0 }
     }
 
-    /// The writes that go to an item.
+    /// The bits of so many first writes.
+    pub fn bits_of(self, writes: u8) -> u8 {
+        (1 << (writes << u8::from(self.pairs))) - 1
+    }
+
+    /// Whether the values have each write wholly or not at all.
+    pub fn is_whole(self, values: u8) -> bool {
+        !self.pairs || (values & self.writes_of(0)) << 1 == values & self.writes_of(1)
+    }
+
+    /// The bits that go to an item.
     pub fn writes_of(self, item: u8) -> u8 {
         if self.items == 1 { u8::MAX } else { 0x55 << (item % 2) }
     }

@@ -80,6 +80,7 @@ impl State {
         if let Some(chosen) = at.chosen() {
             let values = at.values(chosen);
             next.clients.show(values, ballot);
+            next.clients.wrong |= !bounds.is_whole(values);
         }
         Some(next)
     }
@@ -190,14 +191,14 @@ impl Place<'_> {
 
     fn lead(&mut self) -> Option<()> {
         self.take_quorum()?;
-
-        (self.term().last, self.term().values[0]) = (Some(0), self.disk().values);
+        let undo = self.disk().undo.filter(|_| !self.bounds.has(Flaw::LeadsWithoutUndoing));
+        (self.term().last, self.term().values[0]) = (Some(0), undo.unwrap_or(self.disk().values));
         self.hold(0);
         self.acknowledge();
         Some(())
     }
 
-    // Rule 2.
+    // Rules 2 and 12.
 
     fn follow(&mut self, from: u8) -> Option<()> {
         let stamp = (self.ballot, from);
@@ -208,6 +209,8 @@ impl Place<'_> {
         require(self.disk().voter || vouched || !self.is_home())?;
         self.promise(self.ballot);
         (self.disk().applied, self.disk().to_compare) = (stamp, self.bounds.items);
+        let earlier = self.disk().undo.filter(|_| !self.bounds.has(Flaw::DiscardsUndoOfEarlierCatchUp));
+        self.disk().undo = earlier.or(self.disk().voter.then_some(self.disk().values));
         Some(())
     }
 
@@ -221,17 +224,18 @@ impl Place<'_> {
         self.disk().values = self.disk().values & !writes | self.values(write) & writes;
     }
 
-    /// Takes the next item as the leader had it after some write, which may not have arrived yet.
+    /// Takes the next item as the leader had it after some write.
     fn compare(&mut self, after: u8) -> Option<()> {
         require(self.is_following() && after <= self.term().last?)?;
         require(after >= self.disk().applied.1 || self.bounds.has(Flaw::CopiesOverNewerWrite))?;
+        require(after <= self.disk().applied.1 || self.bounds.has(Flaw::CopiesFromTheFuture))?;
         let item = self.disk().to_compare.checked_sub(1)?;
         if !(self.bounds.has(Flaw::KeepsOwnNewerRecord) && self.disk().values > self.values(after)) {
             self.copy(item, after);
         }
         self.disk().to_compare = item;
         if item == 0 {
-            (self.disk().complete, self.disk().voter) = (self.disk().applied, true);
+            (self.disk().complete, self.disk().voter, self.disk().undo) = (self.disk().applied, true, None);
             self.acknowledge();
         }
         Some(())
@@ -242,12 +246,14 @@ impl Place<'_> {
     /// The leader's disk has its writes up to this one.
     fn hold(&mut self, write: u8) {
         let (stamp, values) = ((self.ballot, write), self.values(write));
-        *self.disk() = Disk { complete: stamp, applied: stamp, voter: true, values, ..*self.disk() };
+        *self.disk() = Disk { complete: stamp, applied: stamp, voter: true, values, undo: None, ..*self.disk() };
     }
 
     fn write(&mut self, last: u8) -> Option<()> {
         require(self.chosen().is_some() && self.state.clients.writes < self.bounds.writes)?;
-        self.term().values[usize::from(last) + 1] = self.values(last) | 1 << self.state.clients.writes;
+        let writes = self.state.clients.writes;
+        let bits = self.bounds.bits_of(writes + 1) ^ self.bounds.bits_of(writes);
+        self.term().values[usize::from(last) + 1] = self.values(last) | bits;
         self.term().last = Some(last + 1);
         self.state.clients.writes += 1;
         self.hold(last + 1);
@@ -266,8 +272,8 @@ impl Place<'_> {
         let next = self.disk().applied.1 + 1;
         require(self.is_following() && write <= self.term().last?)?;
         require(write == next || write > next && self.bounds.has(Flaw::SkipsGaps))?;
-        let item = (self.values(write) ^ self.values(write - 1)).ilog2() as u8;
-        self.copy(item, write);
+        let (bits, bounds) = (self.values(write) ^ self.values(write - 1), self.bounds);
+        (0..bounds.items).filter(|item| bits & bounds.writes_of(*item) != 0).for_each(|item| self.copy(item, write));
         let disk = self.disk();
         if disk.complete == disk.applied {
             disk.complete.1 = write;
@@ -283,7 +289,7 @@ impl Place<'_> {
         let (chosen, values, ballot) = (self.chosen()?, self.term().values, self.ballot);
         let clients = &mut self.state.clients;
         let Some(read) = &mut clients.read else {
-            let (shown_before, begun_before) = (clients.shown, (1 << clients.writes) - 1);
+            let (shown_before, begun_before) = (clients.shown, self.bounds.bits_of(clients.writes));
             clients.read = Some(Read { ballot, shown_before, begun_before, confirmed: 1 << self.node, after: None });
             clients.reads += 1;
             return require(clients.reads <= self.bounds.reads);

@@ -213,6 +213,8 @@ fn count(event: Event) {
         Event::SteppedDown => cover!("table.stepped_down"),
         Event::Vouched => cover!("table.vouched"),
         Event::Copied(_) => cover!("table.copied"),
+        Event::AnswerHeld => cover!("table.answer_held"),
+        Event::Reverted(_) => cover!("table.reverted"),
         Event::HandedOver => cover!("table.handed_over"),
         Event::Forgot => cover!("table.forgot"),
         Event::RefusedLate => cover!("table.refused_late"),

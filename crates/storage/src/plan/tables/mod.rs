@@ -1,12 +1,14 @@
 //! Plans the operations on tables. An item, its index entries, its leaf, its table's count and the replica's stamp all
 //! change in one batch.
 
+mod draft;
+mod undo;
+
 use bytes::Bytes;
-use dynamo_item::{
-    Ballot, Condition, Decision, Error, Evaluate, IndexKey, Item, Key, Mutation, Response, Stamp, TableId,
-};
+use dynamo_item::{Ballot, IndexKey, Response, Stamp, TableId};
 use dynamo_version::SiblingSet;
 
+use self::draft::StoreDraft;
 use super::Planner;
 use crate::{
     Outcome, StoreError,
@@ -54,15 +56,29 @@ impl Planner<'_> {
     fn plan_table_op(&mut self, partition: u16, op: TableOp, state: &mut ReplicaState) -> Result<Detail, Failure> {
         match op {
             TableOp::Promise(ballot) => promise(state, ballot)?,
+            TableOp::Revert { ballot, set_aside } => {
+                require(state.promised == ballot && state.applied.ballot < ballot)?;
+                return self.revert_some(partition, state.complete, set_aside.then_some(ballot));
+            }
+            TableOp::DiscardUndo => {
+                require(!state.keeps_undo())?;
+                state.has_undo = self.discard_some_undo(partition)?;
+            }
             TableOp::Lead { ballot, incarnation } => {
                 require(state.promised == ballot && state.applied.ballot < ballot)?;
                 (state.complete, state.applied) = (ballot.at(0), ballot.at(0));
                 (state.incarnation, state.leading) = (Some(incarnation), true);
             }
-            TableOp::Write { ballot, table, key, mutation, evaluate, .. } => {
+            TableOp::Write { ballot, table, action, evaluate, .. } => {
                 require(state.leading && state.promised == ballot)?;
                 self.live.tables.check_not_dropped(partition, table)?;
-                return self.mutate(partition, layout::slot(partition, table, &key), &mutation, evaluate, state);
+                let mut draft = StoreDraft::new(self, partition, state.applied.next());
+                let result = Ok(dynamo_item::write(&mut draft, table, &action, evaluate)?);
+                let changes = draft.commit();
+                if !changes.is_empty() {
+                    advance(state);
+                }
+                return Ok(Detail::Served { result, changes });
             }
             TableOp::Purge { ballot, table } => {
                 require(state.leading && state.promised == ballot)?;
@@ -79,12 +95,12 @@ impl Planner<'_> {
             }
             TableOp::Append { stamp, changes, set_aside } => {
                 require(state.promised == stamp.ballot && stamp == state.applied.next())?;
-                self.take_changes(partition, &changes, set_aside.then_some(stamp.ballot))?;
+                self.take_changes(partition, &changes, set_aside.then_some(stamp.ballot), state)?;
                 advance(state);
             }
             TableOp::Copy { ballot, changes, set_aside, .. } => {
                 require(state.promised == ballot && state.applied.ballot == ballot)?;
-                self.take_changes(partition, &changes, set_aside.then_some(ballot))?;
+                self.take_changes(partition, &changes, set_aside.then_some(ballot), state)?;
             }
             TableOp::Complete { received, incarnation } => {
                 require(state.promised == received.ballot && state.applied == received)?;
@@ -94,57 +110,22 @@ impl Planner<'_> {
                 let (_, left) = self.delete_some(partition, &layout::partition_prefix(partition))?;
                 // Until the last item is gone, `applied` shows after a restart that there is something to delete.
                 let applied = if left { state.applied } else { Stamp::default() };
-                *state = ReplicaState { promised: state.promised, applied, ..ReplicaState::default() };
+                *state =
+                    ReplicaState { complete: Stamp::default(), applied, incarnation: None, leading: false, ..*state };
                 return Ok(Detail::Forgot { left });
             }
         }
         Ok(Detail::Done)
     }
 
-    fn mutate(
+    /// Applies changes from the leader, all or none.
+    fn take_changes(
         &mut self,
         partition: u16,
-        slot: Bytes,
-        mutation: &Mutation,
-        evaluate: Evaluate,
+        changes: &[Change],
+        aside_below: Option<Ballot>,
         state: &mut ReplicaState,
-    ) -> Result<Detail, Failure> {
-        let stored = self.raw(Space::Data, &slot)?;
-        let blind = matches!(
-            mutation,
-            Mutation::Put { condition: Condition::Always, .. } | Mutation::Delete(Condition::Always)
-        );
-        let record = match stored.clone().map(|stored| tables::checked(&slot, stored)) {
-            // Without another replica, this is the only way to get rid of a damaged record.
-            Some(Err(_)) if blind => None,
-            record => record.transpose()?,
-        };
-        let item = record.map(|record| Item::from_record(record.set)).transpose()?;
-        let evaluated = mutation.evaluate(item.as_ref(), evaluate);
-        let applied = evaluated.decision != Decision::Keep;
-        let (version, change) = match evaluated.decision {
-            Decision::Keep => (item.map(|item| item.version), None),
-            Decision::Delete => (None, stored.is_some().then_some(Change { slot, record: None })),
-            Decision::Put { index_keys, .. } if index_keys.iter().any(|key| key.order.len() > Key::BYTES_MAX) => {
-                return Err(Error::Invalid.into());
-            }
-            Decision::Put { value, index_keys } => {
-                let version = state.applied.next();
-                let record = Item { version, value, index_keys }.to_record();
-                let digest = SiblingSet::digest(&record);
-                (Some(version), Some(Change { slot, record: Some((record, digest)) }))
-            }
-        };
-        if let Some(change) = &change {
-            self.replace(partition, stored, change);
-            advance(state);
-        }
-        let result = Ok(Response::Written { applied, version, answer: evaluated.answer });
-        Ok(Detail::Served { result, changes: change.into_iter().collect() })
-    }
-
-    /// Applies changes from the leader, all or none. With a ballot, it sets the replaced items of lower ones aside.
-    fn take_changes(&mut self, partition: u16, changes: &[Change], aside_below: Option<Ballot>) -> Result<(), Failure> {
+    ) -> Result<(), Failure> {
         let is_valid = |Change { slot, record }: &Change| {
             slot.starts_with(&layout::partition_prefix(partition))
                 && slot.len() <= ENCODED_BYTES_MAX
@@ -154,8 +135,28 @@ impl Planner<'_> {
         if !changes.iter().all(is_valid) || !changes.is_sorted_by(|one, next| one.slot < next.slot) {
             return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
         }
-        let stored: Result<Vec<_>, _> = changes.iter().map(|change| self.raw(Space::Data, &change.slot)).collect();
-        for (stored, change) in stored?.into_iter().zip(changes) {
+        let stored = self.stored_for(changes)?;
+        if state.keeps_undo() {
+            self.save_undo(partition, state.complete, changes, &stored)?;
+            state.has_undo = true;
+        }
+        self.replace_all(partition, changes, stored, aside_below);
+        Ok(())
+    }
+
+    fn stored_for(&self, changes: &[Change]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        changes.iter().map(|change| self.raw(Space::Data, &change.slot)).collect()
+    }
+
+    /// With a ballot, it sets the replaced items of lower ones aside.
+    fn replace_all(
+        &mut self,
+        partition: u16,
+        changes: &[Change],
+        stored: Vec<Option<Bytes>>,
+        aside_below: Option<Ballot>,
+    ) {
+        for (stored, change) in stored.into_iter().zip(changes) {
             let version = |record: Bytes| aside::item_in(&change.slot, record).map(|item| item.version);
             if let (Some(stored), Some(ballot)) = (&stored, aside_below)
                 && let Some(replaced) = version(stored.clone()).filter(|replaced| replaced.ballot < ballot)
@@ -167,12 +168,11 @@ impl Planner<'_> {
             }
             self.replace(partition, stored, change);
         }
-        Ok(())
     }
 
     /// Returns the deletions, and whether items with this prefix are left.
     fn delete_some(&mut self, partition: u16, prefix: &[u8]) -> Result<(Vec<Change>, bool), Failure> {
-        let (found, go_on) = self.some_records(prefix, DELETIONS_MAX)?;
+        let (found, go_on) = self.some_records(Space::Data, prefix, DELETIONS_MAX)?;
         let left = go_on.is_some();
         self.sweeps.advance(prefix, go_on);
         let delete = |(slot, stored)| {

@@ -1,0 +1,81 @@
+//! A leader's write while it is made. Its changes reach the batch only when nothing can fail any more.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use bytes::Bytes;
+use dynamo_item::{Draft, IfDamaged, Item, Key, Stamp, TableId};
+use dynamo_version::SiblingSet;
+
+use crate::{
+    engine::Space,
+    plan::Planner,
+    tables::{self, Change, Failure, layout},
+};
+
+pub(super) struct StoreDraft<'a, 'b> {
+    planner: &'a mut Planner<'b>,
+    partition: u16,
+    stamp: Stamp,
+    opened: BTreeMap<Bytes, Opened>,
+}
+
+/// An item that the write has read or changed.
+struct Opened {
+    /// What was stored before the write.
+    stored: Option<Bytes>,
+    changed_to: Option<Option<Item>>,
+}
+
+impl<'a, 'b> StoreDraft<'a, 'b> {
+    pub fn new(planner: &'a mut Planner<'b>, partition: u16, stamp: Stamp) -> Self {
+        StoreDraft { planner, partition, stamp, opened: BTreeMap::new() }
+    }
+
+    fn open(&mut self, slot: Bytes) -> Result<&mut Opened, Failure> {
+        Ok(match self.opened.entry(slot) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let stored = self.planner.raw(Space::Data, new.key())?;
+                new.insert(Opened { stored, changed_to: None })
+            }
+        })
+    }
+
+    /// Adds the changes to the batch, and returns them in key order.
+    pub fn commit(self) -> Vec<Change> {
+        let mut changes = Vec::with_capacity(self.opened.len());
+        for (slot, Opened { stored, changed_to }) in self.opened {
+            let Some(item) = changed_to.filter(|item| item.is_some() || stored.is_some()) else { continue };
+            let record = item.map(|item| item.to_record());
+            let change = Change { slot, record: record.map(|record| (record.clone(), SiblingSet::digest(&record))) };
+            self.planner.replace(self.partition, stored, &change);
+            changes.push(change);
+        }
+        changes
+    }
+}
+
+impl Draft for StoreDraft<'_, '_> {
+    type Failure = Failure;
+
+    fn stamp(&self) -> Stamp {
+        self.stamp
+    }
+
+    fn get(&mut self, table: TableId, key: &Key, if_damaged: IfDamaged) -> Result<Option<Item>, Failure> {
+        let slot = layout::slot(self.partition, table, key);
+        let opened = self.open(slot.clone())?;
+        if let Some(changed) = &opened.changed_to {
+            return Ok(changed.clone());
+        }
+        match opened.stored.clone().map(|stored| tables::checked(&slot, stored)) {
+            Some(Err(_)) if if_damaged == IfDamaged::Ignore => Ok(None),
+            record => Ok(record.transpose()?.map(|record| Item::from_record(record.set)).transpose()?),
+        }
+    }
+
+    fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Failure> {
+        self.open(layout::slot(self.partition, table, key))?.changed_to = Some(item);
+        Ok(())
+    }
+}

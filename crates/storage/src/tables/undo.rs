@@ -1,0 +1,53 @@
+//! Undo records: what a replica had stored for an item when it was last complete (docs/internals/TABLES.md, rule 12).
+//!
+//! ```text
+//! key     "undo/" | partition (u16) | the replica's `complete` (3 x u64) | the item's key      in Space::Meta
+//! value   the item's record as it was stored, or nothing if there was none
+//! ```
+//!
+//! They are local, and outside the hash trees. The stamp in the key makes all of them stale at once when `complete`
+//! moves on, however many there are.
+
+use bytes::Bytes;
+use dynamo_item::{Stamp, codec::Codec};
+
+use super::Change;
+use crate::{
+    engine::{EngineError, Reading, Scan, Space},
+    record::Record,
+};
+
+const PREFIX: &[u8] = b"undo/";
+
+/// The prefix of all undo records of a partition.
+pub(crate) fn all_of(partition: u16) -> Vec<u8> {
+    [PREFIX, &partition.to_be_bytes()].concat()
+}
+
+/// The prefix of those that lead back to this stamp. The item's key follows it.
+pub(crate) fn back_to(partition: u16, complete: Stamp) -> Vec<u8> {
+    let mut prefix = all_of(partition);
+    complete.put(&mut prefix);
+    prefix
+}
+
+/// The change that restores an undo record. A damaged one gives a damaged item, which is never taken for a missing one.
+pub(crate) fn change_back(slot: Bytes, saved: Bytes) -> Change {
+    let decode = || Record::decode(&slot, saved.clone()).map_or((Bytes::new(), 0), |its| (its.set, its.digest));
+    Change { record: (!saved.is_empty()).then(decode), slot }
+}
+
+/// The partitions that have undo records.
+pub(super) fn partitions(engine: &dyn Reading) -> Result<Vec<u16>, EngineError> {
+    let mut found = Vec::new();
+    loop {
+        // No stamp begins with these bytes.
+        let behind = found.last().map(|last| [&all_of(*last)[..], &[0xff; 25]].concat());
+        let (space, after) = (Space::Meta, behind.as_deref());
+        let page = engine.scan(Scan { space, prefix: PREFIX, after, until: None, limit: 1, bytes_max: usize::MAX })?;
+        match page.entries.first().and_then(|(key, _)| u16::take(&mut key.slice(PREFIX.len()..))) {
+            Some(partition) if found.last() < Some(&partition) => found.push(partition),
+            _ => return Ok(found),
+        }
+    }
+}

@@ -80,7 +80,7 @@ fn a_node_whose_disk_is_full_refuses_writes_serves_reads_and_catches_up() {
 }
 
 /// Calls the DynamoDB API of node-1 about the table `things`. Returns the answer, with its status line.
-fn call(cluster: &Cluster, operation: &str, mut parameters: Value) -> String {
+pub fn call(cluster: &Cluster, operation: &str, mut parameters: Value) -> String {
     parameters["TableName"] = "things".into();
     let url = cluster.described()["nodes"][0]["dynamodb"].as_str().unwrap().to_owned();
     // A local cluster takes any signature of the right form.
@@ -136,7 +136,7 @@ fn with_all_disks_at_their_reserve_deletions_succeed_and_puts_do_not() {
         assert_eq!(cluster.run(&words(put)).status.code(), Some(3), "{put}");
     }
 
-    // The janitor's work is not that of a client.
+    // The work of a background task is not that of a client.
     let puts = || total(&cluster, "dynamo_request_seconds_count{operation=\"put\"}");
     let before = puts();
     api("UpdateTimeToLive", json!({ "TimeToLiveSpecification": { "Enabled": true, "AttributeName": "t" } }));

@@ -35,6 +35,7 @@ mod scans;
 mod sets;
 mod strangers;
 mod tables;
+mod tasks;
 mod tls;
 mod tour;
 mod view;

@@ -3,22 +3,24 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dynamo_database::tasks::{TaskBackend, TaskReport, Tasks, Worked};
 use futures_util::{FutureExt, future::BoxFuture};
 
 use crate::{
     Backend, Operation, Rights,
-    catalog::Catalog,
-    definition::Table,
+    definition::{Catalog, Table},
     error::{ApiError, ErrorKind, Result},
     items, parameters,
     rights::Access,
+    schema::Schema,
     tables,
 };
 
-/// One node's DynamoDB API. It holds the cache of the tables' definitions.
+/// One node's DynamoDB API. It holds the cache of the tables' definitions, and the node's background tasks.
 #[derive(Default)]
 pub struct Api {
     pub(crate) catalog: Catalog,
+    tasks: Tasks<Schema>,
 }
 
 /// An authenticated request.
@@ -47,6 +49,16 @@ pub struct Outcome {
 }
 
 impl Api {
+    /// See [`Tasks::step`]. The node repeats this for as long as it serves tables.
+    pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
+        self.tasks.step(&self.catalog, backend)
+    }
+
+    /// The node's background tasks.
+    pub fn tasks(&self) -> Vec<TaskReport> {
+        self.tasks.reports()
+    }
+
     /// Runs a call. Dropping the future is safe, but a write may still happen.
     pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {

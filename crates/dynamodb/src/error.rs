@@ -4,6 +4,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use dynamo_database::DatabaseError;
 use dynamo_item::Error;
 
 use crate::value::{Document, JsonWriter};
@@ -122,8 +123,7 @@ impl ApiError {
     }
 
     pub(crate) fn strange_response() -> Self {
-        let message = "a replica's answer is unreadable: a write may or may not have happened; upgrade all nodes";
-        Self::new(ErrorKind::Internal, message)
+        DatabaseError::StrangeResponse.into()
     }
 
     /// Puts a text before the message.
@@ -214,6 +214,25 @@ impl From<Error> for ApiError {
             Error::MayBeWritten | Error::Damaged | Error::NewerFormat => ErrorKind::Internal,
             Error::Overloaded => ErrorKind::Throttling,
             Error::Invalid => ErrorKind::Validation,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl From<DatabaseError> for ApiError {
+    fn from(error: DatabaseError) -> Self {
+        let kind = match error {
+            DatabaseError::Request(error) => return error.into(),
+            DatabaseError::BeingDeleted(name) => {
+                let message =
+                    format!("Attempt to change a resource which is still in use: Table is being deleted: {name}");
+                return Self::new(ErrorKind::InUse, message);
+            }
+            DatabaseError::Inactive { is_final: true, .. } => ErrorKind::Validation,
+            DatabaseError::Inactive { .. } => ErrorKind::Unavailable,
+            DatabaseError::StrangeResponse => ErrorKind::Internal,
+            DatabaseError::TooManyTables => ErrorKind::LimitExceeded,
+            DatabaseError::Contended => ErrorKind::Throttling,
         };
         Self::new(kind, error.to_string())
     }

@@ -2,7 +2,7 @@
 //!
 //! [`Api::call`] turns the JSON body of a call into requests to partitions, sends them through a [`Backend`], and
 //! writes the JSON answer. A write travels as a small program, which the partition's leader runs with [`evaluate`].
-//! The [`Janitor`] does the work that no client waits for.
+//! `dynamo_database` has the catalog, and the work that no client waits for.
 //!
 //! | module | subject |
 //! | --- | --- |
@@ -11,19 +11,15 @@
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables` | the operations |
-//! | `catalog` | where the definitions of tables are stored, and each node's cache of them |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
 mod api;
-mod backend;
-mod catalog;
 mod definition;
 mod error;
 mod expression;
 mod items;
-mod janitor;
 mod operation;
 mod parameters;
 pub mod portable;
@@ -35,10 +31,9 @@ mod tables;
 mod value;
 
 pub use api::{Api, Call, Outcome};
-pub use backend::Backend;
+pub use dynamo_database::Backend;
 pub use error::ApiError;
 pub use futures_util::future::BoxFuture;
-pub use janitor::{Janitor, Swept};
 pub use operation::Operation;
 pub use program::{evaluate, is_deletion};
 pub use rights::Rights;

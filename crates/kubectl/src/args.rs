@@ -180,6 +180,12 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// The background work of the node that answers (`dynamo tasks`)
+    #[command(disable_help_flag = true)]
+    Tasks {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Reads a key (`dynamo get`)
     #[command(disable_help_flag = true)]
     Get {
@@ -247,8 +253,8 @@ pub enum Command {
 const WITH_VALUE: [&str; 6] = ["-n", "--namespace", "-c", "--cluster", "--context", "--kubeconfig"];
 /// Commands that are passed on to `dynamo`. All words after them belong to `dynamo`, even if this program has a flag
 /// of the same name.
-const PASSED: [&str; 11] =
-    ["ring", "nodes", "get", "put", "delete", "list", "export", "import", "bucket", "bench", "__complete"];
+const PASSED: [&str; 12] =
+    ["ring", "nodes", "tasks", "get", "put", "delete", "list", "export", "import", "bucket", "bench", "__complete"];
 
 impl Cli {
     /// Parses a command line.
@@ -263,6 +269,7 @@ impl Cli {
         match &mut cli.command {
             Command::Ring { arguments }
             | Command::Nodes { arguments }
+            | Command::Tasks { arguments }
             | Command::Get { arguments }
             | Command::Put { arguments }
             | Command::Delete { arguments }

@@ -84,6 +84,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Import { arguments } => return pass::run(&target, "import", &arguments).await,
         Command::Bucket { arguments } => return pass::run(&target, "bucket", &arguments).await,
         Command::Nodes { arguments } => return pass::run(&target, "status", &arguments).await,
+        Command::Tasks { arguments } => return pass::run(&target, "tasks", &arguments).await,
         Command::Bench { arguments } => return pass::run(&target, "bench", &arguments).await,
         Command::Completion { .. } | Command::Complete { .. } => {}
     }

@@ -20,6 +20,7 @@ mod node;
 mod put;
 mod ring;
 mod status;
+mod tasks;
 mod verify;
 
 use std::{ffi::OsString, process::ExitCode};
@@ -65,6 +66,7 @@ enum Command {
     Ring(ring::Command),
     Node(node::Command),
     Status(status::Command),
+    Tasks(tasks::Command),
     AcceptLoss(accept_loss::Command),
     Load(load::Command),
     Verify(verify::Command),
@@ -122,6 +124,7 @@ impl Cli {
             Command::Ring(command) => command.run().await,
             Command::Node(command) => command.run().await,
             Command::Status(command) => command.run().await,
+            Command::Tasks(command) => command.run().await,
             Command::AcceptLoss(command) => command.run().await,
             Command::Load(command) => command.run().await,
             Command::Verify(command) => command.run().await,

@@ -5,8 +5,10 @@ mod bucket_deletion;
 mod buckets;
 pub(crate) mod ring;
 
-use dynamo_wire::v1::{self, StatusRequest, admin_client::AdminClient, losses_client::LossesClient};
-use tokio::time::{Instant, timeout_at};
+use dynamo_wire::v1::{
+    self, StatusRequest, admin_client::AdminClient, losses_client::LossesClient, tasks_client::TasksClient,
+};
+use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Response, Status};
 
 use crate::{
@@ -38,6 +40,16 @@ impl Client {
     pub async fn accept_loss(&self, id: &str) -> Result<(), Error> {
         let request = v1::AcceptLossRequest { id: id.to_owned() };
         self.call_any(LossesClient::new, async |mut losses| losses.accept(request.clone()).await.map(drop)).await
+    }
+
+    /// The background work of the node with this client address. `None` if its release can't list it.
+    ///
+    /// # Errors
+    /// The node does not answer.
+    pub async fn tasks(&self, address: &str) -> Result<Option<v1::ListTasksResponse>, Error> {
+        let list = async |mut tasks: TasksClient<NodeChannel>| if_known(tasks.list(v1::ListTasksRequest {}).await);
+        let late = |_| Error::new(Code::Timeout, format!("{address} did not answer in time"));
+        timeout(self.shared.attempt(), self.call_one(address, TasksClient::new, &list)).await.map_err(late)?
     }
 
     /// The ring and its members.

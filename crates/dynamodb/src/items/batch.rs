@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dynamo_database::backend::{ResponseExt, get_request, send_all, write_request};
 use dynamo_item::{Action, Error, Key, Request, TableId};
 use futures_util::StreamExt;
 use serde::Deserialize;
@@ -15,7 +16,6 @@ use super::{
 use crate::{
     Backend,
     api::Context,
-    backend::{ResponseExt, get_request, send_all, write_request},
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     expression::{Condition, Projection},
@@ -194,7 +194,11 @@ impl<'a> Batch<'a> {
         // Each failure may have taken a whole deadline.
         while bytes < ITEM_BYTES_MAX && self.errors.len() < GETS_IN_FLIGHT {
             let Some((position, response)) = responses.next().await else { break };
-            match response.item().and_then(|item| Ok(item.map(|item| Document::open(item.value)).transpose()?)) {
+            match response
+                .item()
+                .map_err(ApiError::from)
+                .and_then(|item| Ok(item.map(|item| Document::open(item.value)).transpose()?))
+            {
                 Ok(item) => {
                     let (entry, size) = (&mut self.entries[position], item.as_ref().map_or(0, Document::size));
                     self.parts[entry.part].consumed.add_read(None, size, inputs[entry.part].1.is_consistent());

@@ -1,11 +1,11 @@
 //! `ConsumedCapacity` and `ItemCollectionMetrics`. They only inform: the store enforces no capacity.
 
 use bytes::Bytes;
+use dynamo_database::backend::{ResponseExt, eventual};
 use dynamo_item::{Action, partition_of};
 
 use crate::{
     Backend,
-    backend::{ResponseExt, eventual},
     definition::Table,
     error::Result,
     expression::Projection,

@@ -1,6 +1,7 @@
 //! `Query`: a key condition is one range of bytes in one partition.
 
 use bytes::Bytes;
+use dynamo_database::backend::ResponseExt;
 use dynamo_item::{Action, Item, Key, Query, Request, partition_of};
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
 };
 use crate::{
     api::Context,
-    backend::ResponseExt,
     error::{ApiError, INVALID, Result, ensure, refuse},
     expression::{Condition, Operand, Operator, Step, legacy},
     parameters::{all, parse},

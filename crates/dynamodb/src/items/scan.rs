@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use dynamo_database::backend::{CONCURRENCY, ResponseExt};
 use dynamo_item::{Action, Error, Item, Key, PageSize, Request, Response, TableId, partition_of};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesOrdered};
 
@@ -16,7 +17,6 @@ use super::{
 use crate::{
     Backend,
     api::Context,
-    backend::{CONCURRENCY, ResponseExt},
     error::{Result, ensure, refuse},
     parameters::{all, check_bounds, parse},
     rights::Access,

@@ -1,6 +1,7 @@
 //! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`.
 
 use bytes::Bytes;
+use dynamo_database::backend::{ResponseExt, get_request, write_request};
 use dynamo_item::{Key, Mutation};
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
 use crate::{
     Operation,
     api::Context,
-    backend::{ResponseExt, get_request, write_request},
     error::{ApiError, INVALID, Result, ensure, refuse},
     expression::{Condition, Update, legacy},
     parameters::{all, one_of, parse, required, table_name},

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use dynamo_database::{TableSchema, definition::Definition};
 use dynamo_item::{Error, IndexKey, Key, Mutation, Response};
 use serde::Deserialize;
 
 use crate::{
-    definition::Definition,
     error::{ApiError, ErrorKind, Result, ensure},
     expression::{Condition, Operand, Operator, Path, Step},
     parameters::parse,
@@ -33,7 +33,7 @@ struct Line {
 
 impl ItemFormat {
     pub(super) fn new(definition: &Definition) -> Result<Self> {
-        Ok(Self { schema: Arc::new(definition.schema().ok_or(Error::NewerFormat)?) })
+        Ok(Self { schema: Arc::new(Schema::of(definition).ok_or(Error::NewerFormat)?) })
     }
 
     /// Reads and checks a definition.

@@ -6,16 +6,17 @@
 
 mod item;
 
+use dynamo_database::{catalog, definition::Definition};
 use dynamo_item::{Item, Key};
 use serde_json::json;
 
 pub use self::item::{ItemFormat, item_to_json};
 use crate::{
-    Api, Backend, catalog,
-    definition::{Definition, Table},
+    Api, Backend,
+    definition::Table,
     error::{ApiError, ErrorKind, Result},
     parameters::check_name,
-    tables::{find_or_create, template},
+    tables::template,
     value::text,
 };
 
@@ -65,7 +66,7 @@ pub async fn create(api: &Api, backend: &dyn Backend, name: &str, definition: &s
     check_name(name, "tableName")?;
     let definition = template::read(definition)?;
     let wanted = ItemFormat::new(&definition)?;
-    let (table, created) = find_or_create(backend, &api.catalog, name, definition).await?;
+    let (table, created) = api.catalog.find_or_create(backend, name, definition).await?;
     let found = ItemFormat::new(&table.definition)?;
     if !found.is_compatible(&wanted) {
         let (found, wanted) = (found.show_schema(), wanted.show_schema());

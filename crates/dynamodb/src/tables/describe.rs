@@ -1,14 +1,14 @@
 //! The answers that describe a table.
 
+use dynamo_database::{
+    backend::{CONCURRENCY, ResponseExt, eventual, send_all},
+    definition::{Definition, Encryption, IndexDefinition},
+};
 use dynamo_item::{Action, Count};
 use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
-use crate::{
-    Backend, Call,
-    backend::{CONCURRENCY, ResponseExt, eventual, send_all},
-    definition::{Definition, Encryption, IndexDefinition, Table},
-};
+use crate::{Backend, Call, definition::Table};
 
 const ACCOUNT: &str = "000000000000";
 

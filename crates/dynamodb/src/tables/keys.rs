@@ -1,8 +1,9 @@
 //! Checks the keys and local indexes of a new table.
 
+use dynamo_database::definition::{Definition, INDEXES_MAX, IndexDefinition};
+
 use super::input::{Attribute, IndexProjection, Input, LocalIndex};
 use crate::{
-    definition::{Definition, INDEXES_MAX, IndexDefinition},
     error::{INVALID, Result, ensure, refuse},
     parameters::{all, check_list, check_name, check_text, one_of, required},
 };

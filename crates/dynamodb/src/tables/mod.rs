@@ -9,25 +9,20 @@ pub(crate) mod template;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_item::{Condition, Count, TableId};
+use dynamo_database::{catalog, definition::Definition};
+use dynamo_item::Count;
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
 
 use self::input::Input;
 use crate::{
-    Backend, Operation,
+    Operation,
     api::Context,
-    catalog::{self, Catalog},
-    definition::{Definition, Table},
+    definition::Table,
     error::{ApiError, ErrorKind, Result, ensure},
     parameters::{all, check_name, parse, table_name, within},
     rights::Access,
 };
-
-/// Each node keeps all definitions in memory.
-const TABLES_MAX: u64 = 2500;
-/// How often a change begins again because another one came between.
-const ATTEMPTS_MAX: usize = 16;
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
     let input: &Input = &parse(&context.call.body)?;
@@ -73,17 +68,26 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
 
 fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> BoxFuture<'a, Result<Arc<Table>>> {
     Box::pin(async move {
-        let name = input.name(context.call.operation)?;
-        context.call.rights.check(access, name)?;
-        let table = context.catalog.read(context.backend, name).await?.ok_or_else(|| match context.call.operation {
-            Operation::DescribeContinuousBackups | Operation::UpdateContinuousBackups => {
-                ApiError::new(ErrorKind::TableNotFound, format!("Table not found: {name}"))
-            }
-            _ => ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found")),
-        })?;
-        context.used = vec![table.name.clone()];
-        Ok(table)
+        let name = allowed_name(context, input, access)?;
+        let table = context.catalog.read(context.backend, name).await?;
+        found(context, name, table)
     })
+}
+
+fn allowed_name<'a>(context: &Context<'_>, input: &'a Input, access: Access) -> Result<&'a str> {
+    let name = input.name(context.call.operation)?;
+    context.call.rights.check(access, name).map(|()| name)
+}
+
+fn found(context: &mut Context<'_>, name: &str, table: Option<Arc<Table>>) -> Result<Arc<Table>> {
+    let table = table.ok_or_else(|| match context.call.operation {
+        Operation::DescribeContinuousBackups | Operation::UpdateContinuousBackups => {
+            ApiError::new(ErrorKind::TableNotFound, format!("Table not found: {name}"))
+        }
+        _ => ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found")),
+    })?;
+    context.used = vec![table.name.clone()];
+    Ok(table)
 }
 
 async fn change(
@@ -91,25 +95,15 @@ async fn change(
     input: &Input,
     edit: &(dyn Fn(&Input, &mut Definition) -> Result<()> + Sync),
 ) -> Result<Arc<Table>> {
-    for _ in 0..ATTEMPTS_MAX {
-        let table = find(context, input, Access::Manage).await?;
-        if table.definition.deleting {
-            let deletes = context.call.operation == Operation::DeleteTable;
-            return if deletes { Ok(table) } else { Err(being_deleted(&table.name)) };
-        }
-        let (mut definition, unchanged) = (table.definition.clone(), Condition::Version(table.version));
-        edit(input, &mut definition)?;
-        if let Some(changed) = context.catalog.write(context.backend, &table.name, &definition, unchanged).await? {
-            return Ok(changed);
-        }
-    }
-    Err(contended())
+    let name = allowed_name(context, input, Access::Manage)?;
+    let changed = context.catalog.change(context.backend, name, &|definition| edit(input, definition)).await?;
+    found(context, name, changed)
 }
 
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
     context.call.rights.check(Access::Manage, name)?;
-    let (table, true) = find_or_create(context.backend, context.catalog, name, define(input)?).await? else {
+    let (table, true) = context.catalog.find_or_create(context.backend, name, define(input)?).await? else {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
     };
     context.used.push(table.name.clone());
@@ -123,47 +117,18 @@ fn define(input: &Input) -> Result<Definition> {
     settings::initial(input, &mut definition).map(|()| definition)
 }
 
-/// The table of this name, and whether it is new.
-pub(crate) async fn find_or_create(
-    backend: &dyn Backend,
-    catalog: &Catalog,
-    name: &str,
-    definition: Definition,
-) -> Result<(Arc<Table>, bool)> {
-    let id = TableId::from_random(backend.random()).0;
-    let definition = Definition { id, created_ms: backend.wall_ms(), ..definition };
-    backend.activate().await?;
-    for _ in 0..ATTEMPTS_MAX {
-        if let Some(old) = catalog.read(backend, name).await? {
-            if !old.definition.deleting {
-                return Ok((old, false));
-            }
-            catalog::finish_deletion(backend, &old).await.map_err(|_| being_deleted(name))?;
-        }
-        if catalog::count(backend).await? >= TABLES_MAX {
-            let message = format!("a cluster has at most {TABLES_MAX} tables: nothing was created; delete one first");
-            return Err(ApiError::new(ErrorKind::LimitExceeded, message));
-        }
-        if let Some(table) = catalog.write(backend, name, &definition, Condition::Absent).await? {
-            return Ok((table, true));
-        }
-    }
-    Err(contended())
-}
-
 async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let table = change(context, input, &begin_deletion).await?;
-    // The deletion is decided. If a partition is down, the table stays DELETING until a janitor finishes the work.
-    catalog::finish_deletion(context.backend, &table).await.ok();
+    let name = allowed_name(context, input, Access::Manage)?;
+    let deleted = context.catalog.delete(context.backend, name, check_unprotected).await?;
+    let table = found(context, name, deleted)?;
     Ok(json!({ "TableDescription": describe::table(&table, Count::default(), &context.call) }))
 }
 
-fn begin_deletion(_: &Input, definition: &mut Definition) -> Result<()> {
+fn check_unprotected(definition: &Definition) -> Result<()> {
     ensure!(
         !definition.deletion_protection,
         "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
     );
-    definition.deleting = true;
     Ok(())
 }
 
@@ -184,13 +149,4 @@ async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {
         return Ok(json!({ "TableNames": names[..limit], "LastEvaluatedTableName": names[limit - 1] }));
     }
     Ok(json!({ "TableNames": names }))
-}
-
-fn being_deleted(name: &str) -> ApiError {
-    let message = format!("Attempt to change a resource which is still in use: Table is being deleted: {name}");
-    ApiError::new(ErrorKind::InUse, message)
-}
-
-fn contended() -> ApiError {
-    ApiError::throttling("many calls are changing this table at once: this one has changed nothing; try again")
 }

@@ -1,8 +1,9 @@
 //! The parts of a definition that can change.
 
+use dynamo_database::definition::{Definition, Encryption};
+
 use super::input::{Input, Throughput};
 use crate::{
-    definition::{Definition, Encryption},
     error::{INVALID, Result, ensure, refuse},
     parameters::{all, check_text, one_of, required, within},
 };

@@ -1,11 +1,11 @@
 //! A table's definition as backups and exports hold it: the parameters of `CreateTable` without the name, and the
 //! `TimeToLiveSpecification` of `UpdateTimeToLive`. Reading it applies all checks of these operations.
 
+use dynamo_database::definition::{Billing, Definition, IndexDefinition};
 use serde_json::{Map, Value as Json, json};
 
 use super::{define, describe, input::Input};
 use crate::{
-    definition::{Billing, Definition, IndexDefinition},
     error::{Result, refuse},
     parameters::parse,
 };

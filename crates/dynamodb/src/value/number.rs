@@ -109,6 +109,12 @@ impl Number {
         usize::try_from(self.power - power).ok().and_then(|at| self.digits.get(at)).copied().unwrap_or(0)
     }
 
+    /// The digits before the decimal point. `None` if the number is negative or too large.
+    pub fn whole_part(&self) -> Option<u64> {
+        let append = |whole: u64, power| whole.checked_mul(10)?.checked_add(self.digit(power).into());
+        (0..=self.power).rev().try_fold(0, append).filter(|_| !self.negative)
+    }
+
     pub fn negated(self) -> Number {
         Number { negative: !self.negative && self.length > 0, ..self }
     }

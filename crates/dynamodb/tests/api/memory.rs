@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_dynamodb::{ApiError, Backend, BoxFuture, evaluate};
-use dynamo_item::{Action, Ballot, Count, Decision, Error, Item, Key, PageSize, Query, Request, Response, TableId};
+use dynamo_database::{DatabaseError, tasks::TaskBackend};
+use dynamo_dynamodb::{Backend, BoxFuture, evaluate};
+use dynamo_item::{
+    Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, PageSize, Query, Request, Response, Stamp,
+    TableId,
+};
 use dynamo_ring::PartitionCount;
 use parking_lot::Mutex;
 
@@ -23,7 +27,30 @@ pub struct State {
     pub racing: Option<Request>,
     pub active: bool,
     pub now_ms: u64,
+    /// The ballot under which the node leads all partitions.
+    pub ballot: Ballot,
+    /// Counts the writes.
     counter: u64,
+}
+
+struct TableDraft<'a>(&'a mut BTreeMap<Key, Item>, Stamp);
+
+impl Draft for TableDraft<'_> {
+    type Failure = Error;
+
+    fn stamp(&self) -> Stamp {
+        self.1
+    }
+
+    fn get(&mut self, _: TableId, key: &Key, _: IfDamaged) -> Result<Option<Item>, Error> {
+        Ok(self.0.get(key).cloned())
+    }
+
+    fn set(&mut self, _: TableId, key: &Key, item: Option<Item>) -> Result<(), Error> {
+        self.0.remove(key);
+        self.0.extend(item.map(|item| (key.clone(), item)));
+        Ok(())
+    }
 }
 
 impl State {
@@ -33,6 +60,7 @@ impl State {
             self.serve(racing).unwrap();
         }
         self.requests.push(request.clone());
+        self.counter += u64::from(request.is_write());
         let Request { partition, table, action, .. } = request;
         if let Some(error) = self.failing.get(&partition) {
             return Err(*error);
@@ -46,7 +74,6 @@ impl State {
             let tables = tables.filter(|((_, id), _)| action == Action::CountAll || *id == table);
             return Ok(Response::Counts(tables.map(|((_, id), items)| (*id, count(items))).collect()));
         }
-        self.counter += 1;
         let mut items = self.items.remove(&(partition, table)).unwrap_or_default();
         let response = act(action, self.counter, &mut items);
         self.items.extend((!items.is_empty()).then_some(((partition, table), items)));
@@ -61,15 +88,9 @@ fn count(items: &BTreeMap<Key, Item>) -> Count {
 fn act(action: Action, sequence: u64, items: &mut BTreeMap<Key, Item>) -> Response {
     match action {
         Action::Get(key) => Response::Item(items.get(&key).cloned()),
-        Action::Write { key, mutation } => {
-            let evaluated = mutation.evaluate(items.get(&key), evaluate);
-            let (applied, version) = (evaluated.decision != Decision::Keep, Ballot::default().at(sequence));
-            match evaluated.decision {
-                Decision::Keep => None,
-                Decision::Delete => items.remove(&key),
-                Decision::Put { value, index_keys } => items.insert(key.clone(), Item { version, value, index_keys }),
-            };
-            Response::Written { applied, version: items.get(&key).map(|item| item.version), answer: evaluated.answer }
+        Action::Write { .. } | Action::WriteMany(_) => {
+            let mut draft = TableDraft(items, Ballot::default().at(sequence));
+            dynamo_item::write(&mut draft, TableId::CATALOG, &action, evaluate).unwrap()
         }
         Action::Query(query) => range(&query, items),
         Action::Scan { after, size } => page(&mut items.iter().filter(|(key, _)| Some(*key) > after.as_ref()), size),
@@ -110,12 +131,12 @@ impl Backend for Memory {
         Box::pin(async { self.0.lock().serve(request) })
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
         self.0.lock().active = true;
         Box::pin(async { Ok(()) })
     }
 
-    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, ApiError>> {
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
         Box::pin(async { Ok(self.0.lock().active) })
     }
 
@@ -133,5 +154,21 @@ impl Backend for Memory {
 
     fn random(&self) -> u64 {
         self.0.lock().counter << 3
+    }
+}
+
+impl TaskBackend for Memory {
+    fn leaderships(&self) -> Vec<Leadership> {
+        (0..PARTITIONS).filter_map(|partition| self.leadership(partition)).collect()
+    }
+
+    fn leadership(&self, partition: u16) -> Option<Leadership> {
+        let state = self.0.lock();
+        Some(Leadership { partition, chosen: state.ballot.at(state.counter) })
+    }
+
+    fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        assert_eq!(ballot, self.0.lock().ballot);
+        self.request(request)
     }
 }

@@ -5,12 +5,13 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use dynamo_dynamodb::{Api, ApiError, Backend, BoxFuture, Call, Janitor, Operation, Rights, Swept};
+use dynamo_database::tasks::Worked;
+use dynamo_dynamodb::{Api, ApiError, Backend, BoxFuture, Call, Operation, Rights};
 use dynamo_item::{Error, partition_of};
 use parking_lot::MutexGuard;
 pub use serde_json::{Value as Json, json};
 
-use crate::memory::{Memory, PARTITIONS, State};
+use crate::memory::{Memory, State};
 
 pub const MINUTE_MS: u64 = 60_000;
 
@@ -18,8 +19,7 @@ pub struct Node {
     pub rights: Rights,
     pub volumes_encrypted: bool,
     memory: Arc<Memory>,
-    api: Api,
-    janitor: Janitor,
+    pub api: Api,
 }
 
 fn finish<T>(mut future: BoxFuture<'_, T>) -> T {
@@ -58,13 +58,7 @@ pub fn key(partition: &str, sort: usize) -> Json {
 
 impl Node {
     pub fn empty() -> Node {
-        Node {
-            rights: Rights::all(),
-            volumes_encrypted: false,
-            memory: Arc::default(),
-            api: Api::default(),
-            janitor: Janitor::default(),
-        }
+        Node { rights: Rights::all(), volumes_encrypted: false, memory: Arc::default(), api: Api::default() }
     }
 
     pub fn with_table(sort_type: &str) -> Node {
@@ -137,15 +131,16 @@ impl Node {
         pages
     }
 
-    /// Lets time pass, while the janitor works on all partitions.
-    pub fn sweep(&mut self, duration_ms: u64) -> Vec<Swept> {
-        let (until_ms, led, mut steps) =
-            (self.memory.now_ms() + duration_ms, Vec::from_iter(0..PARTITIONS), Vec::new());
-        while self.memory.now_ms() < until_ms {
-            let swept = finish(self.janitor.step(&self.api, &*self.memory, &led));
-            self.state().now_ms += swept.pause_ms;
-            steps.push(swept);
-        }
-        steps
+    /// One step of the background tasks, and the pause after it.
+    pub fn work(&self) -> Worked {
+        let worked = finish(self.api.work(&*self.memory));
+        self.state().now_ms += worked.pause_ms;
+        worked
+    }
+
+    /// Lets time pass, while the node leads all partitions.
+    pub fn sweep(&self, duration_ms: u64) -> Vec<Worked> {
+        let until_ms = self.memory.now_ms() + duration_ms;
+        std::iter::from_fn(|| (self.memory.now_ms() < until_ms).then(|| self.work())).collect()
     }
 }

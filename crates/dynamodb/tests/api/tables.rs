@@ -140,7 +140,7 @@ fn a_node_with_an_outdated_definition_uses_the_new_table() {
 
 #[test]
 fn items_are_served_for_an_hour_without_the_catalog() {
-    let mut node = Node::with_table("N").peer();
+    let node = Node::with_table("N").peer();
     node.sweep(50 * MINUTE_MS);
     node.fail("tables", Error::NoMajority);
     node.sweep(59 * MINUTE_MS);

@@ -1,19 +1,21 @@
-//! Runs the API's calls and its janitor on this node's tables.
+//! Runs the API's calls and the background tasks on this node's tables.
 
 use std::{sync::Arc, time::Duration};
 
-use dynamo_dynamodb::{Api, ApiError, Backend, Call, Janitor, Outcome};
-use dynamo_item::{Error, Request, Response};
+use dynamo_database::{Backend, DatabaseError, tasks::TaskBackend};
+use dynamo_dynamodb::{Api, Call, Outcome};
+use dynamo_item::{Ballot, Error, Leadership, Request, Response};
 use dynamo_request::Refused;
 use dynamo_ring::PartitionCount;
+use dynamo_table::Tables;
 use dynamo_wire::v1::ErrorCode;
 use futures_util::future::BoxFuture;
-use tokio::{sync::watch, time::sleep};
+use tokio::{sync::watch, task::yield_now, time::sleep};
 
 use super::observe::ApiMetrics;
 use crate::{cluster::membership::Membership, local_node::LocalNode, system::clock::Clock, tables};
 
-/// How often the janitor checks whether the node serves tables.
+/// How often the tasks check whether the node serves tables.
 const IDLE: Duration = Duration::from_secs(1);
 
 /// The API of this node, without HTTP.
@@ -24,7 +26,7 @@ pub struct NodeApi {
     pub(super) metrics: ApiMetrics,
 }
 
-/// The janitor's backend. Its requests do not count as those of clients.
+/// The backend of the tasks. Its requests do not count as those of clients.
 struct Background<'a>(&'a NodeApi);
 
 impl NodeApi {
@@ -47,29 +49,33 @@ impl NodeApi {
         self.node.tables.is_serving()
     }
 
-    /// Removes expired items and deleted tables until `stop` turns true. A node without the port does this too,
-    /// because it leads partitions like any other.
-    pub async fn run_janitor(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let mut janitor = Janitor::default();
+    /// Runs the background tasks until `stop` turns true. A node without the port does this too, because it leads
+    /// partitions like any other.
+    pub async fn run_tasks(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         loop {
             tokio::select! {
-                () = self.sweep(&mut janitor) => {}
+                () = self.work() => {}
                 _ = stop.wait_for(|stop| *stop) => return,
             }
         }
     }
 
-    async fn sweep(&self, janitor: &mut Janitor) {
+    async fn work(&self) {
         if !self.is_serving() || !self.node.cluster.view().config.has_tables() {
             return sleep(IDLE).await;
         }
-        let led = self.node.tables.summary().led;
-        let swept = janitor.step(&self.api, &Background(self), &led).await;
-        self.metrics.swept(&swept);
-        self.node.scans.charge(swept.bytes);
-        sleep(Duration::from_millis(swept.pause_ms)).await;
-        if swept.bytes > 0 {
-            // The janitor shares the background rate of scans.
+        let worked = self.api.work(&Background(self)).await;
+        worked.expired.iter().for_each(|(table, items)| self.metrics.expired(table, *items));
+        if worked.surveyed {
+            self.metrics.surveyed(&self.api.tasks());
+        }
+        self.node.scans.charge(worked.bytes);
+        match worked.pause_ms {
+            0 => yield_now().await,
+            pause_ms => sleep(Duration::from_millis(pause_ms)).await,
+        }
+        if worked.bytes > 0 {
+            // The tasks share the background rate of scans.
             self.node.scans.turn(|| Ok(())).await.ok();
         }
     }
@@ -80,12 +86,12 @@ impl Backend for NodeApi {
         Box::pin(tables::request(&self.node, request))
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), ApiError>> {
-        Box::pin(async { tables::activate(&self.node, &self.membership).await.map_err(api_error) })
+    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
+        Box::pin(async { tables::activate(&self.node, &self.membership).await.map_err(inactive) })
     }
 
-    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, ApiError>> {
-        Box::pin(async { tables::are_active(&self.node).await.map_err(api_error) })
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
+        Box::pin(async { tables::are_active(&self.node).await.map_err(inactive) })
     }
 
     fn partitions(&self) -> PartitionCount {
@@ -107,14 +113,14 @@ impl Backend for NodeApi {
 
 impl Backend for Background<'_> {
     fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
-        Box::pin(tables::request_unmeasured(&self.0.node, request))
+        Box::pin(tables::request_for_task(&self.0.node, request, None))
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
         self.0.activate()
     }
 
-    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, ApiError>> {
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
         self.0.are_tables_active()
     }
 
@@ -135,9 +141,20 @@ impl Backend for Background<'_> {
     }
 }
 
-fn api_error(refused: Refused) -> ApiError {
-    match refused.code {
-        ErrorCode::InvalidArgument => ApiError::validation(refused.message),
-        _ => ApiError::unavailable(refused.message),
+impl TaskBackend for Background<'_> {
+    fn leaderships(&self) -> Vec<Leadership> {
+        self.0.node.tables.look(Tables::leaderships)
     }
+
+    fn leadership(&self, partition: u16) -> Option<Leadership> {
+        self.0.node.tables.look(|tables| tables.leadership(partition))
+    }
+
+    fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(tables::request_for_task(&self.0.node, request, Some(ballot)))
+    }
+}
+
+fn inactive(refused: Refused) -> DatabaseError {
+    DatabaseError::Inactive { is_final: refused.code == ErrorCode::InvalidArgument, why: refused.message }
 }

@@ -8,7 +8,7 @@
 //! | `origins` | which web pages may call |
 //! | `budget` | bounds the memory of all requests |
 //! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
-//! | `backend` | runs calls and the janitor on the tables |
+//! | `backend` | runs calls and background tasks on the tables |
 //! | `observe` | metrics |
 
 mod access_keys;

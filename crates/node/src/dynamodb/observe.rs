@@ -4,7 +4,8 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use dynamo_dynamodb::{Outcome, Swept};
+use dynamo_database::tasks::{TaskKind, TaskReport};
+use dynamo_dynamodb::Outcome;
 use metrics::{
     Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
@@ -60,11 +61,15 @@ impl ApiMetrics {
         outcome.tables.iter().for_each(|table| self.of(table).answered(operation, error, took));
     }
 
-    pub fn swept(&self, swept: &Swept) {
-        swept.expired.iter().for_each(|(table, items)| self.of(table).expired.increment(*items));
+    pub fn expired(&self, table: &Arc<str>, items: u64) {
+        self.of(table).expired.increment(items);
+    }
+
+    pub fn surveyed(&self, tasks: &[TaskReport]) {
         let mut backlogs = HashMap::<Arc<str>, u64>::new();
-        for (table, items) in &swept.backlog {
-            *backlogs.entry(self.of(table).table.clone()).or_default() += items;
+        for task in tasks.iter().filter(|task| task.kind == TaskKind::Expiry) {
+            *backlogs.entry(self.of(&task.table).table.clone()).or_default() +=
+                task.progress.map_or(0, |its| its.backlog);
         }
         // A table that is not listed was deleted, or has no TTL.
         for series in self.tables.read().values().chain([&self.other]) {
@@ -135,6 +140,7 @@ impl Series {
 
 #[cfg(test)]
 mod tests {
+    use dynamo_database::tasks::Progress;
     use metrics_exporter_prometheus::PrometheusBuilder;
 
     use super::*;
@@ -142,9 +148,15 @@ mod tests {
     #[test]
     fn tables_beyond_the_limit_share_one_label() {
         let recorder = PrometheusBuilder::new().build_recorder();
-        let tables: Vec<_> = (0..TABLES_MAX + 7).map(|number| (format!("table-{number}").into(), 1)).collect();
-        let swept = Swept { bytes: 0, pause_ms: 0, expired: tables.clone(), backlog: tables };
-        metrics::with_local_recorder(&recorder, || ApiMetrics::new().swept(&swept));
+        let (kind, progress) = (TaskKind::Expiry, Some(Progress { backlog: 1, ..Progress::default() }));
+        let task =
+            |number| TaskReport { kind, table: format!("table-{number}").into(), tasks: 1, progress, problem: None };
+        let tasks: Vec<_> = (0..TABLES_MAX + 7).map(task).collect();
+        metrics::with_local_recorder(&recorder, || {
+            let metrics = ApiMetrics::new();
+            tasks.iter().for_each(|task| metrics.expired(&task.table, 1));
+            metrics.surveyed(&tasks);
+        });
         let text = recorder.handle().render();
         assert_eq!(text.matches("expired_items_total{table=\"table-").count(), TABLES_MAX);
         for name in ["expired_items_total", "expiry_backlog_items"] {

@@ -48,6 +48,7 @@ use crate::{
         http::{self, Readiness},
         ports::{Clients, serve_clients, serve_peers},
         ring::RingService,
+        tasks::TasksService,
     },
     store::LocalStore,
     system::{clock::Clock, files_open::FilesOpen},
@@ -289,11 +290,12 @@ impl Assembly {
         }
 
         let api = NodeApi::new(node.clone(), membership.clone());
-        tasks.spawn(api.clone().run_janitor(end.clone()));
+        tasks.spawn(api.clone().run_tasks(end.clone()));
         tasks.spawn(losses::save_given_up(node.clone(), api.clone(), end.clone()));
         let records = NodeRecords::new(node.clone(), membership.clone(), api.clone(), network.identity(), config);
         let files = FilesOpen::here().without(listeners.dynamodb.as_ref().map_or(0, |port| port.connections));
-        let dynamodb = listeners.dynamodb.map(|port| port.serve(config, api, tls.as_ref(), &mut tasks, end.clone()));
+        let dynamodb =
+            listeners.dynamodb.map(|port| port.serve(config, api.clone(), tls.as_ref(), &mut tasks, end.clone()));
 
         let mut servers = JoinSet::new();
         let (readiness, health) = Readiness::starting().await;
@@ -304,6 +306,7 @@ impl Assembly {
             limits: config.limits.clone(),
             node: node.clone(),
             membership: membership.clone(),
+            tasks: TasksService { node: node.clone(), api, maintenance: ring_admin.maintenance_status() },
             ring: ring_admin,
             records: records.clone(),
             sessions: sessions.clone(),

@@ -58,6 +58,8 @@ pub struct MaintenanceStatus {
     pub refilling: usize,
     /// The status of tombstone collection.
     pub collecting: CollectStatus,
+    /// The partition that the scrubber of buckets reads. `None` between two passes.
+    pub scrubbing: Option<u16>,
 }
 
 impl MaintenanceStatus {
@@ -72,6 +74,7 @@ impl MaintenanceStatus {
             surrendered: maintenance.surrendered(),
             refilling: maintenance.refilling(),
             collecting: maintenance.collecting(),
+            scrubbing: maintenance.scrub_position(),
         }
     }
 }

@@ -87,7 +87,7 @@ impl NodeRecords {
     async fn page_of_table(&self, request: ScanRequest, table: TableId) -> Result<ScanResponse, Refused> {
         let mut scan = TableScan::new(request, table, Limits::default(), &NodeHost::new(&self.node))?;
         loop {
-            let result = tables::request_unmeasured(&self.node, scan.request()).await;
+            let result = tables::request_for_task(&self.node, scan.request(), None).await;
             if let Some(page) = scan.on_result(result) {
                 self.count_read(scan.bytes_read());
                 return page.map_err(table_refusal);

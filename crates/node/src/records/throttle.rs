@@ -1,5 +1,5 @@
 //! Makes scans yield to requests (§6.5). While this node has clients, its pages keep to their share of the background
-//! rate. Otherwise they go at the highest rate. A step of the janitor of tables counts as a page.
+//! rate. Otherwise they go at the highest rate. A step of a leader's background task counts as a page.
 //!
 //! Only a page's coordinator waits, before it asks any peer. So a low rate never makes a peer look lost.
 

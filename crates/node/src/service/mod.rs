@@ -11,4 +11,5 @@ pub mod replica;
 pub mod ring;
 pub mod session;
 pub mod tables;
+pub mod tasks;
 mod view;

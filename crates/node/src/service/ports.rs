@@ -6,7 +6,7 @@ use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
     gossip_server::GossipServer, kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer,
-    tables_server::TablesServer,
+    tables_server::TablesServer, tasks_server::TasksServer,
 };
 use tokio::net::TcpListener;
 use tonic::transport::Server;
@@ -22,6 +22,7 @@ use crate::{
     service::{
         admin::AdminService, buckets::BucketsService, cluster_check, gossip::GossipService, kv::KvService,
         replica::ReplicaService, ring::RingService, session::SessionService, tables::TablesService,
+        tasks::TasksService,
     },
     system::files_open::FilesOpen,
     tls::{Acceptor, NodeTls, gated},
@@ -44,6 +45,8 @@ pub struct Clients {
     pub membership: Arc<Membership>,
     /// Serves ring changes.
     pub ring: RingService,
+    /// Lists the background work.
+    pub tasks: TasksService,
     /// Scans and stores.
     pub records: Arc<NodeRecords>,
     /// Their open sessions.
@@ -58,7 +61,7 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, files, node, membership, ring, records, sessions, tls } = clients;
+    let Clients { limits, files, node, membership, ring, tasks, records, sessions, tls } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -77,6 +80,7 @@ pub async fn serve_clients(
         .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
         .add_service(LossesServer::new(LossesService(node.clone())))
+        .add_service(TasksServer::new(tasks))
         .add_service(RingAdminServer::new(ring));
     let cluster = node.cluster.name.clone();
     let (secured, message_bytes) = (tls.as_ref().map(|(tls, _)| tls.clone()), limits.message_bytes);

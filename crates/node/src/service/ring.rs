@@ -139,6 +139,11 @@ impl RingService {
         }
     }
 
+    /// Where maintenance publishes its status.
+    pub fn maintenance_status(&self) -> Arc<ArcSwap<MaintenanceStatus>> {
+        self.status.clone()
+    }
+
     fn plan_response(&self, status: &MaintenanceStatus, wanted: Wanted, known: &[Known]) -> PlanResponse {
         let ring = status.ring_config.ring();
         let bytes = bytes_moved(ring, wanted.replicas.0, known);

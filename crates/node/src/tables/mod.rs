@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_item::{Error, Request, Response, codec::Codec};
+use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
 use dynamo_ring::NodeId;
 use dynamo_storage::DiskState;
@@ -82,37 +82,54 @@ impl NodeTables {
 
     /// This node's part in the tables.
     pub fn summary(&self) -> Summary {
-        self.driver.lock().machine.summary()
+        self.look(Tables::summary)
+    }
+
+    /// Reads from the machine. That holds up all requests, so it has to be quick.
+    pub fn look<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
+        read(&self.driver.lock().machine)
     }
 }
 
 /// Begins a client's request. `reply` gets the result on any thread, and must not block.
 pub fn begin(node: &Arc<LocalNode>, request: Request, reply: impl FnOnce(Result<Response, Error>) + Send + 'static) {
-    start(node, request, true, Box::new(reply));
+    start(node, request, Sender::Client, Box::new(reply));
 }
 
 /// Makes a client's request, and waits for its result.
 pub async fn request(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
-    result_of(node, request, true).await
+    result_of(node, request, Sender::Client).await
 }
 
-/// The same for background work. It does not count in the latencies, which that work would yield to.
-pub async fn request_unmeasured(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
-    result_of(node, request, false).await
+/// The same for background work. It does not count in the latencies, which that work would yield to. With a ballot,
+/// this node serves it as that leader, or not at all.
+pub async fn request_for_task(
+    node: &Arc<LocalNode>,
+    request: Request,
+    leader: Option<Ballot>,
+) -> Result<Response, Error> {
+    result_of(node, request, Sender::Task(leader)).await
 }
 
-async fn result_of(node: &Arc<LocalNode>, request: Request, measured: bool) -> Result<Response, Error> {
+#[derive(Clone, Copy)]
+enum Sender {
+    Client,
+    Task(Option<Ballot>),
+}
+
+async fn result_of(node: &Arc<LocalNode>, request: Request, sender: Sender) -> Result<Response, Error> {
     let lost = if request.is_write() { Error::MayBeWritten } else { Error::NotReady };
     let (reply, result) = oneshot::channel();
-    start(node, request, measured, Box::new(|result| drop(reply.send(result))));
+    start(node, request, sender, Box::new(|result| drop(reply.send(result))));
     result.await.unwrap_or(Err(lost))
 }
 
-fn start(node: &Arc<LocalNode>, request: Request, measured: bool, reply: Reply) {
+fn start(node: &Arc<LocalNode>, request: Request, sender: Sender, reply: Reply) {
     let write = request.is_write();
+    let (measured, leader) = if let Sender::Task(leader) = sender { (false, leader) } else { (true, None) };
     drive(node, |driver, now| {
         let caller = driver.callers.insert(Caller { reply, write, began_us: measured.then_some(now) });
-        driver.machine.begin(caller as u64, request, now);
+        driver.machine.begin_as(caller as u64, request, leader, now);
     });
 }
 

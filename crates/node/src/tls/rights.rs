@@ -83,6 +83,7 @@ impl Right {
             "/dynamo.v1.Admin/Status"
             | "/dynamo.v1.Admin/ListBuckets"
             | "/dynamo.v1.Admin/DescribeBucket"
+            | "/dynamo.v1.Tasks/List"
             | "/dynamo.v1.Buckets/ListStates" => Self::Read,
             "/dynamo.v1.RingAdmin/Plan"
             | "/dynamo.v1.RingAdmin/Progress"

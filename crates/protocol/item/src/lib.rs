@@ -17,5 +17,5 @@ pub use error::Error;
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
 pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, TableId, partition_of};
-pub use stamp::{Ballot, Stamp};
+pub use stamp::{Ballot, Leadership, Stamp};
 pub use write::{Draft, IfDamaged, write};

@@ -20,6 +20,15 @@ pub struct Stamp {
     pub sequence: u64,
 }
 
+/// A partition that a node leads and serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Leadership {
+    /// The partition.
+    pub partition: u16,
+    /// Its last chosen write, under the leader's ballot. While this stays the same, so do all chosen items.
+    pub chosen: Stamp,
+}
+
 struct_codec!(Ballot { epoch, number });
 struct_codec!(Stamp { ballot, sequence });
 

@@ -80,6 +80,7 @@ impl CopyQueue {
 /// Reads all items in small steps, to find damaged ones early.
 #[derive(Default)]
 pub(crate) struct Scrubber {
+    in_pass: bool,
     partition: u16,
     after: Option<Bytes>,
     not_before: u64,
@@ -88,6 +89,11 @@ pub(crate) struct Scrubber {
 }
 
 impl Scrubber {
+    /// The partition that it reads. `None` between two passes.
+    pub fn position(&self) -> Option<u16> {
+        self.in_pass.then_some(self.partition)
+    }
+
     pub fn on_time(&mut self, replicas: &BTreeMap<u16, Replica>, node: &mut Node) {
         if node.now < self.not_before {
             return;
@@ -96,7 +102,7 @@ impl Scrubber {
             *self = Scrubber { not_before: node.now + SCRUB_PASS_US, ..Scrubber::default() };
             return;
         };
-        (self.partition, self.not_before) = (partition, u64::MAX);
+        (self.in_pass, self.partition, self.not_before) = (true, partition, u64::MAX);
         node.read(partition, TableRead::Scrub(self.after.take()), Waiter::Scrub);
     }
 

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_item::{Error, Request, Response, Stamp};
+use dynamo_item::{Ballot, Error, Request, Response, Stamp};
 use dynamo_ring::{NodeId, Partition, Ring};
 
 use crate::{
@@ -31,6 +31,8 @@ const CONNECTING_US: u64 = 3_000_000;
 struct Pending {
     caller: u64,
     request: Request,
+    /// Set for the request of a background task. Only this node serves it, and only under this ballot.
+    as_leader: Option<Ballot>,
     began: u64,
     attempts: u32,
     window_us: u64,
@@ -65,9 +67,10 @@ impl Coordinator {
         !self.waiting.is_empty()
     }
 
-    pub fn begin(&mut self, caller: u64, request: Request, node: &mut Node) {
+    pub fn begin(&mut self, caller: u64, request: Request, as_leader: Option<Ballot>, node: &mut Node) {
         let (id, began, why) = (node.fresh(), node.now, Error::NoMajority);
-        let pending = Pending { caller, request, began, attempts: 0, window_us: WINDOW_US, unknown_after: None, why };
+        let pending =
+            Pending { caller, request, as_leader, began, attempts: 0, window_us: WINDOW_US, unknown_after: None, why };
         self.pending.insert(id, pending);
         self.waiting.insert((began, id));
     }
@@ -98,6 +101,16 @@ impl Coordinator {
         let hopeless = waited && !request.is_eventual() && !pending.reaches_majority(ring, node);
         if pending.unknown_after.is_some() || hopeless || age >= node.settings.deadline_us {
             return Err(pending.error(ring, node));
+        }
+
+        if let Some(ballot) = pending.as_leader {
+            let leads = |replica: &&mut Replica| replica.leadership().is_some_and(|its| its.chosen.ballot == ballot);
+            let replica = replicas.get_mut(&partition).filter(leads).ok_or(Error::NotReady)?;
+            (pending.attempts, pending.unknown_after) = (pending.attempts + 1, request.is_write().then_some(node.now));
+            // With this stamp, a read shows all chosen writes even while the leader begins no requests.
+            let chosen = replica.leadership().map(|its| its.chosen).unwrap_or_default();
+            replica.serve(request, chosen, None, Origin::Here(id), node);
+            return Ok(());
         }
 
         let route = self.routes.get(&partition).copied().unwrap_or_default();

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_item::{Error, Request};
+use dynamo_item::{Ballot, Error, Leadership, Request};
 use dynamo_maintenance::{Maintenance, TableReport};
 use dynamo_request::{Class, Lost};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
@@ -57,6 +57,8 @@ pub struct Summary {
     pub leaderless: usize,
     /// Its home partitions in which it last heard that the disk of a home is full or failing.
     pub short_of_disks: usize,
+    /// Those in which it has surrendered items or stale undo records to delete.
+    pub untidy: usize,
 }
 
 impl Tables {
@@ -134,13 +136,19 @@ impl Tables {
 
     /// A client's request. [`Effect::Reply`] returns `caller`.
     pub fn begin(&mut self, caller: u64, request: Request, now: u64) {
+        self.begin_as(caller, request, None, now);
+    }
+
+    /// The same, or with a ballot the request of a background task. This node serves that one itself, and it fails with
+    /// [`Error::NotReady`] unless the node leads the partition under that ballot.
+    pub fn begin_as(&mut self, caller: u64, request: Request, leader: Option<Ballot>, now: u64) {
         self.set_time(now);
         let exists = |config: &RingConfig| config.ring().partitions().contains(Partition(request.partition));
         let error = match &self.config {
             None => Error::NotReady,
             Some(config) if !exists(config) || !request.is_valid() => Error::Invalid,
             Some(_) if self.in_flight() >= self.node.settings.in_flight => Error::Overloaded,
-            Some(_) => return self.coordinator.begin(caller, request, &mut self.node),
+            Some(_) => return self.coordinator.begin(caller, request, leader, &mut self.node),
         };
         self.node.effects.push_back(Effect::Reply { caller, result: Err(error) });
     }
@@ -315,6 +323,21 @@ impl Tables {
         let mut summary = Summary::default();
         self.replicas.values().for_each(|replica| replica.summarize(&mut summary, &self.node));
         summary
+    }
+
+    /// The partitions that this node leads and serves, in ascending order.
+    pub fn leaderships(&self) -> Vec<Leadership> {
+        self.replicas.values().filter_map(Replica::leadership).collect()
+    }
+
+    /// One of them.
+    pub fn leadership(&self, partition: u16) -> Option<Leadership> {
+        self.replicas.get(&partition)?.leadership()
+    }
+
+    /// While the scrubber is in a pass: the partitions that it has read, and all that it has to read.
+    pub fn scrubbed(&self) -> Option<(usize, usize)> {
+        self.scrubber.position().map(|at| (self.replicas.range(..at).count(), self.replicas.len()))
     }
 
     fn visit_replicas(&mut self) {

@@ -314,3 +314,115 @@ fn a_dropped_table_refuses_requests_and_purging_leaves_other_tables_alone() {
     assert_eq!((left(), leaves(&store).len()), ((0, 0, 0), 0));
     assert_eq!((state.promised, state.incarnation), (FIRST, None), "the promise stays, and the vote goes");
 }
+
+#[test]
+fn a_write_of_several_items_takes_one_stamp_or_changes_nothing() {
+    let (engine, store) = memory();
+    lead(&store);
+    let many = |writes: &[(&[u8], Mutation)]| {
+        let action = Action::WriteMany(writes.iter().map(|(name, it)| (key(name, b""), it.clone())).collect());
+        apply(&store, TableOp::Write { ballot: FIRST, table: TABLE, action, evaluate, uses_reserve: false })
+    };
+    let absent = |value: Bytes| Mutation::Put { condition: Condition::Absent, value };
+    let made = many(&[
+        (b"b", Mutation::Add(1)),
+        (b"a", Mutation::Add(1)),
+        (b"b", absent("9".into())),
+        (b"b", Mutation::Add(1)),
+    ]);
+    assert!(
+        matches!(&made.detail, Detail::Served { result: Ok(Response::WrittenMany(applied)), .. } if applied == &[true, true, false, true])
+    );
+    assert_eq!((made.state.applied, changes(made).len()), (FIRST.at(1), 2));
+    let item = Item { version: FIRST.at(1), value: "2".into(), index_keys: Vec::new() };
+    assert_eq!(serve(&store, TABLE, Action::Get(key(b"b", b""))), Ok(Response::Item(Some(item))));
+
+    let before = stored(&engine, Space::Data);
+    let refused = many(&[(b"a", Mutation::Add(1)), (b"c", absent(vec![0; 4 << 20].into()))]);
+    assert!(matches!(refused.detail, Detail::Served { result: Err(Error::Invalid), .. }));
+    assert_eq!((refused.state.applied, stored(&engine, Space::Data)), (FIRST.at(1), before));
+}
+
+const THIRD: Ballot = Ballot { epoch: 1, number: 3 };
+
+/// Returns a replica that was complete with 600 items, and has since copied 600 others, half of them under the same
+/// keys. Also returns its items, index entries and leaves from before.
+fn half_caught_up() -> (MemoryEngine, Store<Tell>, Snapshot) {
+    let ((_, leader), (engine, follower)) = (memory(), memory());
+    for (store, numbers, value) in [(&follower, 0..600_u16, b"old"), (&leader, 300..900, b"new")] {
+        lead(store);
+        apply_all(store, numbers.map(|n| write(TABLE, key(&n.to_be_bytes(), b""), Some(value))));
+    }
+    let before = snapshot(&engine, &follower);
+    let all: BTreeSet<u32> = leaves(&leader).union(&leaves(&follower)).map(|(leaf, _)| *leaf).collect();
+    copy(&leader, &follower, &Vec::from_iter(all));
+    assert_eq!(leaves(&follower), leaves(&leader));
+    (engine, follower, before)
+}
+
+type Snapshot = ([Vec<(Bytes, Bytes)>; 2], BTreeSet<(u32, u64)>, Result<Response, Error>);
+
+fn snapshot(engine: &MemoryEngine, store: &Store<Tell>) -> Snapshot {
+    (
+        [Space::Data, Space::Indexes].map(|space| stored(engine, space)),
+        leaves(store),
+        serve(store, TABLE, Action::Count),
+    )
+}
+
+fn undo_records(engine: &MemoryEngine) -> Vec<(Bytes, Bytes)> {
+    stored(engine, Space::Meta).into_iter().filter(|(key, _)| key.starts_with(b"undo/")).collect()
+}
+
+/// Returns whether there is more to revert.
+fn revert(store: &Store<Tell>) -> bool {
+    apply(store, TableOp::Promise(THIRD));
+    let detail = apply(store, TableOp::Revert { ballot: THIRD, set_aside: false }).detail;
+    let Detail::Reverted { left, .. } = detail else { panic!("{detail:?}") };
+    left
+}
+
+#[test]
+fn a_replica_returns_to_its_last_complete_state_even_with_a_restart_after_each_step() {
+    let (engine, mut store, before) = half_caught_up();
+    assert!(matches!(apply(&store, TableOp::DiscardUndo).detail, Detail::OutOfOrder));
+    let mut steps = 1;
+    while revert(&store) {
+        drop(store);
+        store = in_memory(&engine, small()).0;
+        assert!(apply(&store, TableOp::Promise(THIRD)).state.has_undo);
+        steps += 1;
+    }
+    assert_eq!((steps, undo_records(&engine).len()), (4, 0));
+    assert!(snapshot(&engine, &store) == before);
+}
+
+#[test]
+fn undo_records_count_no_more_once_the_replica_is_complete() {
+    let (engine, store, _) = half_caught_up();
+    let complete = TableOp::Complete { received: SECOND.at(0), incarnation: 1 };
+    assert!(apply(&store, complete).state.has_stale_undo());
+    let caught_up = snapshot(&engine, &store);
+    apply(&store, TableOp::Follow(SECOND.at(5)));
+    assert!(!revert(&store) && snapshot(&engine, &store) == caught_up);
+
+    apply(&store, TableOp::Lead { ballot: THIRD, incarnation: 1 });
+    assert!(!apply(&store, TableOp::DiscardUndo).state.has_undo);
+    assert_eq!(undo_records(&engine), []);
+}
+
+#[test]
+fn a_damaged_undo_record_gives_a_damaged_item_and_a_blank_disk_keeps_none() {
+    let (engine, store, _) = half_caught_up();
+    let mut damage = Batch::new();
+    undo_records(&engine).into_iter().for_each(|(key, _)| damage.put(Space::Meta, key, "no record".into()));
+    engine.commit(damage).unwrap();
+    while revert(&store) {}
+    assert_eq!(serve(&store, TABLE, Action::Get(key(&7_u16.to_be_bytes(), b""))), Err(Error::Damaged));
+
+    let ((_, leader), (engine, blank)) = (memory(), memory());
+    lead(&leader);
+    apply(&leader, write(TABLE, key(b"k", b""), Some(b"v")));
+    assert_eq!(copy(&leader, &blank, &Vec::from_iter(leaves(&leader).into_iter().map(|(leaf, _)| leaf))), 1);
+    assert_eq!(undo_records(&engine), []);
+}

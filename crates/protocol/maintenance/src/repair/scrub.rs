@@ -42,6 +42,11 @@ impl Scrub {
         (self.damaged, self.passes)
     }
 
+    /// The partition that it reads. `None` between two passes.
+    pub(crate) fn position(&self) -> Option<u16> {
+        (self.reading || self.partition > 0 || self.after.is_some()).then_some(self.partition)
+    }
+
     /// Reads the next page, if the share allows it.
     pub(crate) fn read_next_page(&mut self, slices: &mut Slices, at: &Situation<'_>, out: &mut Outbox) {
         if self.reading || at.now < self.not_before {

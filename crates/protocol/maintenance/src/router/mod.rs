@@ -229,6 +229,11 @@ impl Maintenance {
         self.scrub.figures()
     }
 
+    /// The partition that the scrubber reads. `None` between two passes.
+    pub fn scrub_position(&self) -> Option<u16> {
+        self.scrub.position()
+    }
+
     /// The longest time for which two homes of some partition have not been known to be equal, in microseconds.
     pub fn stalest_us(&self, now: u64) -> u64 {
         self.anti_entropy.stalest_us(now)

@@ -18,7 +18,7 @@ mod requests;
 
 use std::collections::BTreeSet;
 
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, Leadership, Stamp};
 use dynamo_ring::NodeId;
 use dynamo_storage::{
     StoreError,
@@ -150,6 +150,12 @@ impl Replica {
             _ => return None,
         };
         Some(leader).filter(|leader| !node.is_absent(*leader))
+    }
+
+    /// Set from when this node serves as the leader.
+    pub fn leadership(&self) -> Option<Leadership> {
+        let Role::Leader(leader) = &self.role else { return None };
+        Some(Leadership { partition: self.partition, chosen: leader.chosen_stamp()? })
     }
 
     /// Whether the replica gets all writes as they are made.
@@ -345,6 +351,7 @@ impl Replica {
             summary.led.push(self.partition);
             summary.transferable += usize::from(leader.successor(true, node).is_some());
         }
+        summary.untidy += usize::from(self.is_untidy(node));
         if self.homes.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
             summary.leaderless += usize::from(self.leader(node).is_none());

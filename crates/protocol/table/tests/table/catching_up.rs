@@ -91,3 +91,27 @@ fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
     assert_eq!(maintenance.scrubbing().0, 1);
     assert!(maintenance.slices(0).classes.iter().any(|class| class.taken_bytes > 4 << 20));
 }
+
+#[test]
+fn an_answer_that_has_overtaken_a_write_waits_for_it() {
+    let mut cluster = Cluster::new(3);
+    miss(&mut cluster, [put("y", "missed")]);
+    cluster.hold = |message| matches!(message.ask(), Some(Ask::Compare { .. }));
+    cluster.run_until(Cluster::is_holding);
+    let before = cluster.nodes[2].items();
+    cluster.hold = |message| {
+        matches!(
+            (message.between, message.ask()),
+            ((2, _), Some(Ask::Compare { .. })) | ((_, 2), Some(Ask::Append { .. }))
+        )
+    };
+    cluster.request(0, put("y", "new")).unwrap();
+    cluster.hold = |message| message.between.1 == 2 && matches!(message.ask(), Some(Ask::Append { .. }));
+    cluster.run(100);
+    assert!(cluster.nodes[2].events.contains(&Event::AnswerHeld));
+    assert_eq!(cluster.nodes[2].items(), before);
+    cluster.hold = |_| false;
+    cluster.run(100);
+    assert_eq!(cluster.nodes[2].items(), cluster.nodes[0].items());
+    assert!(cluster.nodes[2].core.table_states().iter().all(|(_, state)| !state.has_undo));
+}

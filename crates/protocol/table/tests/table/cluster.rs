@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, codec::Codec};
+use dynamo_item::{Action, Ballot, Condition, Error, Key, Mutation, Request, Response, TableId, codec::Codec};
 use dynamo_maintenance::{Kept, Limits, Maintenance, Situation, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_request::{Class, Lost};
@@ -52,7 +52,7 @@ pub struct Node {
     pub events: Vec<Event>,
     pub engine: Arc<dyn Engine>,
     pub core: Core,
-    tables: Tables,
+    pub tables: Tables,
     pub maintenance: Maintenance,
 
     operations: Vec<(u64, Op)>,
@@ -226,6 +226,14 @@ impl Cluster {
         let caller = self.begin(via, action);
         self.run_until(|cluster| cluster.replies.contains_key(&caller));
         self.replies.remove(&caller).unwrap()
+    }
+
+    /// The request of a background task.
+    pub fn request_as_leader(&mut self, node: usize, ballot: Ballot, action: Action) -> Result<Response, Error> {
+        let request = Request { partition: 0, table: TableId::of_bucket("table"), consistent: false, action };
+        self.nodes[node].tables.begin_as(0, request, Some(ballot), self.now);
+        self.run_until(|cluster| cluster.replies.contains_key(&0));
+        self.replies.remove(&0).unwrap()
     }
 
     /// The value of "x", by a consistent read.

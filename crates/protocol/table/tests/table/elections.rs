@@ -101,3 +101,20 @@ fn a_read_that_waits_for_a_busy_leader_times_out_and_blames_no_missing_majority(
     cluster.nodes[0].reader_busy = true;
     assert_eq!([cluster.get(0), cluster.get(3)], [Err(Error::TimedOut), Err(Error::TimedOut)]);
 }
+
+#[test]
+fn the_request_of_a_task_is_served_only_under_its_ballot() {
+    let mut cluster = Cluster::new(3);
+    let first = cluster.nodes[0].tables.leadership(0).unwrap().chosen;
+    cluster.request_as_leader(0, first.ballot, put("x", "first")).unwrap();
+    assert_eq!(cluster.nodes[0].tables.leadership(0).unwrap().chosen, first.next());
+    assert_eq!(cluster.request_as_leader(1, first.ballot, put("x", "follower")), Err(Error::NotReady));
+
+    cluster.nodes[0].paused = true;
+    cluster.run_until(|cluster| cluster.nodes[1].tables.leadership(0).is_some());
+    cluster.nodes[0].paused = false;
+    cluster
+        .run_until(|cluster| cluster.nodes[0].tables.leadership(0).is_some_and(|its| its.chosen.ballot > first.ballot));
+    assert_eq!(cluster.request_as_leader(0, first.ballot, put("x", "late")), Err(Error::NotReady));
+    assert_eq!(cluster.get(0).unwrap(), "first");
+}

@@ -5,8 +5,8 @@
 //!
 //! Calls about items need only a table's id and schema, which never change. So a cached definition can be wrong in one
 //! way only: its table has been deleted. A deletion puts a marker into every partition before it frees the name, and
-//! the markers stay much longer than a definition stays in the cache. The janitor renews the cache all the time, so
-//! calls do not wait for the catalog, and go on for an hour without it.
+//! the markers stay much longer than a definition stays in the cache. The [survey](crate::tasks) renews the cache all
+//! the time, so calls do not wait for the catalog, and go on for an hour without it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,24 +16,33 @@ use futures_util::{FutureExt, StreamExt, future::BoxFuture};
 use parking_lot::RwLock;
 
 use crate::{
-    Backend,
+    Backend, TableSchema,
     backend::{CONCURRENCY, ResponseExt, eventual, get_request, send_all, write_request},
     definition::{Definition, Table},
-    error::{ApiError, Result},
-    value::text,
+    error::{DatabaseError, Result},
 };
 
+/// Each node keeps all definitions in memory.
+pub const TABLES_MAX: u64 = 2500;
+/// How often a change begins again because another one came between.
+const ATTEMPTS_MAX: usize = 16;
 const CACHE_MS: u64 = 60 * 60 * 1000;
 pub(crate) const MARKER_MS: u64 = 24 * CACHE_MS;
 const PARTITION_KEY: &[u8] = b"tables";
 
-#[derive(Default)]
-pub(crate) struct Catalog {
-    cache: RwLock<BTreeMap<Arc<str>, Cached>>,
+/// One node's way to the definitions.
+pub struct Catalog<S> {
+    cache: RwLock<BTreeMap<Arc<str>, Cached<S>>>,
 }
 
-struct Cached {
-    table: Arc<Table>,
+impl<S> Default for Catalog<S> {
+    fn default() -> Self {
+        Catalog { cache: RwLock::default() }
+    }
+}
+
+struct Cached<S> {
+    table: Arc<Table<S>>,
     /// When the request began that has found the table.
     asked_ms: u64,
 }
@@ -51,31 +60,36 @@ pub(crate) fn marker_key() -> Key {
     Key { partition_key: "dropped".into(), sort_key: Bytes::new() }
 }
 
-pub(crate) async fn count(backend: &dyn Backend) -> Result<u64> {
+async fn count(backend: &dyn Backend) -> Result<u64> {
     Ok(backend.request(eventual(partition(backend), TableId::CATALOG, Action::Count)).await.count()?.items)
 }
 
 /// Some entries behind a name, and whether they are the last.
-pub(crate) async fn entries(backend: &dyn Backend, after: &str) -> Result<(Vec<(String, Item)>, bool)> {
+pub async fn entries(backend: &dyn Backend, after: &str) -> Result<(Vec<(String, Item)>, bool)> {
     let (partition_key, from) = (PARTITION_KEY.into(), format!("{after}\0").into());
     let size = PageSize { items: 256, bytes: 256 << 10 };
     let action = Action::Query(Query { partition_key, index: None, from, until: None, backward: false, size });
     let request = Request { partition: partition(backend), table: TableId::CATALOG, consistent: true, action };
     let (items, end) = backend.request(request).await.page()?;
-    Ok((items.into_iter().map(|(key, entry)| (text(&key.sort_key).into_owned(), entry)).collect(), end))
+    Ok((
+        items.into_iter().map(|(key, entry)| (String::from_utf8_lossy(&key.sort_key).into_owned(), entry)).collect(),
+        end,
+    ))
 }
 
-impl Catalog {
-    pub fn cached(&self, name: &str, now_ms: u64) -> Option<Arc<Table>> {
-        let is_usable = |cached: &&Cached| now_ms < cached.asked_ms + CACHE_MS && !cached.table.definition.deleting;
+impl<S: TableSchema> Catalog<S> {
+    /// A definition that is fit for calls about items.
+    pub fn cached(&self, name: &str, now_ms: u64) -> Option<Arc<Table<S>>> {
+        let is_usable = |cached: &&Cached<S>| now_ms < cached.asked_ms + CACHE_MS && !cached.table.definition.deleting;
         self.cache.read().get(name).filter(is_usable).map(|cached| cached.table.clone())
     }
 
+    /// Drops a definition from the cache.
     pub fn forget(&self, name: &str) {
         self.cache.write().remove(name);
     }
 
-    fn remember(&self, name: &str, entry: &Item, asked_ms: u64) -> Result<Arc<Table>> {
+    fn remember(&self, name: &str, entry: &Item, asked_ms: u64) -> Result<Arc<Table<S>>> {
         let known = self.cache.read().get(name).map(|cached| cached.table.clone());
         let table = match known.filter(|known| known.version == entry.version) {
             Some(known) => known,
@@ -86,7 +100,7 @@ impl Catalog {
     }
 
     /// Reads the newest definition.
-    pub fn read<'a>(&'a self, backend: &'a dyn Backend, name: &'a str) -> BoxFuture<'a, Result<Option<Arc<Table>>>> {
+    pub fn read<'a>(&'a self, backend: &'a dyn Backend, name: &'a str) -> BoxFuture<'a, Result<Option<Arc<Table<S>>>>> {
         Box::pin(async move {
             if !backend.are_tables_active().await? {
                 return Ok(None);
@@ -101,7 +115,7 @@ impl Catalog {
     }
 
     /// Renews the whole cache. Returns all tables whose definitions this release understands.
-    pub async fn read_all(&self, backend: &dyn Backend) -> Result<Vec<Arc<Table>>> {
+    pub(crate) async fn read_all(&self, backend: &dyn Backend) -> Result<Vec<Arc<Table<S>>>> {
         let (asked_ms, mut tables, mut after) = (backend.now_ms(), Vec::new(), String::new());
         loop {
             let (entries, end) = entries(backend, &after).await?;
@@ -116,14 +130,88 @@ impl Catalog {
         }
     }
 
+    /// The table of this name, and whether it is new.
+    pub async fn find_or_create(
+        &self,
+        backend: &dyn Backend,
+        name: &str,
+        definition: Definition,
+    ) -> Result<(Arc<Table<S>>, bool)> {
+        let id = TableId::from_random(backend.random()).0;
+        let definition = Definition { id, created_ms: backend.wall_ms(), ..definition };
+        backend.activate().await?;
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(old) = self.read(backend, name).await? {
+                if !old.definition.deleting {
+                    return Ok((old, false));
+                }
+                finish_deletion(backend, &old).await.map_err(|_| DatabaseError::BeingDeleted(name.to_owned()))?;
+            }
+            if count(backend).await? >= TABLES_MAX {
+                return Err(DatabaseError::TooManyTables);
+            }
+            if let Some(table) = self.write(backend, name, &definition, Condition::Absent).await? {
+                return Ok((table, true));
+            }
+        }
+        Err(DatabaseError::Contended)
+    }
+
+    /// Edits the newest definition, and returns the result. `None` if there is no such table.
+    pub async fn change<E: From<DatabaseError>>(
+        &self,
+        backend: &dyn Backend,
+        name: &str,
+        edit: &(dyn Fn(&mut Definition) -> Result<(), E> + Sync),
+    ) -> Result<Option<Arc<Table<S>>>, E> {
+        match self.edit_unless_deleting(backend, name, edit).await? {
+            Some(table) if table.definition.deleting => Err(DatabaseError::BeingDeleted(name.to_owned()).into()),
+            changed => Ok(changed),
+        }
+    }
+
+    /// Deletes a table if `allow` agrees, and returns its last definition. `None` if there is no such table.
+    pub async fn delete<E: From<DatabaseError>>(
+        &self,
+        backend: &dyn Backend,
+        name: &str,
+        allow: fn(&Definition) -> Result<(), E>,
+    ) -> Result<Option<Arc<Table<S>>>, E> {
+        let decide = |definition: &mut Definition| allow(definition).map(|()| definition.deleting = true);
+        let Some(table) = self.edit_unless_deleting(backend, name, &decide).await? else { return Ok(None) };
+        // The deletion is decided. If a partition is down, a background task finishes the work.
+        finish_deletion(backend, &table).await.ok();
+        Ok(Some(table))
+    }
+
+    async fn edit_unless_deleting<E: From<DatabaseError>>(
+        &self,
+        backend: &dyn Backend,
+        name: &str,
+        edit: &(dyn Fn(&mut Definition) -> Result<(), E> + Sync),
+    ) -> Result<Option<Arc<Table<S>>>, E> {
+        for _ in 0..ATTEMPTS_MAX {
+            let table = match self.read(backend, name).await? {
+                Some(table) if !table.definition.deleting => table,
+                gone => return Ok(gone),
+            };
+            let mut definition = table.definition.clone();
+            edit(&mut definition)?;
+            if let Some(changed) = self.write(backend, name, &definition, Condition::Version(table.version)).await? {
+                return Ok(Some(changed));
+            }
+        }
+        Err(DatabaseError::Contended.into())
+    }
+
     /// Stores a definition. `None` if the condition does not hold.
-    pub async fn write(
+    async fn write(
         &self,
         backend: &dyn Backend,
         name: &str,
         definition: &Definition,
         condition: Condition,
-    ) -> Result<Option<Arc<Table>>> {
+    ) -> Result<Option<Arc<Table<S>>>> {
         let value = Bytes::from(serde_json::to_vec(definition).expect("a definition has only strings as keys"));
         let (asked_ms, mutation) = (backend.now_ms(), Mutation::Put { condition, value: value.clone() });
         match backend.request(write_request(backend, TableId::CATALOG, entry_key(name), mutation)).await? {
@@ -131,14 +219,14 @@ impl Catalog {
             Response::Written { version: Some(version), .. } => {
                 self.remember(name, &Item { version, value, index_keys: Vec::new() }, asked_ms).map(Some)
             }
-            _ => Err(ApiError::strange_response()),
+            _ => Err(DatabaseError::StrangeResponse),
         }
     }
 }
 
 /// Marks a table whose entry says `deleting` in all partitions, and then removes the entry. Any node may do this, also
 /// again or while another one does.
-pub(crate) fn finish_deletion<'a>(backend: &'a dyn Backend, table: &'a Table) -> BoxFuture<'a, Result<()>> {
+pub(crate) fn finish_deletion<'a, S: Sync>(backend: &'a dyn Backend, table: &'a Table<S>) -> BoxFuture<'a, Result<()>> {
     let value = backend.wall_ms().to_be_bytes().to_vec().into();
     let mark = Action::Write { key: marker_key(), mutation: Mutation::Put { condition: Condition::Absent, value } };
     let marks = backend.partitions().iter().map(|each| eventual(each.0, table.id.drop_marker(), mark.clone()));

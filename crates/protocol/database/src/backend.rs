@@ -1,4 +1,4 @@
-//! What the API needs from the node that serves it.
+//! What this crate needs from its node, and helpers that make requests.
 
 use dynamo_item::{Action, Count, Error, Item, Key, Mutation, Request, Response, TableId, partition_of};
 use dynamo_ring::PartitionCount;
@@ -8,19 +8,19 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 
-use crate::error::{ApiError, Result};
+use crate::error::{DatabaseError, Result};
 
 /// The requests with small responses that one call has in flight.
-pub(crate) const CONCURRENCY: usize = 32;
+pub const CONCURRENCY: usize = 32;
 
 /// The cluster, the clocks and chance.
 pub trait Backend: Send + Sync {
     /// Makes a request to a partition. It must end by itself after a deadline. The caller may drop the future.
     fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
     /// Switches tables on in the cluster, unless they are.
-    fn activate(&self) -> BoxFuture<'_, Result<(), ApiError>>;
+    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>>;
     /// Whether tables are switched on.
-    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, ApiError>>;
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>>;
     /// The ring's number of partitions.
     fn partitions(&self) -> PartitionCount;
     /// A monotonic clock.
@@ -31,23 +31,25 @@ pub trait Backend: Send + Sync {
     fn random(&self) -> u64;
 }
 
-pub(crate) fn get_request(backend: &dyn Backend, table: TableId, key: Key, consistent: bool) -> Request {
+/// A request that reads an item.
+pub fn get_request(backend: &dyn Backend, table: TableId, key: Key, consistent: bool) -> Request {
     let partition = partition_of(backend.partitions(), &key.partition_key);
     Request { partition, table, consistent, action: Action::Get(key) }
 }
 
-pub(crate) fn write_request(backend: &dyn Backend, table: TableId, key: Key, mutation: Mutation) -> Request {
+/// A request that changes an item.
+pub fn write_request(backend: &dyn Backend, table: TableId, key: Key, mutation: Mutation) -> Request {
     let partition = partition_of(backend.partitions(), &key.partition_key);
     Request { partition, table, consistent: true, action: Action::Write { key, mutation } }
 }
 
 /// An eventually consistent request.
-pub(crate) fn eventual(partition: u16, table: TableId, action: Action) -> Request {
+pub fn eventual(partition: u16, table: TableId, action: Action) -> Request {
     Request { partition, table, consistent: false, action }
 }
 
 /// Sends the requests, some at a time. The results come as they arrive, each with its request's position.
-pub(crate) fn send_all(
+pub fn send_all(
     backend: &dyn Backend,
     requests: Vec<Request>,
     concurrency: usize,
@@ -57,29 +59,26 @@ pub(crate) fn send_all(
 }
 
 /// Takes a response for the kind that its request must have.
-pub(crate) trait ResponseExt {
+pub trait ResponseExt {
+    /// The item, if it exists.
     fn item(self) -> Result<Option<Item>>;
-    fn applied(self) -> Result<bool>;
     /// The items, and whether the range has ended.
     fn page(self) -> Result<(Vec<(Key, Item)>, bool)>;
+    /// The size of the table in the partition.
     fn count(self) -> Result<Count>;
 }
 
 impl ResponseExt for Result<Response, Error> {
     fn item(self) -> Result<Option<Item>> {
-        if let Response::Item(item) = self? { Ok(item) } else { Err(ApiError::strange_response()) }
-    }
-
-    fn applied(self) -> Result<bool> {
-        if let Response::Written { applied, .. } = self? { Ok(applied) } else { Err(ApiError::strange_response()) }
+        if let Response::Item(item) = self? { Ok(item) } else { Err(DatabaseError::StrangeResponse) }
     }
 
     fn page(self) -> Result<(Vec<(Key, Item)>, bool)> {
-        if let Response::Page { items, end } = self? { Ok((items, end)) } else { Err(ApiError::strange_response()) }
+        if let Response::Page { items, end } = self? { Ok((items, end)) } else { Err(DatabaseError::StrangeResponse) }
     }
 
     fn count(self) -> Result<Count> {
-        let Response::Counts(counts) = self? else { return Err(ApiError::strange_response()) };
+        let Response::Counts(counts) = self? else { return Err(DatabaseError::StrangeResponse) };
         Ok(counts.first().map(|(_, count)| *count).unwrap_or_default())
     }
 }

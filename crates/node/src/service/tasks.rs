@@ -1,0 +1,74 @@
+//! Lists this node's background work: the tasks of the partitions that it leads, and the upkeep of its own disk.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use dynamo_database::tasks::{TaskKind, TaskReport};
+use dynamo_table::Tables;
+use dynamo_wire::v1::{ListTasksRequest, ListTasksResponse, Task, tasks_server::Tasks};
+use tonic::{Request, Response, Status};
+
+use crate::{
+    dynamodb::NodeApi,
+    local_node::LocalNode,
+    maintenance::{self, MaintenanceStatus},
+};
+
+/// Serves `dynamo.v1.Tasks`.
+pub struct TasksService {
+    /// The node.
+    pub node: Arc<LocalNode>,
+    /// Runs the tasks of leaders.
+    pub api: Arc<NodeApi>,
+    /// The last status of maintenance.
+    pub maintenance: Arc<ArcSwap<MaintenanceStatus>>,
+}
+
+#[tonic::async_trait]
+impl Tasks for TasksService {
+    async fn list(&self, _: Request<ListTasksRequest>) -> Result<Response<ListTasksResponse>, Status> {
+        let (status, tables) = (self.maintenance.load_full(), self.node.tables.summary());
+        let mut tasks: Vec<Task> = self.api.api().tasks().into_iter().map(of_leader).collect();
+        let left = [
+            ("catch-up", tables.behind as u64, "partitions"),
+            ("refill", status.refilling as u64, "partitions"),
+            ("clean-up", status.surrendered.max(tables.untidy) as u64, "partitions"),
+            ("handoff", self.node.store.counters().hints(), "hints"),
+        ];
+        let open = left.into_iter().filter(|(_, left, _)| *left > 0);
+        tasks.extend(open.map(|(kind, left, unit)| task(kind, Some((0, left)), unit)));
+        if !status.collecting.stage.is_empty() {
+            tasks.push(Task { note: status.collecting.stage.to_owned(), ..task("tombstones", Some((0, 0)), "") });
+        }
+        let partitions = u64::from(status.ring_config.ring().partitions().get());
+        tasks.push(task("scrub-buckets", status.scrubbing.map(|at| (at.into(), partitions)), "partitions"));
+        if status.ring_config.has_tables() {
+            let scrubbed = self.node.tables.look(Tables::scrubbed);
+            tasks.push(task("scrub-tables", scrubbed.map(|(done, all)| (done as u64, all as u64)), "partitions"));
+        }
+        let node = maintenance::name(&status.ring_config, self.node.cluster.me);
+        Ok(Response::new(ListTasksResponse { node, tasks }))
+    }
+}
+
+/// `progress` is what is done, and what there is in all. Without it the task rests.
+fn task(kind: &str, progress: Option<(u64, u64)>, unit: &str) -> Task {
+    let (state, (done, all)) = (if progress.is_some() { "working" } else { "resting" }, progress.unwrap_or_default());
+    let left = all.saturating_sub(done);
+    Task { kind: kind.into(), state: state.into(), done, left, unit: unit.into(), ..Task::default() }
+}
+
+fn of_leader(report: TaskReport) -> Task {
+    let kind = match report.kind {
+        TaskKind::Deletion => "delete-table",
+        TaskKind::Purge => "purge",
+        TaskKind::Expiry => "expiry",
+        TaskKind::Marker => "drop-markers",
+    };
+    let progress = report.progress.map(|progress| (progress.done, progress.total));
+    let task = Task { table: report.table.to_string(), ..task(kind, progress, "items") };
+    match report.problem {
+        Some(problem) => Task { state: "failing".into(), note: problem.to_string(), ..task },
+        None => task,
+    }
+}

@@ -1,0 +1,25 @@
+//! What makes partitions a database: the catalog of tables, and the work that no client waits for.
+//!
+//! All of it is requests to partitions. The code is async, but has no runtime: a [`Backend`] gives it responses, clocks
+//! and chance. So the node and the simulator run the same futures.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | [`backend`] | what this crate needs from its node |
+//! | [`definition`] | what is stored about a table |
+//! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
+//! | [`tasks`] | the background tasks of a partition's leader |
+//!
+//! This crate does not know how partitions are replicated, or what a value means. It asks a [`TableSchema`] for that.
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+pub mod backend;
+pub mod catalog;
+pub mod definition;
+mod error;
+pub mod tasks;
+
+pub use backend::Backend;
+pub use definition::TableSchema;
+pub use error::DatabaseError;

@@ -1,0 +1,95 @@
+//! Deletes the expired items of one table in one partition. A pass reads all of them.
+
+use dynamo_item::{Action, Condition, Key, Mutation, PageSize, Response, Stamp};
+use futures_util::future::BoxFuture;
+
+use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use crate::{DatabaseError, backend::ResponseExt, error::Result};
+
+const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
+/// What reading an item counts for in the rate of background work, besides its value.
+const READ_BYTES: usize = 256;
+/// DynamoDB ignores older times, which are probably no times at all.
+const AGE_MAX_SECONDS: u64 = 5 * 365 * 24 * 60 * 60;
+/// After a pass, the task rests this long for each of [`Turn::units_on_node`].
+const REST_PER_UNIT_MS: u64 = 5;
+const REST_MIN_MS: u64 = 2000;
+const REST_MAX_MS: u64 = 60 * 60 * 1000;
+
+pub(super) struct Expiry {
+    attribute: String,
+    /// The pass under way, or else the last one.
+    pass: Option<Pass>,
+}
+
+struct Pass {
+    /// The last chosen write when it began.
+    began_at: Stamp,
+    /// `None` before the first page and after the last.
+    after: Option<Key>,
+    /// The earliest time of an item that has not expired yet.
+    next_seconds: u64,
+    read: u64,
+    expired: u64,
+    total: u64,
+}
+
+impl Expiry {
+    pub fn new(attribute: String) -> Expiry {
+        Expiry { attribute, pass: None }
+    }
+
+    async fn read_page(&mut self, turn: &Turn<'_>) -> Result<Step> {
+        let (now, chosen) = (turn.backend.wall_ms() / 1000, turn.leadership.chosen);
+        // A client may have switched expiry off while the catalog can't be read.
+        let finds_nothing = |last: &Pass| last.after.is_none() && last.began_at == chosen && now <= last.next_seconds;
+        if !turn.knows_catalog || self.pass.as_ref().is_some_and(finds_nothing) {
+            return Ok(Step { next: Next::Rest(REST_MIN_MS), ..Step::default() });
+        }
+        let after = self.pass.as_ref().and_then(|pass| pass.after.clone());
+        let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size: PAGE }).await.page()?;
+
+        let (mut step, mut deletions, mut next_seconds) = (Step::default(), Vec::new(), u64::MAX);
+        for (key, item) in &items {
+            step.bytes += READ_BYTES + item.value.len();
+            match (turn.seconds_in)(&item.value, &self.attribute) {
+                Some(time) if time >= now => next_seconds = next_seconds.min(time),
+                // An item that a client has written since then stays.
+                Some(time) if now - time <= AGE_MAX_SECONDS => {
+                    deletions.push((key.clone(), Mutation::Delete(Condition::Version(item.version))));
+                }
+                _ => {}
+            }
+        }
+        if !deletions.is_empty() {
+            step.bytes += deletions.len() * DELETION_BYTES;
+            let Response::WrittenMany(applied) = turn.request(turn.table, Action::WriteMany(deletions)).await? else {
+                return Err(DatabaseError::StrangeResponse);
+            };
+            step.expired = applied.into_iter().map(u64::from).sum();
+        }
+
+        let new = Pass { began_at: chosen, after: None, next_seconds, read: 0, expired: 0, total: turn.items };
+        let going_on = self.pass.take().filter(|_| after.is_some());
+        let pass = self.pass.insert(going_on.unwrap_or(new));
+        pass.after = items.last().filter(|_| !end).map(|(key, _)| key.clone());
+        pass.next_seconds = pass.next_seconds.min(next_seconds);
+        (pass.read, pass.expired) = (pass.read + items.len() as u64, pass.expired + step.expired);
+        let rest_ms = turn.units_on_node.saturating_mul(REST_PER_UNIT_MS).clamp(REST_MIN_MS, REST_MAX_MS);
+        Ok(Step { next: if end { Next::Rest(rest_ms) } else { Next::Work(pass.progress()) }, ..step })
+    }
+}
+
+impl Pass {
+    /// Assumes that the unread items have expired as often as the others.
+    fn progress(&self) -> Progress {
+        let backlog = self.total.saturating_sub(self.read).saturating_mul(self.expired) / self.read.max(1);
+        Progress { done: self.read, total: self.total.max(self.read), backlog }
+    }
+}
+
+impl Task for Expiry {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.read_page(turn))
+    }
+}

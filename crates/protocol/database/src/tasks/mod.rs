@@ -1,0 +1,221 @@
+//! The work that no client waits for. A *task* is one job of a leader for one table in one partition.
+//!
+//! Each node has one [`Tasks`]. Every few seconds it makes a *survey*: it reads the catalog, which renews the node's
+//! cache, and begins and ends tasks. In between, the tasks that are due take turns, one bounded step each. So a large
+//! table does not delay a small one, and all tasks share one rate.
+//!
+//! A task knows its partition, its ballot and the last chosen write. Its requests fail as soon as the ballot has ended.
+
+mod deletion;
+mod expiry;
+mod survey;
+mod task;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dynamo_item::TableId;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+
+pub use self::task::{Progress, TaskBackend, TaskKind};
+use self::{
+    survey::{Census, TaskId, Wanted},
+    task::{Next, Step, Task, Turn},
+};
+use crate::{DatabaseError, TableSchema, catalog::Catalog, definition::Table, error::Result};
+
+/// The time between two surveys, and what each table adds to it.
+const SURVEY_MS: u64 = 2000;
+const SURVEY_PER_TABLE_MS: u64 = 10;
+/// The pause of a task after a failed step.
+const RETRY_MS: u64 = 2000;
+/// Tasks never go faster, however high the background rate is. Their writes hold up those of clients.
+const BYTES_PER_MS_MAX: usize = 8 << 10;
+
+/// The background tasks of one node. One caller repeats [`Tasks::step`], and any may ask for [`Tasks::reports`].
+pub struct Tasks<S>(Mutex<Schedule<S>>);
+
+struct Schedule<S> {
+    survey_at_ms: u64,
+    tables: BTreeMap<TableId, Arc<Table<S>>>,
+    knows_catalog: bool,
+    census: Census,
+    /// See [`Turn::units_on_node`].
+    units: BTreeMap<TableId, u64>,
+    slots: BTreeMap<TaskId, Slot>,
+    /// When which task has its next turn. The number keeps those of one millisecond in their order.
+    due: BTreeSet<(u64, u64, TaskId)>,
+    turns: u64,
+}
+
+struct Slot {
+    /// `None` during its step.
+    task: Option<Box<dyn Task>>,
+    name: Arc<str>,
+    setting: Option<String>,
+    items: u64,
+    /// `None` while the task rests.
+    progress: Option<Progress>,
+    /// Why its last step has failed.
+    problem: Option<DatabaseError>,
+}
+
+/// What [`Tasks::step`] has done.
+#[derive(Debug, Default)]
+pub struct Worked {
+    /// How long to wait before the next step.
+    pub pause_ms: u64,
+    /// What the step counts for in the rate of background work. The caller also waits until that rate has covered it.
+    pub bytes: usize,
+    /// A table, and how many of its expired items the step has deleted.
+    pub expired: Option<(Arc<str>, u64)>,
+    /// Whether the step was a survey.
+    pub surveyed: bool,
+}
+
+/// The tasks of one kind for one table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TaskReport {
+    /// Their kind.
+    pub kind: TaskKind,
+    /// The table's name, or its id if the node never knew the name. Empty for markers: one report has all of them.
+    pub table: Arc<str>,
+    /// How many tasks there are.
+    pub tasks: u64,
+    /// The sum of those that do not rest. `None` if all do.
+    pub progress: Option<Progress>,
+    /// Why the last step of one of them has failed.
+    pub problem: Option<DatabaseError>,
+}
+
+impl<S> Default for Tasks<S> {
+    fn default() -> Self {
+        let (survey_at_ms, tables, knows_catalog, census, units, slots, due, turns) = Default::default();
+        Tasks(Mutex::new(Schedule { survey_at_ms, tables, knows_catalog, census, units, slots, due, turns }))
+    }
+}
+
+impl<S: TableSchema> Tasks<S> {
+    /// Makes a survey, or one step of one task, if either is due.
+    pub fn step<'a>(&'a self, catalog: &'a Catalog<S>, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
+        Box::pin(async move {
+            let surveyed = backend.now_ms() >= self.0.lock().survey_at_ms;
+            let mut worked = Worked { surveyed, ..Worked::default() };
+            if surveyed {
+                self.survey(catalog, backend).await;
+            } else {
+                let next = self.0.lock().next_turn(backend);
+                if let Some((id, mut task, turn)) = next {
+                    let result = task.step(&turn).await;
+                    worked = self.0.lock().end_turn(id, task, result, backend.now_ms());
+                }
+            }
+            let schedule = self.0.lock();
+            let next_ms = schedule.due.first().map_or(u64::MAX, |(at_ms, ..)| *at_ms).min(schedule.survey_at_ms);
+            let paid_ms = (worked.bytes / BYTES_PER_MS_MAX) as u64;
+            Worked { pause_ms: next_ms.saturating_sub(backend.now_ms()).max(paid_ms), ..worked }
+        })
+    }
+
+    async fn survey(&self, catalog: &Catalog<S>, backend: &dyn TaskBackend) {
+        let tables = catalog.read_all(backend).await;
+        let last = std::mem::take(&mut self.0.lock().census);
+        let census = survey::census(backend, last).await;
+
+        let mut schedule = self.0.lock();
+        // A table that has just left the catalog still gives its name to its purge.
+        let mut names: BTreeMap<_, _> = schedule.tables.values().map(|table| (table.id, table.name.clone())).collect();
+        schedule.knows_catalog = tables.is_ok();
+        if let Ok(tables) = tables {
+            names.extend(tables.iter().map(|table| (table.id, table.name.clone())));
+            schedule.tables = tables.into_iter().map(|table| (table.id, table)).collect();
+        }
+        let wanted = survey::wanted(backend, &schedule.tables, &census);
+        schedule.adopt(wanted, names, backend.now_ms());
+        schedule.census = census;
+        schedule.survey_at_ms = backend.now_ms() + SURVEY_MS + SURVEY_PER_TABLE_MS * schedule.tables.len() as u64;
+    }
+
+    /// The tasks by kind and table.
+    pub fn reports(&self) -> Vec<TaskReport> {
+        let mut reports = BTreeMap::new();
+        for (id, slot) in &self.0.lock().slots {
+            let (kind, table) = (id.kind, if id.kind == TaskKind::Marker { Arc::default() } else { slot.name.clone() });
+            let empty = TaskReport { kind, table: table.clone(), tasks: 0, progress: None, problem: None };
+            let report = reports.entry((kind, table)).or_insert(empty);
+            report.tasks += 1;
+            report.problem = report.problem.take().or_else(|| slot.problem.clone());
+            if let Some(its) = slot.progress {
+                let Progress { done, total, backlog } = report.progress.get_or_insert_default();
+                (*done, *total, *backlog) = (*done + its.done, *total + its.total, *backlog + its.backlog);
+            }
+        }
+        reports.into_values().collect()
+    }
+}
+
+impl<S: TableSchema> Schedule<S> {
+    /// Ends the tasks that are not wanted, and begins the missing ones.
+    fn adopt(&mut self, wanted: Vec<Wanted>, mut names: BTreeMap<TableId, Arc<str>>, now_ms: u64) {
+        let mut before = std::mem::take(&mut self.slots);
+        before.iter().for_each(|(id, slot)| _ = names.entry(id.table).or_insert_with(|| slot.name.clone()));
+        let mut begun = BTreeSet::new();
+        self.units.clear();
+        for Wanted { id, count, setting, task } in wanted {
+            *self.units.entry(id.table).or_default() += count.items.max(count.bytes >> 10);
+            let same = before.remove(&id).filter(|slot| slot.setting == setting && slot.task.is_some());
+            let slot = same.unwrap_or_else(|| {
+                begun.insert(id);
+                let name = names.entry(id.table).or_insert_with(|| format!("({:016x})", id.table.0).into()).clone();
+                let progress = Some(Progress { total: count.items, ..Progress::default() });
+                Slot { task: Some(task), name, setting, items: 0, progress, problem: None }
+            });
+            self.slots.insert(id, Slot { items: count.items, ..slot });
+        }
+        self.due.retain(|(.., id)| self.slots.contains_key(id) && !begun.contains(id));
+        begun.into_iter().for_each(|id| self.queue(id, now_ms));
+        assert_eq!(self.due.len(), self.slots.len(), "each task has one next turn");
+    }
+
+    fn queue(&mut self, id: TaskId, at_ms: u64) {
+        self.turns += 1;
+        self.due.insert((at_ms, self.turns, id));
+    }
+
+    /// The task whose turn it is. Tasks whose ballot has ended go.
+    fn next_turn<'a>(&mut self, backend: &'a dyn TaskBackend) -> Option<(TaskId, Box<dyn Task>, Turn<'a>)> {
+        loop {
+            self.due.first().filter(|(at_ms, ..)| *at_ms <= backend.now_ms())?;
+            let (.., id) = self.due.pop_first()?;
+            let Some(leadership) = backend.leadership(id.partition).filter(|its| its.chosen.ballot == id.ballot) else {
+                self.slots.remove(&id);
+                continue;
+            };
+            let slot = self.slots.get_mut(&id)?;
+            let (table, items, knows_catalog, seconds_in) = (id.table, slot.items, self.knows_catalog, S::seconds_in);
+            let units_on_node = self.units.get(&table).copied().unwrap_or(0);
+            let turn = Turn { backend, leadership, table, items, units_on_node, knows_catalog, seconds_in };
+            return Some((id, slot.task.take()?, turn));
+        }
+    }
+
+    fn end_turn(&mut self, id: TaskId, task: Box<dyn Task>, result: Result<Step>, now_ms: u64) -> Worked {
+        let slot = self.slots.get_mut(&id).expect("no survey runs during a step");
+        (slot.task, slot.problem) = (Some(task), result.as_ref().err().cloned());
+        let Ok(Step { bytes, expired, next }) = result else {
+            self.queue(id, now_ms + RETRY_MS);
+            return Worked::default();
+        };
+        let expired = (expired > 0).then(|| (slot.name.clone(), expired));
+        slot.progress = if let Next::Work(progress) = next { Some(progress) } else { None };
+        match next {
+            Next::Work(_) => self.queue(id, now_ms),
+            Next::Rest(rest_ms) => self.queue(id, now_ms + rest_ms),
+            Next::End => drop(self.slots.remove(&id)),
+        }
+        Worked { bytes, expired, ..Worked::default() }
+    }
+}

@@ -1,0 +1,86 @@
+//! Finds out which tasks a node should have, from the catalog and from a census of the partitions that it leads.
+//!
+//! A census asks each partition which tables it has items of. That needs no disk.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dynamo_item::{Action, Ballot, Count, Leadership, Response, TableId};
+
+use super::{
+    deletion::{Deletion, Marker, Purge},
+    expiry::Expiry,
+    task::{Task, TaskBackend, TaskKind},
+};
+use crate::{TableSchema, backend::eventual, catalog, definition::Table};
+
+/// The size of each table in each partition that the node leads.
+pub(super) type Census = Vec<(Leadership, BTreeMap<TableId, Count>)>;
+
+/// Names a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TaskId {
+    pub kind: TaskKind,
+    pub table: TableId,
+    pub partition: u16,
+    pub ballot: Ballot,
+}
+
+/// A task that the node should have.
+pub(super) struct Wanted {
+    pub id: TaskId,
+    /// The table's items in the partition.
+    pub count: Count,
+    /// An existing task goes on only while this stays the same.
+    pub setting: Option<String>,
+    pub task: Box<dyn Task>,
+}
+
+/// Counts again where a write was chosen since the last census. It leaves out the partitions that do not answer.
+pub(super) async fn census(backend: &dyn TaskBackend, last: Census) -> Census {
+    let (mut last, mut census) = (last.into_iter().peekable(), Census::new());
+    for leadership in backend.leaderships() {
+        while last.next_if(|(its, _)| its.partition < leadership.partition).is_some() {}
+        if let Some(same) = last.next_if(|(its, _)| *its == leadership) {
+            census.push(same);
+            continue;
+        }
+        let request = eventual(leadership.partition, TableId::CATALOG, Action::CountAll);
+        if let Ok(Response::Counts(counts)) = backend.request_as_leader(leadership.chosen.ballot, request).await {
+            census.push((leadership, counts.into_iter().collect()));
+        }
+    }
+    census
+}
+
+pub(super) fn wanted<S: TableSchema>(
+    backend: &dyn TaskBackend,
+    tables: &BTreeMap<TableId, Arc<Table<S>>>,
+    census: &Census,
+) -> Vec<Wanted> {
+    let mut wanted = Vec::new();
+    for (Leadership { partition, chosen }, counts) in census {
+        let mut want = |kind, table, setting, task: Box<dyn Task>| {
+            let id = TaskId { kind, table, partition: *partition, ballot: chosen.ballot };
+            wanted.push(Wanted { id, count: counts.get(&table).copied().unwrap_or_default(), setting, task });
+        };
+        for id in counts.keys() {
+            let living = tables.get(id).map(|table| &table.definition).filter(|definition| !definition.deleting);
+            match (id.marks(), living.and_then(|definition| definition.ttl_attribute.as_ref())) {
+                (Some(table), _) if counts.contains_key(&table) => {
+                    want(TaskKind::Purge, table, None, Box::<Purge>::default());
+                }
+                (Some(table), _) => want(TaskKind::Marker, table, None, Box::new(Marker)),
+                (None, Some(attribute)) => {
+                    want(TaskKind::Expiry, *id, Some(attribute.clone()), Box::new(Expiry::new(attribute.clone())));
+                }
+                (None, None) => {}
+            }
+        }
+        if *partition == catalog::partition(backend) {
+            for table in tables.values().filter(|table| table.definition.deleting) {
+                want(TaskKind::Deletion, table.id, None, Box::new(Deletion(table.clone())));
+            }
+        }
+    }
+    wanted
+}

@@ -1,0 +1,98 @@
+//! What a background task is, and what it is told for each step.
+
+use bytes::Bytes;
+use dynamo_item::{Action, Ballot, Error, Leadership, Request, Response, TableId};
+use futures_util::future::BoxFuture;
+
+use crate::{Backend, error::Result};
+
+/// What the deletion of an item counts for in the rate of background work.
+pub(super) const DELETION_BYTES: usize = 1024;
+
+/// What tasks need from their node, besides a [`Backend`].
+pub trait TaskBackend: Backend {
+    /// The partitions that the node leads now, in ascending order.
+    fn leaderships(&self) -> Vec<Leadership>;
+
+    /// One of them.
+    fn leadership(&self, partition: u16) -> Option<Leadership>;
+
+    /// Serves a request here, and only while the node leads under this ballot. Otherwise it fails at once.
+    fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
+}
+
+/// The kinds of tasks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TaskKind {
+    /// Finishes the deletion of a table that was interrupted.
+    Deletion,
+    /// Deletes the items of a deleted table.
+    Purge,
+    /// Deletes expired items.
+    Expiry,
+    /// Removes the marker of a deleted table when no cache can have the table any more.
+    Marker,
+}
+
+/// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
+/// next leader's task begins anew, and two tasks may do the same work without harm.
+pub(super) trait Task: Send {
+    /// Does one bounded piece of the work. After an error, the step is repeated later.
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>>;
+}
+
+/// What a task knows during a step.
+pub(super) struct Turn<'a> {
+    pub backend: &'a dyn TaskBackend,
+    pub leadership: Leadership,
+    pub table: TableId,
+    /// The table's items in this partition, at the last census.
+    pub items: u64,
+    /// The table's items in all partitions that the node leads. An item counts once for each KiB.
+    pub units_on_node: u64,
+    /// Whether the last read of the catalog has succeeded.
+    pub knows_catalog: bool,
+    /// See [`TableSchema::seconds_in`](crate::TableSchema::seconds_in).
+    pub seconds_in: fn(&Bytes, &str) -> Option<u64>,
+}
+
+impl Turn<'_> {
+    /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's stamp.
+    pub fn request(&self, table: TableId, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
+        let Leadership { partition, chosen } = self.leadership;
+        self.backend.request_as_leader(chosen.ballot, Request { partition, table, consistent: false, action })
+    }
+}
+
+/// What a step has done.
+#[derive(Default)]
+pub(super) struct Step {
+    /// Its cost, for the rate of background work.
+    pub bytes: usize,
+    /// The expired items that it has deleted.
+    pub expired: u64,
+    pub next: Next,
+}
+
+/// What a task does after a step.
+#[derive(Default, Clone, Copy)]
+pub(super) enum Next {
+    /// It goes on at its next turn.
+    Work(Progress),
+    /// It has nothing to do for so many milliseconds.
+    Rest(u64),
+    /// It has ended.
+    #[default]
+    End,
+}
+
+/// How far a task is, in items.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct Progress {
+    /// Those that it has dealt with.
+    pub done: u64,
+    /// Those that it has to deal with in all.
+    pub total: u64,
+    /// An estimate of the expired ones among the rest.
+    pub backlog: u64,
+}

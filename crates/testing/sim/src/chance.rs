@@ -26,6 +26,7 @@ pub enum For {
     Gossip,
     Tables,
     Backups,
+    Api,
 }
 
 impl Chance {

@@ -109,12 +109,20 @@ pub enum BadTable {
     NotSynced,
     /// A home does not keep the items that it gives up.
     NotSetAside,
+    /// A home that is elected while it catches up leads with what it has copied so far.
+    NoUndo,
+    /// A follower uses an answer that has overtaken the leader's writes.
+    CopiesFromTheFuture,
+    /// Expiry deletes an item that a client has written since it was read.
+    ExpiryUnconditional,
+    /// The deletion of a table marks no partition.
+    NoDropMarkers,
 }
 
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 43] = [
+    pub const ALL: [(Self, &'static str); 47] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -147,6 +155,10 @@ impl KnownBad {
         (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
         (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
         (Self::Table(BadTable::NotSynced), "table-not-synced"),
+        (Self::Table(BadTable::NoUndo), "table-no-undo"),
+        (Self::Table(BadTable::CopiesFromTheFuture), "table-copies-from-the-future"),
+        (Self::Table(BadTable::ExpiryUnconditional), "api-expiry-unconditional"),
+        (Self::Table(BadTable::NoDropMarkers), "api-no-drop-markers"),
         (Self::Table(BadTable::NotSetAside), "loss-not-set-aside"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),

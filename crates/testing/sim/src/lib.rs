@@ -12,6 +12,8 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod api_client;
+pub mod api_plan;
 pub mod backup_plan;
 mod campaign;
 mod chance;

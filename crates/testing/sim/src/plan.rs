@@ -6,6 +6,7 @@ use dynamo_history::Terms;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    api_plan::ApiCall,
     backup_plan::PlannedBackup,
     edit::TimedEdit,
     fault::{Fault, TimedFault},
@@ -48,6 +49,9 @@ pub struct Plan {
     /// The requests to a table. None: tables stay switched off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<TablePlan>,
+    /// The calls of the DynamoDB API. With any, the nodes also run their background tasks. They need `table`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<ApiCall>,
     /// The backups and their restores.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<PlannedBackup>,
@@ -159,7 +163,8 @@ impl Plan {
 
     /// The number of operations of all clients.
     pub fn operations(&self) -> usize {
-        self.clients.iter().map(Vec::len).sum::<usize>() + self.table.as_ref().map_or(0, |table| table.requests.len())
+        let requests = self.table.as_ref().map_or(0, |table| table.requests.len());
+        self.clients.iter().map(Vec::len).sum::<usize>() + requests + self.calls.len()
     }
 
     /// Whether a lost disk or a power failure may take acknowledged writes with it, by the promised durability. Such a
@@ -220,6 +225,9 @@ impl Plan {
             && (items % 2 == 1 || requests.iter().any(|request| request.item >= *items || !known(request.via)))
         {
             return Err("a table needs an even number of items, and requests to items and nodes that exist".into());
+        }
+        if self.calls.iter().any(|call| self.table.is_none() || !known(call.via)) {
+            return Err("a call of the API needs a table, and a node that exists".into());
         }
         let exists = |backup: &PlannedBackup| match backup.buckets.iter().max() {
             Some(last) => usize::from(*last) < self.buckets.len(),

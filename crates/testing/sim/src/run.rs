@@ -69,6 +69,7 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     world.run();
     let unsettled = world.settle();
     let unanswered = world.last_table_requests(unsettled.is_none());
+    let of_calls = world.check_api(unsettled.is_none());
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
     let (terms, set_aside) = (plan.terms(), world.set_aside());
     check_losses(&mut world.kernel, &endings, &set_aside);
@@ -77,7 +78,7 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let broken = world.kernel.violation.clone();
     let violation = broken.or_else(|| check(&Evidence::new(&terms, history, &endings)));
     let clients = &world.kernel.table_clients;
-    let violation = violation.or_else(|| tables::check(&clients.history)).or(unsettled).or(unanswered);
+    let violation = violation.or_else(|| tables::check(&clients.history)).or(of_calls).or(unsettled).or(unanswered);
     let (writes, reads) = clients.successes();
     let (acknowledged, reads) = (writes + history.acknowledged() as u64, reads + history.reads.len() as u64);
     if let Some(violation) = &violation {

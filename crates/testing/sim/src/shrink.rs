@@ -30,6 +30,7 @@ pub fn shrink(plan: &Plan, violation: &Violation, variant: Option<Variant>, runs
         shrinker.backups();
         shrinker.operations();
         shrinker.table_requests();
+        shrinker.calls();
         shrinker.end_sooner();
         shrinker.shorter_faults();
         if shrinker.size() == before || shrinker.spent() {
@@ -113,6 +114,10 @@ impl Shrinker {
         });
     }
 
+    fn calls(&mut self) {
+        self.chunks(|plan| plan.calls.len(), |plan, from, to| drop(plan.calls.drain(from..to)));
+    }
+
     /// Removes parts of a list, large ones first.
     fn chunks(&mut self, length: impl Fn(&Plan) -> usize, take: impl Fn(&mut Plan, usize, usize)) {
         let mut chunk = length(&self.best.plan);
@@ -140,6 +145,7 @@ impl Shrinker {
         let deeds = plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.deeds).map(|deed| deed.at_ms);
         let requests = plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms);
         let last = last.chain(plan.backups.iter().map(|backup| backup.at_ms));
+        let last = last.chain(plan.calls.iter().map(|call| call.at_ms));
         let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(deeds).chain(requests).max();
         plan.run_ms = plan.run_ms.min(last.unwrap_or(0) + 2_000);
         if plan.run_ms < self.best.plan.run_ms {

@@ -10,6 +10,7 @@ use dynamo_item::{Action, Condition, Error, Key, Mutation, PageSize, Query, Requ
 
 use crate::{
     chance::{Chance, For},
+    check::atomic,
     coverage::cover,
     table_plan::{RequestKind, TableRequest},
     world::{Kernel, Shape, say},
@@ -21,6 +22,8 @@ pub const TABLE: &str = "table";
 pub const DEADLINE_US: u64 = 5_000_000;
 /// Few partitions have items, so that requests meet.
 const PARTITIONS_USED: u16 = 4;
+/// The caller of each transfer. Nothing waits for its answer: the checker looks at the disks.
+const TRANSFER_CALLER: u64 = 1 << 60;
 /// A write is left out while its item has this many open ones at its coordinator, or in all. This bounds the checker's
 /// search.
 const OPEN_WRITES_MAX: (usize, usize) = (2, 7);
@@ -72,6 +75,7 @@ impl TableClients {
             RequestKind::Add => (Command::Add(number), Mutation::Add(number)),
             RequestKind::Delete => (Command::Set(None), Mutation::Delete(Condition::Always)),
             RequestKind::DeleteIf => (set_if(None), Mutation::Delete(unchanged)),
+            RequestKind::Transfer => unreachable!("a transfer is no part of the history"),
         };
         (command, Action::Write { key, mutation })
     }
@@ -127,6 +131,9 @@ impl Kernel {
     /// Records the beginning of a request. Until it is answered, it counts as one whose coordinator was lost.
     pub fn table_request(&mut self, planned: TableRequest) -> Option<(u64, Request)> {
         let (clients, now, item) = (&mut self.table_clients, self.now, planned.item);
+        if planned.what == RequestKind::Transfer {
+            return Some((TRANSFER_CALLER, atomic::transfer(partition_of(item, &self.shape), &mut clients.chance)));
+        }
         let (command, action) = clients.compose(&planned);
         if command.is_write() && clients.is_crowded(&planned, now) {
             return None;
@@ -142,6 +149,9 @@ impl Kernel {
 
     /// Records a request's result.
     pub fn table_reply(&mut self, caller: u64, result: Result<Response, Error>) {
+        if caller == TRANSFER_CALLER {
+            return result.into_iter().for_each(|_| cover!("table.transferred_amount"));
+        }
         let (clients, at, error) = (&mut self.table_clients, caller as usize, result.as_ref().err().copied());
         let planned = clients.open.remove(&at).expect("each request gets one reply");
         let mut operation = Operation { ended_us: self.now, ..clients.history[at] };

@@ -51,4 +51,6 @@ pub enum RequestKind {
     Delete,
     /// Deletes the item, if it is still as a client last saw it.
     DeleteIf,
+    /// Moves an amount between two accounts in the item's partition, in one write.
+    Transfer,
 }

@@ -1,9 +1,14 @@
 //! Checks that happen during a run. `crates/testing/history` judges at the end what clients did and saw.
 
+pub mod atomic;
+mod catalog;
+mod expiry;
 mod losses;
 mod seals;
 
 pub use self::{
+    catalog::check_catalog,
+    expiry::check_expiry,
     losses::{Losses, check_losses, check_report},
     seals::Seals,
 };

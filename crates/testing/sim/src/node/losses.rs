@@ -63,7 +63,8 @@ impl Node {
             && let Some(last) = items.last()
         {
             after = Some(last.meta_key.clone());
-            numbers.extend(items.iter().flat_map(|item| &item.found).map(|(.., item)| number_in(&item.value)));
+            let of_buckets = items.iter().flat_map(|item| &item.found).filter(|(table, ..)| table.is_bucket());
+            numbers.extend(of_buckets.map(|(.., item)| number_in(&item.value)));
         }
         numbers
     }

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `requests` | the request path and hinted handoff |
 //! | `tables` | the replication of tables |
+//! | `api` | the DynamoDB API, and the background tasks of leaders |
 //! | `scans` | the scans of backups |
 //! | `membership` | gossip |
 //! | `maintenance`, `maintenance_store` | ring changes, repair and the collection of tombstones |
@@ -12,6 +13,7 @@
 //! | `link` | the streams to peers |
 
 mod administered;
+mod api;
 mod edits;
 mod link;
 mod losses;
@@ -36,13 +38,14 @@ use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
 use self::{
+    api::ApiTask,
     link::Link,
     maintenance::MaintenanceTask,
     requests::Requests,
     store::{Store, StoreNews},
     tables::TableTask,
 };
-pub use self::{membership::stored_table, requests::SimHost};
+pub use self::{api::Owner, membership::stored_table, requests::SimHost};
 use crate::{
     chance::{Chance, For},
     coverage::cover,
@@ -130,6 +133,7 @@ pub struct Node {
     buckets: BucketTable,
     maintenance: MaintenanceTask,
     tables: TableTask,
+    api: ApiTask,
     surveys: Surveys,
     /// The ring configuration that requests use.
     view: Rc<View>,
@@ -188,6 +192,7 @@ impl Node {
             contexts: ContextCodec::new(b"the key of a run", "sim"),
             requests: Requests::new(plan.cluster.durability),
             tables: TableTask::new(me, &started, &store, kernel),
+            api: ApiTask::new(&shape, stream),
             store,
             peers,
             links,
@@ -222,6 +227,9 @@ impl Node {
         let offset = self.chance.below(LOOK_US);
         kernel.node_after(offset, self.me, self.life, NodeEvent::Look);
         kernel.node_after(offset / 2, self.me, self.life, NodeEvent::MaintenanceTick);
+        if !self.shape.plan.calls.is_empty() {
+            kernel.node_after(offset, self.me, self.life, NodeEvent::ApiWork);
+        }
     }
 
     /// Handles one of this node's own events.
@@ -238,6 +246,8 @@ impl Node {
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
             NodeEvent::TableTick => self.tables_time(kernel),
             NodeEvent::TableRead { ticket, read } => self.tables_read(ticket, &read, kernel),
+            NodeEvent::ApiPoll(owner) => self.poll_api(owner, kernel),
+            NodeEvent::ApiWork => self.api_work(kernel),
             NodeEvent::Tick => self.tick(kernel),
             NodeEvent::MaintenanceTick => self.maintenance_time(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
@@ -287,6 +297,7 @@ impl Node {
 
     fn apply(&mut self, kernel: &mut Kernel) {
         let news = self.store.apply(kernel);
+        self.audit_accounts(kernel);
         self.take_store_news(news, kernel);
         if self.store.wants_sync() {
             self.begin_sync(kernel);

@@ -1,5 +1,6 @@
 //! The list of scenarios, and their parts.
 
+mod api;
 mod backups;
 mod disks;
 mod losses;
@@ -214,6 +215,16 @@ pub const ALL: &[Scenario] = &[
         name: "table-takeovers",
         about: "a table: a leader dies with writes half done, and the next one while it takes over",
         plan: tables::takeovers,
+    },
+    Scenario {
+        name: "table-transfers",
+        about: "a table: writes of two items, among interrupted catch-ups and the other faults of tables",
+        plan: tables::transfers,
+    },
+    Scenario {
+        name: "api-faults",
+        about: "the DynamoDB API: expressions, expiry, and tables that come and go, among the faults of tables",
+        plan: api::faults,
     },
     Scenario {
         name: "table-network",

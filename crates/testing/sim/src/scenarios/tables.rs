@@ -58,7 +58,7 @@ fn add_barriers(plan: &mut Plan) {
     fill(plan, Mix { clients: 1, per_second: 1, get: 0, put: 0, blind: 0, update: 40, anywhere: 0 });
 }
 
-fn any_node(plan: &Plan, chance: &mut Chance) -> u8 {
+pub(super) fn any_node(plan: &Plan, chance: &mut Chance) -> u8 {
     chance.below(plan.cluster.nodes.into()) as u8
 }
 
@@ -320,5 +320,41 @@ pub fn in_kubernetes(seed: u64, shape: &mut Chance) -> Plan {
         operator::deed(&mut plan, 16_000, Deed::Roll { template: "two".into() });
         operator::deed(&mut plan, shape.between(16_000, 50_000), Deed::Scale { replicas: shape.between(3, 5) as u32 });
     }
+    plan
+}
+
+/// The cluster and the faults of one of the scenarios above.
+pub(super) fn any_faults(seed: u64, shape: &mut Chance) -> Plan {
+    let scenarios: [fn(u64, &mut Chance) -> Plan; 7] =
+        [crashes, takeovers, takeovers, network, disks, lost_disks, ring];
+    shape.pick(&scenarios)(seed, shape)
+}
+
+/// A leader's writes reach neither follower. One of them begins to catch up, and the leader dies before it is done.
+fn interrupted_catch_ups(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
+    plan.cluster.nodes = 3;
+    add_requests(&mut plan, BEGIN_MS, 8);
+    for at in (4_000..28_000).step_by(4_000) {
+        let [leader, near, far] = chance.some_of(3, 3)[..] else { unreachable!("three were asked for") };
+        let slow_us = chance.between(20_000, 80_000) as u32;
+        add(
+            &mut plan,
+            at,
+            1_000,
+            Fault::Bad { from: vec![near], to: vec![leader], slow_us, loss: 0, duplicate: 0, reorder: 0 },
+        );
+        add(&mut plan, at, 1_000, cut(vec![leader], vec![far], false));
+        add(&mut plan, at + chance.between(20, 100), 1, Fault::Reset { one: leader, other: near });
+        add(&mut plan, at + chance.between(200, 800), 1_200, Fault::Crash { node: leader, power: true });
+    }
+    plan
+}
+
+/// Most requests are writes of two items.
+pub fn transfers(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = if shape.permille(500) { any_faults(seed, shape) } else { interrupted_catch_ups(seed, shape) };
+    let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
+    requests.filter(|_| shape.permille(700)).for_each(|request| request.what = RequestKind::Transfer);
     plan
 }

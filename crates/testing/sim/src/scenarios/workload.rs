@@ -60,6 +60,7 @@ pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
         edits: Vec::new(),
         kubernetes: None,
         table: None,
+        calls: Vec::new(),
         backups: Vec::new(),
     }
 }

@@ -7,8 +7,9 @@ use dynamo_wire::v1::ReplicaReply;
 
 use super::backups::{BackupEvent, Process};
 use crate::{
+    api_plan::ApiCall,
     message::{Answer, ClientRequest, PeerRequest},
-    node::Done,
+    node::{Done, Owner},
     table_plan::TableRequest,
 };
 
@@ -22,6 +23,8 @@ pub enum Event {
     SwitchTablesOn,
     /// A client of the table begins a request.
     TableRequest(TableRequest),
+    /// A client of the DynamoDB API begins a call.
+    ApiCall(ApiCall),
     /// A backup of the plan begins.
     BackupBegins { number: u16 },
     /// Something happens in a call of a backup or a restore.
@@ -88,6 +91,10 @@ pub enum NodeEvent {
     TableTick,
     /// The store begins a read for the tables.
     TableRead { ticket: u64, read: Box<Read> },
+    /// A future of the DynamoDB API was woken.
+    ApiPoll(Owner),
+    /// The pause of the background tasks is over.
+    ApiWork,
     /// Check handoff.
     HandoffTick,
     /// Check maintenance.

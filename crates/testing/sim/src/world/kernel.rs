@@ -1,6 +1,10 @@
 //! What all parts of a run share: the time, the event queue, the network, the history and the trace.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+};
 
 use dynamo_operator_planner::PodId;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, ring_config::RingConfig};
@@ -13,6 +17,7 @@ use super::{
     view::View,
 };
 use crate::{
+    api_client::ApiClients,
     check::{Losses, Seals},
     coverage::cover,
     fault::Fault,
@@ -21,7 +26,8 @@ use crate::{
     network::Network,
     operator::News,
     plan::Plan,
-    table_client::TableClients,
+    table_client::{TableClients, partition_of},
+    table_plan::RequestKind,
     trace::Trace,
 };
 
@@ -75,6 +81,8 @@ pub struct Shape {
     pub ring: Ring,
     pub keys: Vec<Key>,
     pub buckets: Vec<Bucket>,
+    /// The partitions in which clients move amounts between accounts.
+    pub banks: BTreeSet<u16>,
 }
 
 impl Shape {
@@ -98,7 +106,11 @@ impl Shape {
             Key { record, name, bucket: bucket as u8 }
         };
         let keys = (0..plan.keys).map(key).collect();
-        Self { plan, ring, keys, buckets }
+        let mut shape = Self { plan, ring, keys, buckets, banks: BTreeSet::new() };
+        let requests = shape.plan.table.iter().flat_map(|table| &table.requests);
+        let transfers = requests.filter(|request| request.what == RequestKind::Transfer);
+        shape.banks = transfers.map(|transfer| partition_of(transfer.item, &shape)).collect();
+        shape
     }
 
     pub fn key(&self, key: u16) -> &Key {
@@ -160,6 +172,7 @@ pub struct Kernel {
     pub network: Network,
     pub history: History,
     pub table_clients: TableClients,
+    pub api_clients: ApiClients,
     pub trace: Trace,
     pub known_bad: Option<KnownBad>,
     /// The error of each node's wall clock, milliseconds.
@@ -195,6 +208,7 @@ impl Kernel {
         Self {
             now: 0,
             table_clients: TableClients::new(shape.plan.seed),
+            api_clients: ApiClients::new(shape.plan.seed),
             shape,
             network,
             history: History::default(),

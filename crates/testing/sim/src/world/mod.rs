@@ -1,6 +1,7 @@
 //! One run: nodes, clients, network and faults under virtual time. The plan determines everything.
 
 mod admin;
+mod api;
 mod backups;
 mod event;
 mod faults;
@@ -90,6 +91,7 @@ impl World {
         }
         self.kernel.look_later(0);
         self.plan_table();
+        self.plan_calls();
         self.plan_backups();
         for client in &self.clients {
             client.plan_next(&mut self.kernel);
@@ -121,6 +123,7 @@ impl World {
             Event::Backup { call, at, what } => self.backup_event(call, at, what),
             Event::SwitchTablesOn => self.switch_tables_on(),
             Event::TableRequest(request) => self.table_request(request),
+            Event::ApiCall(call) => self.api_call(call),
             Event::FaultBegins { fault } => self.fault_begins(fault),
             Event::FaultEnds { fault } => self.fault_ends(fault),
             Event::AdminActs { edit, tries } => self.admin_acts(edit, tries),

@@ -41,10 +41,15 @@ impl World {
         }
     }
 
-    pub(super) fn table_request(&mut self, request: TableRequest) {
+    /// The first node from this one on that serves tables.
+    pub(super) fn serving_from(&self, first: u8) -> Option<u8> {
         let nodes = self.kernel.shape.nodes();
         let serves = |node: &u8| self.hosts[usize::from(*node)].node.as_ref().is_some_and(|node| node.serves_tables());
-        let Some(via) = (0..nodes).map(|step| (request.via + step) % nodes).find(serves) else { return };
+        (0..nodes).map(|step| (first + step) % nodes).find(serves)
+    }
+
+    pub(super) fn table_request(&mut self, request: TableRequest) {
+        let Some(via) = self.serving_from(request.via) else { return };
         if let Some(((node, request), kernel)) = self.awake(via, Event::TableRequest, TableRequest { via, ..request })
             && let Some((caller, request)) = kernel.table_request(request)
         {

@@ -4,13 +4,13 @@ mod tamper;
 
 use std::collections::BTreeMap;
 
-use dynamo_item::{Action, codec::Codec};
+use dynamo_item::{Action, Request, Response, TableId, codec::Codec};
 use dynamo_maintenance::Started;
 use dynamo_request::{Class, Lost};
 use dynamo_ring::NodeId;
 use dynamo_storage::{
     DiskState, Op, Outcome, Read, StoreError,
-    tables::{TableOutcome, TableRead},
+    tables::{Detail, TableOutcome, TableRead},
 };
 use dynamo_table::{
     Effect, Event, Fitness, Settings, Tables,
@@ -19,8 +19,9 @@ use dynamo_table::{
 use dynamo_wire::v1::TableMessage;
 
 use self::tamper::Tamper;
-use super::{Done, Node, store::Store};
+use super::{Done, Node, api::API_CALLER, store::Store};
 use crate::{
+    check::atomic,
     coverage::cover,
     message::{About, PeerRequest, Place},
     table_client::DEADLINE_US,
@@ -55,8 +56,8 @@ impl TableTask {
             nonce: started.nonce,
             deadline_us: DEADLINE_US,
             in_flight: 1024,
-            evaluate: |_, _| unreachable!("simulated clients send no programs"),
-            is_deletion: |_| false,
+            evaluate: dynamo_dynamodb::evaluate,
+            is_deletion: dynamo_dynamodb::is_deletion,
         };
         let machine = Tables::new(settings, store.table_states(), kernel.clock_us());
         Self { machine, places: BTreeMap::new(), next_place: 0, tick_at: None, stop: None, tamper }
@@ -143,6 +144,32 @@ impl Node {
         Ok(outcome)
     }
 
+    /// What this node's disk has now, chosen or not.
+    fn look_at_disk(&self, request: Request) -> Option<TableOutcome> {
+        self.read_now(&Read::Table(request.partition, Box::new(TableRead::Serve(request)))).ok().map(table_outcome)
+    }
+
+    /// Runs the checker [`atomic`] on this node's disk.
+    pub(super) fn audit_accounts(&self, kernel: &mut Kernel) {
+        for &partition in &self.shape.banks {
+            if let Some(sum) = self.look_at_disk(atomic::audit(partition)).as_ref().and_then(atomic::imbalance) {
+                let what = format!("node-{} is complete in p{partition}, and its accounts add up to {sum}", self.me);
+                kernel.broken("atomic", what);
+            }
+        }
+    }
+
+    /// The tables of which this node's disk has items in a partition.
+    pub fn tables_in(&self, partition: u16) -> Vec<TableId> {
+        let request = Request { partition, table: TableId::CATALOG, consistent: false, action: Action::CountAll };
+        match self.look_at_disk(request).map(|outcome| outcome.detail) {
+            Some(Detail::Served { result: Ok(Response::Counts(counts)), .. }) => {
+                counts.iter().map(|its| its.0).collect()
+            }
+            other => panic!("counts need no disk, and the store answers {other:?}"),
+        }
+    }
+
     /// Runs one step, and all its effects.
     pub fn drive_tables(&mut self, kernel: &mut Kernel, step: impl FnOnce(&mut Tables, u64)) {
         step(&mut self.tables.machine, kernel.clock_us());
@@ -179,6 +206,7 @@ impl Node {
             Effect::Reply { caller, result } if caller & BACKUP_CALLER != 0 => {
                 kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));
             }
+            Effect::Reply { caller, result } if caller & API_CALLER != 0 => self.api_replied(caller, result, kernel),
             Effect::Reply { caller, result } => kernel.table_reply(caller, result),
             Effect::Observe(partition, event) => {
                 say!(kernel, "node-{} in p{partition}: {event:?}", self.me);

@@ -71,6 +71,11 @@ impl Tamper {
             (BadTable::HigherStampWins, Effect::Submit { op: TableOp::Copy { changes, .. }, .. }) => {
                 changes.retain(|change| !is_older(change, store));
             }
+            (BadTable::NoUndo, Effect::Submit { op, .. }) => {
+                if let TableOp::Revert { ballot, .. } = op {
+                    *op = TableOp::Promise(*ballot);
+                }
+            }
             (BadTable::UnknownCalledRefused, Effect::Reply { result: Err(error @ Error::MayBeWritten), .. }) => {
                 *error = Error::NoMajority;
             }
@@ -82,6 +87,9 @@ impl Tamper {
         match (self.variant, self.asked.remove(&call), answer) {
             (Some(variant), Some(ask), Answer::Status(status)) => falsify_status(variant, &ask, status),
             (Some(BadTable::TreesMissItems), _, Answer::Leaves { leaves, .. }) => *leaves = None,
+            (Some(BadTable::CopiesFromTheFuture), _, Answer::Leaves { at, .. } | Answer::Difference { at, .. }) => {
+                *at = Stamp::default();
+            }
             _ => {}
         }
     }

@@ -1,0 +1,35 @@
+//! A replica that counts as complete has each write wholly or not at all.
+//!
+//! Clients move amounts between the accounts of a partition, each time in one write. So the accounts always add up to 0.
+
+use bytes::Bytes;
+use dynamo_item::{Action, Key, Mutation, PageSize, Request, Response, Stamp, TableId};
+use dynamo_storage::tables::{Detail, TableOutcome};
+
+use crate::{chance::Chance, table_client::number_in};
+
+const ACCOUNTS: u8 = 6;
+
+fn request(partition: u16, action: Action) -> Request {
+    Request { partition, table: TableId::of_bucket("bank"), consistent: true, action }
+}
+
+/// A write that moves an amount between two accounts.
+pub fn transfer(partition: u16, chance: &mut Chance) -> Request {
+    let (accounts, amount) = (chance.some_of(ACCOUNTS, 2), chance.between(1, 1 << 32) as i64);
+    let key = |account: u8| Key { partition_key: format!("account-{account}").into(), sort_key: Bytes::new() };
+    let writes = vec![(key(accounts[0]), Mutation::Add(-amount)), (key(accounts[1]), Mutation::Add(amount))];
+    request(partition, Action::WriteMany(writes))
+}
+
+/// Reads all accounts.
+pub fn audit(partition: u16) -> Request {
+    request(partition, Action::Scan { after: None, size: PageSize { items: u32::MAX, bytes: u32::MAX } })
+}
+
+/// What is missing or too much in the accounts that an audit of one disk has found, if that disk counts as complete.
+pub fn imbalance(TableOutcome { state, detail }: &TableOutcome) -> Option<i64> {
+    let Detail::Served { result: Ok(Response::Page { items, .. }), .. } = detail else { return None };
+    let sum = items.iter().map(|(_, item)| number_in(&item.value)).sum();
+    (sum != 0 && state.complete == state.applied && state.complete != Stamp::default()).then_some(sum)
+}

@@ -1,0 +1,117 @@
+//! The [`Backend`] of a simulated node. Futures can't hold the node, so the two leave notes for each other in a
+//! [`Mailbox`].
+
+use std::{
+    collections::BTreeMap,
+    future::{poll_fn, ready},
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use dynamo_database::{Backend, DatabaseError, tasks::TaskBackend};
+use dynamo_dynamodb::BoxFuture;
+use dynamo_item::{Ballot, Error, Leadership, Request, Response};
+use dynamo_ring::PartitionCount;
+use parking_lot::Mutex;
+
+use crate::chance::Chance;
+
+pub(super) struct Mailbox {
+    /// What the node knows. It renews this before each poll.
+    pub now_ms: u64,
+    pub wall_ms: u64,
+    pub leaderships: Vec<Leadership>,
+    /// The requests of the last poll, each with its number.
+    pub sent: Vec<(u64, Request, Option<Ballot>)>,
+    pub chance: Chance,
+    partitions: PartitionCount,
+    open: BTreeMap<u64, Open>,
+    requests: u64,
+}
+
+enum Open {
+    Waits(Waker),
+    Answered(Result<Response, Error>),
+}
+
+#[derive(Clone)]
+pub(super) struct SimBackend(pub Arc<Mutex<Mailbox>>);
+
+impl SimBackend {
+    pub fn new(partitions: PartitionCount, chance: Chance) -> Self {
+        let (now_ms, wall_ms, leaderships, sent, open, requests) = Default::default();
+        Self(Arc::new(Mutex::new(Mailbox { now_ms, wall_ms, leaderships, sent, chance, partitions, open, requests })))
+    }
+
+    pub fn answer(&self, number: u64, result: Result<Response, Error>) {
+        let before = self.0.lock().open.insert(number, Open::Answered(result));
+        if let Some(Open::Waits(waker)) = before {
+            waker.wake();
+        }
+    }
+
+    /// As in a real node, the request begins at the first poll.
+    async fn send(&self, request: Request, leader: Option<Ballot>) -> Result<Response, Error> {
+        let number = {
+            let mut mailbox = self.0.lock();
+            let number = mailbox.requests + 1;
+            mailbox.requests = number;
+            mailbox.sent.push((number, request, leader));
+            number
+        };
+        poll_fn(|context| {
+            let mut mailbox = self.0.lock();
+            if let Some(Open::Answered(result)) = mailbox.open.remove(&number) {
+                return Poll::Ready(result);
+            }
+            mailbox.open.insert(number, Open::Waits(context.waker().clone()));
+            Poll::Pending
+        })
+        .await
+    }
+}
+
+/// A simulated node runs the API only once tables are switched on.
+impl Backend for SimBackend {
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(self.send(request, None))
+    }
+
+    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
+        Box::pin(ready(Ok(())))
+    }
+
+    fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
+        Box::pin(ready(Ok(true)))
+    }
+
+    fn partitions(&self) -> PartitionCount {
+        self.0.lock().partitions
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.0.lock().now_ms
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.0.lock().wall_ms
+    }
+
+    fn random(&self) -> u64 {
+        self.0.lock().chance.next()
+    }
+}
+
+impl TaskBackend for SimBackend {
+    fn leaderships(&self) -> Vec<Leadership> {
+        self.0.lock().leaderships.clone()
+    }
+
+    fn leadership(&self, partition: u16) -> Option<Leadership> {
+        self.0.lock().leaderships.iter().copied().find(|its| its.partition == partition)
+    }
+
+    fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(self.send(request, Some(ballot)))
+    }
+}

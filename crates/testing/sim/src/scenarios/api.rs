@@ -1,0 +1,42 @@
+//! The scenario with clients of the DynamoDB API.
+
+use super::tables::{any_faults, any_node};
+use crate::{
+    api_plan::{ApiCall, CallKind::*},
+    chance::{Chance, For},
+    plan::Plan,
+};
+
+pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, mut chance) = (any_faults(seed, shape), Chance::new(seed, For::Api, 0));
+    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    let mut calls = Vec::new();
+    // Faults may let any of these fail, so clients repeat them.
+    for at_ms in (2_000..20_000).step_by(1_500) {
+        calls.extend([(at_ms, CreateNumbers, 0), (at_ms, CreateSessions, 0), (at_ms + 700, EnableExpiry, 0)]);
+    }
+    let (numbers, mut at_ms) = (*chance.pick(&[4, 16]), 3_000);
+    for item in 0.. {
+        at_ms += chance.below(60);
+        match chance.below(4) {
+            _ if at_ms >= plan.run_ms.into() => break,
+            // Many sessions are prolonged just when they expire.
+            0 => calls.extend([(at_ms, OpenSession, item), (at_ms + chance.between(1_000, 6_000), Prolong, item)]),
+            1 => calls.push((at_ms, PutScratch, item)),
+            _ => {
+                let what = *chance.pick(&[Get, Get, EventualGet, Add, Add, Add, PutIf, PutIf, Put, Delete]);
+                calls.push((at_ms, what, chance.below(numbers) as u16));
+            }
+        }
+    }
+    for round in 0..4 {
+        let at_ms = 2_500 + round * 6_000 + chance.below(3_000);
+        let again_ms = *chance.pick(&[300, 300, 3_000]);
+        calls.extend([(at_ms, DeleteScratch, 0), (at_ms + chance.below(again_ms), CreateScratch, 0)]);
+        calls.push((at_ms + again_ms + 500, CreateScratch, 0));
+    }
+    calls.sort_by_key(|(at_ms, ..)| *at_ms);
+    let planned = |(at_ms, what, item)| ApiCall { at_ms: at_ms as u32, what, item, via: any_node(&plan, &mut chance) };
+    plan.calls = calls.into_iter().map(planned).collect();
+    plan
+}

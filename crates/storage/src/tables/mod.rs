@@ -80,6 +80,8 @@ pub enum TableOp {
         changes: Vec<Change>,
         /// As in [`TableOp::Copy`].
         set_aside: bool,
+        /// As in [`TableOp::Copy`].
+        undo: bool,
     },
     /// Takes records in which this node differs from the leader.
     Copy {
@@ -91,6 +93,8 @@ pub enum TableOp {
         urgent: bool,
         /// Whether to keep the items of earlier leaders that these replace, as [`SetAside`].
         set_aside: bool,
+        /// Whether this node may still be elected with its last complete state. Only then it saves undo records.
+        undo: bool,
     },
     /// Notes that this node has all of the leader's items. This makes the disk a voter.
     Complete {
@@ -252,7 +256,7 @@ impl TableOp {
                 if matches!(self, TableOp::Copy { urgent: true, .. }) { Room::Deletions } else { Room::Everything }
             }
             // Even a deletion adds data here: its undo record.
-            TableOp::Copy { .. } => Room::Deletions,
+            TableOp::Copy { undo: true, .. } => Room::Deletions,
             _ => Room::BookKeeping,
         }
     }

@@ -25,7 +25,8 @@ const PREFIX: &[u8] = b"tables/";
 pub struct ReplicaState {
     /// The highest ballot that the replica has promised.
     pub promised: Ballot,
-    /// The items are those that the leader had after this write, once the undo records are restored.
+    /// Each item is at least as new here as it was at the leader after this write. While the replica can be elected,
+    /// its undo records lead back to exactly those items.
     pub complete: Stamp,
     /// The last write that was applied. It is ahead of `complete` while the replica catches up.
     pub applied: Stamp,

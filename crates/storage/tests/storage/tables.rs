@@ -100,7 +100,7 @@ fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
         let compared = items.into_iter().filter(|(slot, _)| after.as_ref().is_none_or(|reached| slot <= reached));
         let surplus = compared.filter(|(_, sum)| difference.unmatched.contains(sum));
         let deletions = surplus.map(|(slot, _)| Change { slot, record: None }).collect();
-        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside: false };
+        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside: false, undo: true };
         apply_all(follower, [deletions, difference.changes].map(copy));
         if after.is_none() {
             return travelled;
@@ -127,7 +127,10 @@ fn a_follower_takes_writes_only_in_order_and_is_complete_only_without_a_gap() {
     lead(&leader);
     let made: Vec<_> = (0..4).map(|n| changes(apply(&leader, write(TABLE, key(b"k", b""), Some(&[n]))))).collect();
     let append = |n: usize| {
-        apply(&follower, TableOp::Append { stamp: FIRST.at(n as u64), changes: made[n - 1].clone(), set_aside: false })
+        apply(
+            &follower,
+            TableOp::Append { stamp: FIRST.at(n as u64), changes: made[n - 1].clone(), set_aside: false, undo: true },
+        )
     };
     let complete = |n| TableOp::Complete { received: FIRST.at(n), incarnation: 1 };
 
@@ -263,7 +266,7 @@ fn an_item_of_an_earlier_leader_is_set_aside_on_request_and_survives_a_power_fai
     lead(&store);
     let written = |name: &[u8]| changes(apply(&store, write(TABLE, key(name, b""), Some(b"v")))).remove(0);
     let [kept, dropped] = [&b"kept"[..], b"dropped"].map(|name| vec![Change { record: None, ..written(name) }]);
-    let copy = |changes, set_aside| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside };
+    let copy = |changes, set_aside| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside, undo: true };
     let follow = [TableOp::Promise(SECOND), TableOp::Follow(SECOND.at(0))];
     apply_all(&store, follow.into_iter().chain([copy(kept, true), copy(dropped, false)]));
     assert_eq!(stored(&engine, Space::Data), []);
@@ -292,7 +295,7 @@ fn an_item_with_an_unknown_part_is_stored_but_not_served() {
     changes[0].record = Some((locked.clone().into(), SiblingSet::digest(&locked)));
     apply_all(
         &follower,
-        [TableOp::Follow(FIRST.at(0)), TableOp::Append { stamp: FIRST.at(1), changes, set_aside: false }],
+        [TableOp::Follow(FIRST.at(0)), TableOp::Append { stamp: FIRST.at(1), changes, set_aside: false, undo: true }],
     );
     assert_eq!(serve(&follower, TABLE, Action::Get(key(b"k", b""))), Err(Error::NewerFormat));
 }

@@ -194,13 +194,24 @@ impl Replica {
                 if !changes.is_empty() {
                     node.observe(self.partition, Event::Copied(changes.len()));
                     let (urgent, ballot) = (catch_up.urgent, self.promised);
-                    let op = TableOp::Copy { ballot, changes, urgent, set_aside: self.may_give_up_acknowledged(node) };
+                    let (set_aside, undo) = (self.may_give_up_acknowledged(node), self.needs_undo());
+                    let op = TableOp::Copy { ballot, changes, urgent, set_aside, undo };
                     return node.submit(self.partition, op, Waiter::CatchUp { session });
                 }
             }
             _ => return self.stop_following(),
         }
         self.go_on(node);
+    }
+
+    /// Whether the follower may have to return to its last complete state. It never has to once a later write is
+    /// chosen: each quorum then has a home with more, so this one can't win before it is complete again.
+    pub(super) fn needs_undo(&self) -> bool {
+        let Role::Follower(follower) = &self.role else { return false };
+        let Some(catch_up) = &follower.catch_up else { return false };
+        let complete = self.durable.0.complete;
+        // Until the stream's beginning is durable, earlier operations in the store's queue may still raise `complete`.
+        matches!(catch_up.step, Step::OwnTree) || (complete != Stamp::default() && follower.chosen <= Some(complete))
     }
 
     /// A write has arrived, for which an answer may have waited.

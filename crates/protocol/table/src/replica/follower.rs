@@ -12,7 +12,7 @@ pub(super) struct Follower {
     /// The last write that was given to the store.
     pub received: Stamp,
     /// The last write that is known to be chosen.
-    chosen: Option<Stamp>,
+    pub chosen: Option<Stamp>,
     /// `None` once the follower has caught up.
     pub catch_up: Option<CatchUp>,
 }
@@ -80,7 +80,7 @@ impl Replica {
                 follower.received = stamp;
                 follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
                 let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
-                let op = TableOp::Append { stamp, changes, set_aside };
+                let op = TableOp::Append { stamp, changes, set_aside, undo: self.needs_undo() };
                 node.submit(self.partition, op, Waiter::Append { session, place });
                 return self.use_early_answer(node);
             }

@@ -176,7 +176,8 @@ impl Leader {
             }
             if let Some(vouched) = may_follow {
                 let (stream, from) = (node.fresh(), ballot.at(self.last));
-                (other.stream, other.urgent) = (Stream::Open { id: stream }, urgent);
+                // The probe tells the follower at once what is chosen, which may spare it the undo records.
+                (other.stream, other.urgent, other.probe_at) = (Stream::Open { id: stream }, urgent, 0);
                 node.ask(
                     other.node,
                     self.partition,

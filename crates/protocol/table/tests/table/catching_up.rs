@@ -1,7 +1,10 @@
 //! How a follower becomes equal to its leader.
 
 use dynamo_item::{Action, Error};
-use dynamo_storage::engine::{Batch, Space};
+use dynamo_storage::{
+    Room,
+    engine::{Batch, Space},
+};
 use dynamo_table::{
     Event,
     message::{Answer, Ask},
@@ -113,5 +116,14 @@ fn an_answer_that_has_overtaken_a_write_waits_for_it() {
     cluster.hold = |_| false;
     cluster.run(100);
     assert_eq!(cluster.nodes[2].items(), cluster.nodes[0].items());
+    assert!(cluster.nodes[2].core.table_states().iter().all(|(_, state)| !state.has_undo));
+}
+
+#[test]
+fn a_home_without_space_catches_up_on_chosen_deletions_because_they_need_no_undo_records() {
+    let mut cluster = Cluster::new(3);
+    miss(&mut cluster, [delete("x")]);
+    cluster.nodes[2].room = Room::BookKeeping;
+    cluster.run_until(|cluster| cluster.nodes[2].items().is_empty());
     assert!(cluster.nodes[2].core.table_states().iter().all(|(_, state)| !state.has_undo));
 }

@@ -93,14 +93,14 @@ impl Planner<'_> {
                 require(from >= state.applied)?;
                 state.applied = from;
             }
-            TableOp::Append { stamp, changes, set_aside } => {
+            TableOp::Append { stamp, changes, set_aside, undo } => {
                 require(state.promised == stamp.ballot && stamp == state.applied.next())?;
-                self.take_changes(partition, &changes, set_aside.then_some(stamp.ballot), state)?;
+                self.take_changes(partition, &changes, set_aside.then_some(stamp.ballot), undo.then_some(&mut *state))?;
                 advance(state);
             }
-            TableOp::Copy { ballot, changes, set_aside, .. } => {
+            TableOp::Copy { ballot, changes, set_aside, undo, .. } => {
                 require(state.promised == ballot && state.applied.ballot == ballot)?;
-                self.take_changes(partition, &changes, set_aside.then_some(ballot), state)?;
+                self.take_changes(partition, &changes, set_aside.then_some(ballot), undo.then_some(&mut *state))?;
             }
             TableOp::Complete { received, incarnation } => {
                 require(state.promised == received.ballot && state.applied == received)?;
@@ -124,7 +124,7 @@ impl Planner<'_> {
         partition: u16,
         changes: &[Change],
         aside_below: Option<Ballot>,
-        state: &mut ReplicaState,
+        undo_for: Option<&mut ReplicaState>,
     ) -> Result<(), Failure> {
         let is_valid = |Change { slot, record }: &Change| {
             slot.starts_with(&layout::partition_prefix(partition))
@@ -136,7 +136,7 @@ impl Planner<'_> {
             return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
         }
         let stored = self.stored_for(changes)?;
-        if state.keeps_undo() {
+        if let Some(state) = undo_for.filter(|state| state.keeps_undo()) {
             self.save_undo(partition, state.complete, changes, &stored)?;
             state.has_undo = true;
         }

@@ -19,9 +19,10 @@ const TWO_ITEMS: Bounds = Bounds { items: 2, elections: 1, writes: 2, ..ELECTION
 const PAIRS: Bounds = Bounds { pairs: true, ..TWO_ITEMS };
 const READS: Bounds = Bounds { reads: 1, ..ELECTIONS };
 const WIPE: Bounds = Bounds { elections: 1, wipes: 1, ..ELECTIONS };
+const PAIRS_AND_WIPE: Bounds = Bounds { items: 2, pairs: true, ..WIPE };
 const TWO_HOMES: Bounds = Bounds { homes: 2, elections: 2, reads: 1, ..WIPE };
 const RING_CHANGE: Bounds = Bounds { replaced: 1, elections: 1, ..ELECTIONS };
-
+const PAIRS_AND_RING_CHANGE: Bounds = Bounds { items: 2, pairs: true, ..RING_CHANGE };
 const TWO_NEW_HOMES: Bounds = Bounds { replaced: 2, ..RING_CHANGE };
 
 /// The number of states, or the shortest way to a wrong answer.
@@ -49,7 +50,8 @@ fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
 
 #[test]
 fn no_order_of_events_gives_a_client_a_wrong_answer() {
-    for bounds in [ELECTIONS, TWO_ITEMS, PAIRS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES] {
+    let single = [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES];
+    for bounds in single.into_iter().chain([PAIRS, PAIRS_AND_WIPE, PAIRS_AND_RING_CHANGE]) {
         let states = check(bounds).unwrap_or_else(|way| panic!("{bounds:?}: {way:#?}"));
         assert!(states > 10_000, "{bounds:?} gets stuck after {states} states");
     }
@@ -72,6 +74,7 @@ fn each_rule_is_needed() {
         (Flaw::LeadsWithoutUndoing, PAIRS),
         (Flaw::DiscardsUndoOfEarlierCatchUp, PAIRS),
         (Flaw::CopiesFromTheFuture, PAIRS),
+        (Flaw::DropsUndoForUnchosenWrite, PAIRS),
     ] {
         assert!(check(Bounds { flaw: Some(flaw), ..bounds }).is_err(), "{flaw:?} does no harm");
     }

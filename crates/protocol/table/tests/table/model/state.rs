@@ -47,6 +47,7 @@ pub enum Flaw {
     LeadsWithoutUndoing,
     DiscardsUndoOfEarlierCatchUp,
     CopiesFromTheFuture,
+    DropsUndoForUnchosenWrite,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]

@@ -17,6 +17,7 @@ enum Act {
     Follow { from: u8 },
     Append { write: u8 },
     Compare { after: u8 },
+    DropUndo,
     ConfirmRead,
     ConfirmForBlankDisk,
     Seal,
@@ -43,7 +44,7 @@ fn require(holds: bool) -> Option<()> {
 impl Step {
     pub fn all(bounds: Bounds) -> Vec<Step> {
         use {Act::*, OwnersAct::*};
-        let mut acts = vec![Run, Promise, ConfirmRead, ConfirmForBlankDisk, Seal, LoseDisk];
+        let mut acts = vec![Run, Promise, DropUndo, ConfirmRead, ConfirmForBlankDisk, Seal, LoseDisk];
         acts.extend([Lead, Write, Sync, LosePower, GoOnReading, Vouch, BeginSealing, SwitchEpoch].map(AsOwner));
         acts.extend(
             (0..=bounds.writes).flat_map(|at| [Follow { from: at }, Append { write: at }, Compare { after: at }]),
@@ -71,6 +72,7 @@ impl State {
             Act::Follow { from } => at.follow(from),
             Act::Append { write } => at.append(write),
             Act::Compare { after } => at.compare(after),
+            Act::DropUndo => at.drop_undo(),
             Act::ConfirmRead => at.confirm_read(),
             Act::ConfirmForBlankDisk => at.confirm_for_blank_disk(),
             Act::Seal => at.seal(),
@@ -238,6 +240,14 @@ impl Place<'_> {
             (self.disk().complete, self.disk().voter, self.disk().undo) = (self.disk().applied, true, None);
             self.acknowledge();
         }
+        Some(())
+    }
+
+    /// The follower hears that a write behind its `complete` is chosen.
+    fn drop_undo(&mut self) -> Option<()> {
+        let chosen = if self.bounds.has(Flaw::DropsUndoForUnchosenWrite) { self.term().last } else { self.chosen() };
+        require(self.bounds.pairs && self.is_following() && (self.ballot, chosen?) > self.disk().complete)?;
+        self.disk().undo = None;
         Some(())
     }
 

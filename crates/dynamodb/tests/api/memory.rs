@@ -26,6 +26,7 @@ pub struct State {
     /// Served just before the next write.
     pub racing: Option<Request>,
     pub active: bool,
+    pub is_read_only: bool,
     pub now_ms: u64,
     /// The ballot under which the node leads all partitions.
     pub ballot: Ballot,
@@ -60,6 +61,9 @@ impl State {
             self.serve(racing).unwrap();
         }
         self.requests.push(request.clone());
+        if self.is_read_only && request.is_write() {
+            return Err(Error::DiskFull);
+        }
         self.counter += u64::from(request.is_write());
         let Request { partition, table, action, .. } = request;
         if let Some(error) = self.failing.get(&partition) {

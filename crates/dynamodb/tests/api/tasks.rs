@@ -63,9 +63,10 @@ fn without_a_time_to_live_the_node_deletes_nothing_and_asks_little() {
     node.put(expiring(1, START_SECONDS + 30));
     node.sweep(5000);
     set_expiry(&node.peer(), false);
+    node.sweep(3000);
     node.state().requests.clear();
     node.sweep(MINUTE_MS);
-    assert!(node.state().requests.len() <= 30 + usize::from(PARTITIONS));
+    assert!(node.state().requests.len() <= 30, "it only reads the catalog");
     assert_eq!(node.ok("Scan", json!({}))["Count"], 1);
 }
 
@@ -81,7 +82,8 @@ fn a_half_deleted_table_loses_its_entry_then_its_items_and_after_a_day_its_marke
     assert!(node.state().items.keys().all(|(_, table)| table.marks().is_some()));
     for (hours, markers) in [(23, PARTITIONS), (1, 0)] {
         node.state().now_ms += hours * 60 * MINUTE_MS;
-        node.sweep(2 * MINUTE_MS);
+        node.sweep(3 * MINUTE_MS);
+        assert!(node.api.tasks().iter().all(|report| report.tasks == 1));
         assert_eq!(node.state().items.len(), usize::from(markers));
     }
 }
@@ -131,4 +133,24 @@ fn nothing_expires_while_the_catalog_is_unreadable() {
     assert!(node.sweep(MINUTE_MS).iter().all(|step| step.expired.is_none()));
     node.state().failing.clear();
     assert!(node.sweep(5000).iter().any(|step| step.expired.is_some()));
+}
+
+#[test]
+fn a_backlog_does_not_lengthen_the_rest_of_expiry() {
+    let node = Node::with_table("N");
+    set_expiry(&node, true);
+    (0..3000).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    node.put(expiring(3000, START_SECONDS + 3));
+    node.sweep(7000);
+    assert_eq!(node.ok("Scan", json!({}))["Count"], 0);
+}
+
+#[test]
+fn items_that_expiry_fails_to_delete_count_as_its_backlog() {
+    let node = Node::with_table("N");
+    set_expiry(&node, true);
+    (0..5).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    node.state().is_read_only = true;
+    node.sweep(5000);
+    assert_eq!(node.api.tasks()[0].progress.unwrap().backlog, 5);
 }

@@ -20,7 +20,7 @@ use crate::{
 /// About how many items one request of a purge deletes.
 const STEP_ITEMS: usize = 256;
 
-/// The leader of the catalog's partition runs it for each table whose entry says `deleting`.
+/// The leader of the catalog's partition runs it for a table whose entry says `deleting`.
 pub(super) struct Deletion<S>(pub Arc<Table<S>>);
 
 impl<S: TableSchema> Task for Deletion<S> {

@@ -20,6 +20,8 @@ pub(super) struct Expiry {
     attribute: String,
     /// The pass under way, or else the last one.
     pass: Option<Pass>,
+    units_kept: u64,
+    undeleted: u64,
 }
 
 struct Pass {
@@ -32,11 +34,12 @@ struct Pass {
     read: u64,
     expired: u64,
     total: u64,
+    units_kept: u64,
 }
 
 impl Expiry {
     pub fn new(attribute: String) -> Expiry {
-        Expiry { attribute, pass: None }
+        Expiry { attribute, pass: None, units_kept: 0, undeleted: 0 }
     }
 
     async fn read_page(&mut self, turn: &Turn<'_>) -> Result<Step> {
@@ -49,7 +52,7 @@ impl Expiry {
         let after = self.pass.as_ref().and_then(|pass| pass.after.clone());
         let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size: PAGE }).await.page()?;
 
-        let (mut step, mut deletions, mut next_seconds) = (Step::default(), Vec::new(), u64::MAX);
+        let (mut step, mut deletions, mut next_seconds, mut kept) = (Step::default(), Vec::new(), u64::MAX, 0);
         for (key, item) in &items {
             step.bytes += READ_BYTES + item.value.len();
             match (turn.seconds_in)(&item.value, &self.attribute) {
@@ -57,26 +60,36 @@ impl Expiry {
                 // An item that a client has written since then stays.
                 Some(time) if now - time <= AGE_MAX_SECONDS => {
                     deletions.push((key.clone(), Mutation::Delete(Condition::Version(item.version))));
+                    continue;
                 }
                 _ => {}
             }
+            kept += item.value.len().div_ceil(1024) as u64;
         }
+        self.undeleted = deletions.len() as u64;
         if !deletions.is_empty() {
             step.bytes += deletions.len() * DELETION_BYTES;
             let Response::WrittenMany(applied) = turn.request(turn.table, Action::WriteMany(deletions)).await? else {
                 return Err(DatabaseError::StrangeResponse);
             };
-            step.expired = applied.into_iter().map(u64::from).sum();
+            (step.expired, self.undeleted) = (applied.into_iter().map(u64::from).sum(), 0);
         }
 
-        let new = Pass { began_at: chosen, after: None, next_seconds, read: 0, expired: 0, total: turn.items };
+        let new =
+            Pass { began_at: chosen, after: None, next_seconds, read: 0, expired: 0, total: turn.items, units_kept: 0 };
         let going_on = self.pass.take().filter(|_| after.is_some());
         let pass = self.pass.insert(going_on.unwrap_or(new));
         pass.after = items.last().filter(|_| !end).map(|(key, _)| key.clone());
         pass.next_seconds = pass.next_seconds.min(next_seconds);
         (pass.read, pass.expired) = (pass.read + items.len() as u64, pass.expired + step.expired);
-        let rest_ms = turn.units_on_node.saturating_mul(REST_PER_UNIT_MS).clamp(REST_MIN_MS, REST_MAX_MS);
-        Ok(Step { next: if end { Next::Rest(rest_ms) } else { Next::Work(pass.progress()) }, ..step })
+        pass.units_kept += kept;
+        if !end {
+            return Ok(Step { next: Next::Work(pass.progress()), ..step });
+        }
+        // Only items that have stayed count. Otherwise a backlog would lengthen the rest, and so grow.
+        let of_others = turn.units_on_node.saturating_sub(std::mem::replace(&mut self.units_kept, pass.units_kept));
+        let rest_ms = (of_others + self.units_kept).saturating_mul(REST_PER_UNIT_MS);
+        Ok(Step { next: Next::Rest(rest_ms.clamp(REST_MIN_MS, REST_MAX_MS)), ..step })
     }
 }
 
@@ -91,5 +104,13 @@ impl Pass {
 impl Task for Expiry {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(self.read_page(turn))
+    }
+
+    fn units_kept(&self) -> u64 {
+        self.units_kept
+    }
+
+    fn undeleted(&self) -> u64 {
+        self.undeleted
     }
 }

@@ -165,7 +165,6 @@ impl<S: TableSchema> Schedule<S> {
         let mut begun = BTreeSet::new();
         self.units.clear();
         for Wanted { id, count, setting, task } in wanted {
-            *self.units.entry(id.table).or_default() += count.items.max(count.bytes >> 10);
             let same = before.remove(&id).filter(|slot| slot.setting == setting && slot.task.is_some());
             let slot = same.unwrap_or_else(|| {
                 begun.insert(id);
@@ -173,6 +172,7 @@ impl<S: TableSchema> Schedule<S> {
                 let progress = Some(Progress { total: count.items, ..Progress::default() });
                 Slot { task: Some(task), name, setting, items: 0, progress, problem: None }
             });
+            *self.units.entry(id.table).or_default() += slot.task.as_ref().map_or(0, |task| task.units_kept());
             self.slots.insert(id, Slot { items: count.items, ..slot });
         }
         self.due.retain(|(.., id)| self.slots.contains_key(id) && !begun.contains(id));
@@ -204,8 +204,11 @@ impl<S: TableSchema> Schedule<S> {
 
     fn end_turn(&mut self, id: TaskId, task: Box<dyn Task>, result: Result<Step>, now_ms: u64) -> Worked {
         let slot = self.slots.get_mut(&id).expect("no survey runs during a step");
+        let undeleted = task.undeleted();
         (slot.task, slot.problem) = (Some(task), result.as_ref().err().cloned());
         let Ok(Step { bytes, expired, next }) = result else {
+            let progress = slot.progress.get_or_insert_default();
+            progress.backlog = progress.backlog.max(undeleted);
             self.queue(id, now_ms + RETRY_MS);
             return Worked::default();
         };

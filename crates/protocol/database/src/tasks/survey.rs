@@ -2,7 +2,10 @@
 //!
 //! A census asks each partition which tables it has items of. That needs no disk.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dynamo_item::{Action, Ballot, Count, Leadership, Response, TableId};
 
@@ -57,7 +60,7 @@ pub(super) fn wanted<S: TableSchema>(
     tables: &BTreeMap<TableId, Arc<Table<S>>>,
     census: &Census,
 ) -> Vec<Wanted> {
-    let mut wanted = Vec::new();
+    let (mut wanted, mut marked) = (Vec::new(), BTreeSet::new());
     for (Leadership { partition, chosen }, counts) in census {
         let mut want = |kind, table, setting, task: Box<dyn Task>| {
             let id = TaskId { kind, table, partition: *partition, ballot: chosen.ballot };
@@ -69,17 +72,19 @@ pub(super) fn wanted<S: TableSchema>(
                 (Some(table), _) if counts.contains_key(&table) => {
                     want(TaskKind::Purge, table, None, Box::<Purge>::default());
                 }
-                (Some(table), _) => want(TaskKind::Marker, table, None, Box::new(Marker)),
+                // Tests delete thousands of tables a day, so the partitions of each take turns.
+                (Some(table), _) if marked.insert(table) => want(TaskKind::Marker, table, None, Box::new(Marker)),
                 (None, Some(attribute)) => {
                     want(TaskKind::Expiry, *id, Some(attribute.clone()), Box::new(Expiry::new(attribute.clone())));
                 }
-                (None, None) => {}
+                _ => {}
             }
         }
-        if *partition == catalog::partition(backend) {
-            for table in tables.values().filter(|table| table.definition.deleting) {
-                want(TaskKind::Deletion, table.id, None, Box::new(Deletion(table.clone())));
-            }
+        // One at a time: while a partition is down, each attempt holds up the other tasks for seconds.
+        if *partition == catalog::partition(backend)
+            && let Some(table) = tables.values().find(|table| table.definition.deleting)
+        {
+            want(TaskKind::Deletion, table.id, None, Box::new(Deletion(table.clone())));
         }
     }
     wanted

@@ -39,6 +39,16 @@ pub enum TaskKind {
 pub(super) trait Task: Send {
     /// Does one bounded piece of the work. After an error, the step is repeated later.
     fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>>;
+
+    /// The items that its last pass has read and left in place. An item counts once for each KiB.
+    fn units_kept(&self) -> u64 {
+        0
+    }
+
+    /// The expired items that its last step has failed to delete.
+    fn undeleted(&self) -> u64 {
+        0
+    }
 }
 
 /// What a task knows during a step.
@@ -48,7 +58,7 @@ pub(super) struct Turn<'a> {
     pub table: TableId,
     /// The table's items in this partition, at the last census.
     pub items: u64,
-    /// The table's items in all partitions that the node leads. An item counts once for each KiB.
+    /// The sum of [`Task::units_kept`] over the node's tasks for the table, at the last survey.
     pub units_on_node: u64,
     /// Whether the last read of the catalog has succeeded.
     pub knows_catalog: bool,

@@ -333,9 +333,8 @@ fn a_write_of_several_items_takes_one_stamp_or_changes_nothing() {
         (b"b", absent("9".into())),
         (b"b", Mutation::Add(1)),
     ]);
-    assert!(
-        matches!(&made.detail, Detail::Served { result: Ok(Response::WrittenMany(applied)), .. } if applied == &[true, true, false, true])
-    );
+    let Detail::Served { result, .. } = &made.detail else { panic!("{made:?}") };
+    assert_eq!(*result, Ok(Response::WrittenMany(vec![true, true, false, true])));
     assert_eq!((made.state.applied, changes(made).len()), (FIRST.at(1), 2));
     let item = Item { version: FIRST.at(1), value: "2".into(), index_keys: Vec::new() };
     assert_eq!(serve(&store, TABLE, Action::Get(key(b"b", b""))), Ok(Response::Item(Some(item))));

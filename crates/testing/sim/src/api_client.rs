@@ -51,7 +51,10 @@ impl ApiClients {
         let (key, number) = (json!({ "S": format!("item-{}", call.item) }), self.chance.below(1 << 48) as i64);
         let n = |number: i64| json!({ "N": number.to_string() });
         let put = json!({ "Item": { "k": key, "n": n(number) } });
-        let update = |expression: &str, value: i64| json!({ "Key": { "k": key }, "UpdateExpression": expression, "ExpressionAttributeValues": { ":v": n(value) } });
+        let update = |expression: &str, value: i64| {
+            let values = json!({ ":v": n(value) });
+            json!({ "Key": { "k": key }, "UpdateExpression": expression, "ExpressionAttributeValues": values })
+        };
         let get = json!({ "Key": { "k": key }, "ConsistentRead": call.what != EventualGet });
         let with = |mut object: Json, name: &str, value: Json| {
             object[name] = value;

@@ -1,4 +1,4 @@
-//! What a background task is, and what it is told for each step.
+//! The trait of background tasks, and the input and the result of a step.
 
 use bytes::Bytes;
 use dynamo_item::{Action, Ballot, Error, Leadership, Request, Response, TableId};
@@ -35,7 +35,7 @@ pub enum TaskKind {
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
-/// next leader's task begins anew, and two tasks may do the same work without harm.
+/// next leader's task starts from the beginning. Two tasks may do the same work without harm.
 pub(super) trait Task: Send {
     /// Does one bounded piece of the work. After an error, the step is repeated later.
     fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>>;

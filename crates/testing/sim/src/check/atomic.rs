@@ -1,6 +1,6 @@
 //! A replica that counts as complete has each write wholly or not at all.
 //!
-//! Clients move amounts between the accounts of a partition, each time in one write. So the accounts always add up to 0.
+//! Clients move amounts between the accounts of a partition, each time in one write. So they always add up to 0.
 
 use bytes::Bytes;
 use dynamo_item::{Action, Key, Mutation, PageSize, Request, Response, Stamp, TableId};

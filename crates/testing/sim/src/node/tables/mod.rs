@@ -159,7 +159,7 @@ impl Node {
         }
     }
 
-    /// The tables of which this node's disk has items in a partition.
+    /// The tables that have items in a partition of this node's disk.
     pub fn tables_in(&self, partition: u16) -> Vec<TableId> {
         let request = Request { partition, table: TableId::CATALOG, consistent: false, action: Action::CountAll };
         match self.look_at_disk(request).map(|outcome| outcome.detail) {

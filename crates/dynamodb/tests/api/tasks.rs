@@ -50,7 +50,7 @@ fn many_items_expire_in_steps_that_report_the_backlog() {
     let first = node.work();
     assert!(first.expired == Some(("things".into(), 7)) && first.bytes > 7 * 1024 && first.pause_ms > 0, "{first:?}");
     assert!(matches!(&node.state().requests.last().unwrap().action, Action::WriteMany(writes) if writes.len() == 7));
-    assert_eq!(node.api.tasks()[0].progress, Some(Progress { done: 7, total: 1000, backlog: 993 }));
+    assert_eq!(node.api.tasks()[0].progress, Some(Progress { left: 993, backlog: 993 }));
     node.sweep(5000);
     assert_eq!(node.api.tasks(), []);
     assert_eq!(node.ok("Scan", json!({}))["Count"], 0);

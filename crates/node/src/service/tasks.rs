@@ -65,7 +65,7 @@ fn of_leader(report: TaskReport) -> Task {
         TaskKind::Expiry => "expiry",
         TaskKind::Marker => "drop-markers",
     };
-    let progress = report.progress.map(|progress| (progress.done, progress.total));
+    let progress = report.progress.map(|progress| (0, progress.left));
     let task = Task { table: report.table.to_string(), ..task(kind, progress, "items") };
     match report.problem {
         Some(problem) => Task { state: "failing".into(), note: problem.to_string(), ..task },

@@ -391,6 +391,7 @@ fn a_replica_returns_to_its_last_complete_state_even_with_a_restart_after_each_s
     let mut steps = 1;
     while revert(&store) {
         drop(store);
+        engine.reopen().unwrap();
         store = in_memory(&engine, small()).0;
         assert!(apply(&store, TableOp::Promise(THIRD)).state.has_undo);
         steps += 1;

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// About how many items one request of a purge deletes.
-const STEP_ITEMS: usize = 256;
+const STEP_ITEMS: u64 = 256;
 
 /// The leader of the catalog's partition runs it for a table whose entry says `deleting`.
 pub(super) struct Deletion<S>(pub Arc<Table<S>>);
@@ -31,19 +31,20 @@ impl<S: TableSchema> Task for Deletion<S> {
 
 #[derive(Default)]
 pub(super) struct Purge {
-    /// The items at the first step.
-    total: Option<u64>,
+    /// An estimate of the items that are left. `None` before the first step.
+    left: Option<u64>,
 }
 
 impl Task for Purge {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let total = *self.total.get_or_insert(turn.items);
+            let items = self.left.unwrap_or(turn.items).max(1);
             let Response::Purged { left } = turn.request(turn.table, Action::Purge).await? else {
                 return Err(DatabaseError::StrangeResponse);
             };
-            let progress = Progress { done: total.saturating_sub(turn.items), total, backlog: 0 };
-            let bytes = STEP_ITEMS.min(total as usize) * DELETION_BYTES;
+            let deleted = if left { STEP_ITEMS } else { items.min(STEP_ITEMS) };
+            let progress = Progress { left: *self.left.insert(items.saturating_sub(deleted)), backlog: 0 };
+            let bytes = deleted as usize * DELETION_BYTES;
             Ok(Step { bytes, expired: 0, next: if left { Next::Work(progress) } else { Next::End } })
         })
     }

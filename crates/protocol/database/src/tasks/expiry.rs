@@ -96,8 +96,8 @@ impl Expiry {
 impl Pass {
     /// Assumes that the unread items have expired as often as the others.
     fn progress(&self) -> Progress {
-        let backlog = self.total.saturating_sub(self.read).saturating_mul(self.expired) / self.read.max(1);
-        Progress { done: self.read, total: self.total.max(self.read), backlog }
+        let left = self.total.saturating_sub(self.read);
+        Progress { left, backlog: left.saturating_mul(self.expired) / self.read.max(1) }
     }
 }
 

@@ -149,8 +149,8 @@ impl<S: TableSchema> Tasks<S> {
             report.tasks += 1;
             report.problem = report.problem.take().or_else(|| slot.problem.clone());
             if let Some(its) = slot.progress {
-                let Progress { done, total, backlog } = report.progress.get_or_insert_default();
-                (*done, *total, *backlog) = (*done + its.done, *total + its.total, *backlog + its.backlog);
+                let sum = report.progress.get_or_insert_default();
+                (sum.left, sum.backlog) = (sum.left + its.left, sum.backlog + its.backlog);
             }
         }
         reports.into_values().collect()
@@ -169,7 +169,7 @@ impl<S: TableSchema> Schedule<S> {
             let slot = same.unwrap_or_else(|| {
                 begun.insert(id);
                 let name = names.entry(id.table).or_insert_with(|| format!("({:016x})", id.table.0).into()).clone();
-                let progress = Some(Progress { total: count.items, ..Progress::default() });
+                let progress = Some(Progress { left: count.items, backlog: 0 });
                 Slot { task: Some(task), name, setting, items: 0, progress, problem: None }
             });
             *self.units.entry(id.table).or_default() += slot.task.as_ref().map_or(0, |task| task.units_kept());

@@ -99,10 +99,8 @@ pub(super) enum Next {
 /// How far a task is, in items.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// Those that it has dealt with.
-    pub done: u64,
-    /// Those that it has to deal with in all.
-    pub total: u64,
-    /// An estimate of the expired ones among the rest.
+    /// Those that it has still to read or delete.
+    pub left: u64,
+    /// An estimate of the expired ones among them.
     pub backlog: u64,
 }

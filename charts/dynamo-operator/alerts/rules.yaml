@@ -158,8 +158,43 @@ groups:
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }} throttles {{ $value | humanizePercentage }} of its DynamoDB calls
           description: >-
-            The node lacks memory for requests, or a queue is full. These calls wrote nothing, and SDKs repeat them.
+            The node lacks memory for requests, a queue is full, or a table's global indexes are too far behind.
+            These calls wrote nothing, and SDKs repeat them. See docs/operating/tasks/TABLES.md.
+      # A new leader counts the lag from 0. The window and the maximum over the nodes keep the alert up meanwhile.
+      - alert: DynamoIndexesBehind
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, table) (max_over_time(dynamo_dynamodb_index_lag_seconds[2m])) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: a global index of {{ $labels.table }} is at
+            least {{ $value | humanizeDuration }} behind
+          description: >-
+            Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its log
+            holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+      # One repair is enough. The second half finds repairs before a series' first scrape, which increase() misses.
+      - alert: DynamoIndexRepaired
+        expr: >-
+          count by (namespace, dynamo_k8s_io_cluster, table) (increase(dynamo_dynamodb_index_repairs_total[1h]) > 0
+          or (dynamo_dynamodb_index_repairs_total > 0
+          unless last_over_time(dynamo_dynamodb_index_repairs_total[1h] offset 1h)))
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: a global index of {{ $labels.table }} had
+            wrong entries
+          description: >-
+            The cluster has repaired them from the table. Reads of the index may have returned wrong items until then.
             See docs/operating/tasks/TABLES.md.
+      - alert: DynamoTasksFail
+        expr: dynamo_tasks_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }}: background tasks keep failing"
+          description: >-
+            The node keeps trying. `dynamo tasks` names the tasks and the reasons. See docs/operating/tasks/TABLES.md.
   # Alerts on the nodes' metrics.
   - name: dynamo-nodes
     rules:

@@ -262,7 +262,146 @@ tests:
               summary: >-
                 prod/shop-a-0 throttles 10% of its DynamoDB calls
               description: >-
-                The node lacks memory for requests, or a queue is full. These calls wrote nothing, and SDKs repeat them.
+                The node lacks memory for requests, a queue is full, or a table's global indexes are too far behind.
+                These calls wrote nothing, and SDKs repeat them. See docs/operating/tasks/TABLES.md.
+  - name: DynamoIndexesBehind
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_dynamodb_index_lag_seconds{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Orders"}
+        values: '0+60x30'
+      - series: >-
+          dynamo_dynamodb_index_lag_seconds{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Busy"}
+        values: '20x30'
+      - series: >-
+          dynamo_dynamodb_index_lag_seconds{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Burst"}
+        values: '0 60 120 0x27'
+      - series: >-
+          dynamo_dynamodb_index_lag_seconds{namespace="test", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Orders"}
+        values: '0x30'
+    alert_rule_test:
+      - {eval_time: 5m, alertname: DynamoIndexesBehind, exp_alerts: []}
+      - eval_time: 6m
+        alertname: DynamoIndexesBehind
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: a global index of Orders is at least 6m 0s behind
+              description: >-
+                Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its
+                log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+  - name: a new leader neither delays nor ends DynamoIndexesBehind
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_dynamodb_index_lag_seconds{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Orders"}
+        values: '0 60 120 180 0x3 5 65 125 0x20'
+      - series: >-
+          dynamo_dynamodb_index_lag_seconds{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-b-0", table="Orders"}
+        values: '0x3 5 65 125 185 0x23'
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: DynamoIndexesBehind
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: a global index of Orders is at least 2m 5s behind
+              description: >-
+                Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its
+                log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+      - eval_time: 10m
+        alertname: DynamoIndexesBehind
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: a global index of Orders is at least 2m 5s behind
+              description: >-
+                Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its
+                log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+      - {eval_time: 13m, alertname: DynamoIndexesBehind, exp_alerts: []}
+  - name: DynamoIndexRepaired
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_dynamodb_index_repairs_total{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Orders"}
+        values: '0x129 1x90'
+      - series: >-
+          dynamo_dynamodb_index_repairs_total{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Users"}
+        values: '0x220'
+    alert_rule_test:
+      - {eval_time: 129m, alertname: DynamoIndexRepaired, exp_alerts: []}
+      - eval_time: 130m
+        alertname: DynamoIndexRepaired
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: a global index of Orders had wrong entries
+              description: >-
+                The cluster has repaired them from the table. Reads of the index may have returned wrong items until
+                then. See docs/operating/tasks/TABLES.md.
+      - eval_time: 185m
+        alertname: DynamoIndexRepaired
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: a global index of Orders had wrong entries
+              description: >-
+                The cluster has repaired them from the table. Reads of the index may have returned wrong items until
+                then. See docs/operating/tasks/TABLES.md.
+      - {eval_time: 195m, alertname: DynamoIndexRepaired, exp_alerts: []}
+  - name: a repair before the first scrape fires DynamoIndexRepaired
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_dynamodb_index_repairs_total{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Orders"}
+        values: '_x10 1x90'
+      - series: >-
+          dynamo_dynamodb_index_repairs_total{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Users"}
+        values: '_x10 0x90'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DynamoIndexRepaired
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: a global index of Orders had wrong entries
+              description: >-
+                The cluster has repaired them from the table. Reads of the index may have returned wrong items until
+                then. See docs/operating/tasks/TABLES.md.
+      - {eval_time: 75m, alertname: DynamoIndexRepaired, exp_alerts: []}
+  - name: DynamoTasksFail
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_tasks_failing{namespace="prod", pod="shop-a-0"}', values: '1x5 2x25'}
+      - {series: 'dynamo_tasks_failing{namespace="prod", pod="shop-b-0"}', values: '0x30'}
+      - {series: 'dynamo_tasks_failing{namespace="prod", pod="shop-c-0"}', values: '3 0x6 1 1 0x4 2x2 0x15'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: DynamoTasksFail, exp_alerts: []}
+      - eval_time: 15m
+        alertname: DynamoTasksFail
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop-a-0: background tasks keep failing
+              description: >-
+                The node keeps trying. `dynamo tasks` names the tasks and the reasons.
                 See docs/operating/tasks/TABLES.md.
   - name: DynamoDiskFillsUp
     interval: 1m

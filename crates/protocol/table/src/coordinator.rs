@@ -34,6 +34,8 @@ struct Pending {
     /// Set for the request of a background task. Only this node serves it, and only under this ballot.
     as_leader: Option<Ballot>,
     began: u64,
+    /// [`Route::seen`] when it began.
+    seen: Stamp,
     attempts: u32,
     window_us: u64,
     /// Set while an attempt may have written: from when on it can't begin any more.
@@ -69,8 +71,9 @@ impl Coordinator {
 
     pub fn begin(&mut self, caller: u64, request: Request, as_leader: Option<Ballot>, node: &mut Node) {
         let (id, began, why) = (node.fresh(), node.now, Error::NoMajority);
-        let pending =
-            Pending { caller, request, as_leader, began, attempts: 0, window_us: WINDOW_US, unknown_after: None, why };
+        let seen = self.routes.get(&request.partition).map(|route| route.seen).unwrap_or_default();
+        let (attempts, window_us, unknown_after) = (0, WINDOW_US, None);
+        let pending = Pending { caller, request, as_leader, began, seen, attempts, window_us, unknown_after, why };
         self.pending.insert(id, pending);
         self.waiting.insert((began, id));
     }
@@ -152,7 +155,9 @@ impl Coordinator {
         let route = self.routes.entry(pending.request.partition).or_default();
         match served {
             Served::Done { result, chosen } => {
-                route.seen = route.seen.max(chosen);
+                // After a loss of disks the stamps may go back. Each request would then wait for a leader that is gone.
+                let went_back = result.is_ok() && !pending.request.is_eventual() && chosen < pending.seen;
+                route.seen = if went_back { chosen } else { route.seen.max(chosen) };
                 if !pending.request.is_eventual() {
                     route.leader = Some(from);
                 }

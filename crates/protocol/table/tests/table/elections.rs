@@ -96,6 +96,23 @@ fn two_emptied_disks_wait_for_the_third_and_go_on_with_its_items() {
 }
 
 #[test]
+fn only_the_first_request_waits_for_a_ballot_that_was_lost_with_all_disks() {
+    let mut cluster = Cluster::new(3);
+    cluster.inject((0, 1), Ask::TakeOver(high_ballot(&cluster)));
+    cluster.run(500);
+    cluster.request(3, put("x", "lost")).unwrap();
+    (0..3).for_each(|node| cluster.wipe(node));
+    cluster.run(5_000);
+    let mut waits_ms = || {
+        let began = cluster.now;
+        cluster.request(3, put("x", "new")).unwrap();
+        (cluster.now - began) / 1000
+    };
+    assert!(waits_ms() >= 300);
+    assert!(waits_ms() < 300);
+}
+
+#[test]
 fn a_read_that_waits_for_a_busy_leader_times_out_and_blames_no_missing_majority() {
     let mut cluster = Cluster::new(3);
     cluster.nodes[0].reader_busy = true;

@@ -41,8 +41,11 @@ fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
     let endpoint = &endpoints(&cluster)[0];
     let path = format!("{}:{}", python.parent().unwrap().display(), env::var("PATH").unwrap());
     let commands = blocks("docs/using/DYNAMODB.md", "sh aws");
-    let printed = ok(client("bash", endpoint).env("PATH", path).args(["-euc", &commands]));
+    let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
     assert!(["ACTIVE", "So What", r#""N": "1""#].iter().all(|part| printed.contains(part)), "{printed}");
+    let commands = blocks("docs/using/GLOBAL-INDEXES.md", "sh aws");
+    let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
+    assert!(printed.contains(r#""Count": 1"#), "{printed}");
 
     let said = || fs::read_to_string(cluster.dir().with_file_name("supervisor.log")).unwrap();
     cluster.until("the cluster says that it is ready", || said().contains("Ready."));

@@ -1,9 +1,13 @@
 //! The entry point: runs a call, and runs it again if it has used an outdated definition of a table.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_database::tasks::{TaskBackend, TaskReport, Tasks, Worked};
+use dynamo_database::{
+    indexes::{Indexes, OwnWrites},
+    tasks::{TaskBackend, TaskReport, Tasks, Worked},
+};
+use dynamo_item::{TableId, log::Logged};
 use futures_util::{FutureExt, future::BoxFuture};
 
 use crate::{
@@ -11,6 +15,7 @@ use crate::{
     definition::{Catalog, Table},
     error::{ApiError, ErrorKind, Result},
     items, parameters,
+    program::Touch,
     rights::Access,
     schema::Schema,
     tables,
@@ -21,6 +26,8 @@ use crate::{
 pub struct Api {
     pub(crate) catalog: Catalog,
     tasks: Tasks<Schema>,
+    indexes: Indexes<Schema>,
+    own_writes: OwnWrites,
 }
 
 /// An authenticated request.
@@ -51,18 +58,34 @@ pub struct Outcome {
 impl Api {
     /// See [`Tasks::step`]. The node repeats this for as long as it serves tables.
     pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
-        self.tasks.step(&self.catalog, backend)
+        self.tasks.step(&self.catalog, &self.indexes, backend)
+    }
+
+    /// See [`Indexes::run`]. The node runs this once, beside the tasks.
+    pub fn keep_indexes<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
+        self.indexes.run(&self.catalog, backend)
+    }
+
+    /// See [`Indexes::on_logged`].
+    pub fn on_logged(&self, logged: Logged, now_ms: u64) {
+        self.indexes.on_logged(logged, now_ms);
+    }
+
+    /// See [`Indexes::take_repairs`].
+    pub fn take_repairs(&self) -> BTreeMap<Arc<str>, u64> {
+        self.indexes.take_repairs()
     }
 
     /// The node's background tasks.
-    pub fn tasks(&self) -> Vec<TaskReport> {
-        self.tasks.reports()
+    pub fn tasks(&self, now_ms: u64) -> Vec<TaskReport> {
+        [self.tasks.reports(), self.indexes.reports(now_ms)].concat()
     }
 
     /// Runs a call. Dropping the future is safe, but a write may still happen.
     pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            let mut context = Context { backend, catalog: &self.catalog, call, used: Vec::new(), cached: Vec::new() };
+            let (catalog, own_writes) = (&self.catalog, &self.own_writes);
+            let mut context = Context { backend, catalog, own_writes, call, used: Vec::new(), cached: Vec::new() };
             let mut result = context.run().await;
             // Neither error has written anything.
             if let Err(ApiError { kind: kind @ (ErrorKind::Validation | ErrorKind::NotFound), .. }) = result {
@@ -82,6 +105,7 @@ impl Api {
 pub(crate) struct Context<'a> {
     pub backend: &'a dyn Backend,
     pub catalog: &'a Catalog,
+    pub own_writes: &'a OwnWrites,
     pub call: Call<'a>,
     pub used: Vec<Arc<str>>,
     /// The definitions that came from the cache.
@@ -120,12 +144,21 @@ impl Context<'_> {
         Ok(table)
     }
 
-    /// Reads the definitions again that came from the cache. Returns whether one of their tables is gone.
+    /// Remembers what a write to a partition has changed in the table's global indexes.
+    pub fn note_touches(&self, table: &Table, partition: u16, touches: Vec<Touch>) {
+        for (number, key_hash) in touches {
+            if let Some(id) = table.definition.global_indexes.get(usize::from(number)).and_then(|index| index.serving) {
+                self.own_writes.note(TableId(id), key_hash, partition, self.backend.now_ms());
+            }
+        }
+    }
+
+    /// Reads the definitions again that came from the cache. Returns whether one of them has changed.
     async fn refresh(&mut self) -> Result<bool> {
         let mut outdated = false;
         for old in std::mem::take(&mut self.cached) {
             let new = self.catalog.read(self.backend, &old.name).await?;
-            outdated |= new.is_none_or(|new| new.id != old.id || new.definition.deleting);
+            outdated |= new.is_none_or(|new| new.id != old.id || new.version != old.version);
         }
         Ok(outdated)
     }

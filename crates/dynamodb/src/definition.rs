@@ -3,11 +3,13 @@
 use bytes::Bytes;
 use dynamo_database::{
     TableSchema,
-    definition::{Definition, INDEXES_MAX, IndexDefinition},
+    definition::{Definition, GLOBAL_INDEXES_MAX, GlobalIndexDefinition, INDEXES_MAX, IndexDefinition},
 };
+use dynamo_item::Key;
 
 use crate::{
     expression::Projection,
+    global_index::GlobalIndex,
     schema::{Index, KeyAttribute, Schema},
     value::{Document, Type, number::Number},
 };
@@ -23,7 +25,19 @@ impl TableSchema for Schema {
         };
         let indexes: Vec<_> = definition.indexes.iter().map(|its| index(definition, its)).collect::<Option<_>>()?;
         let partition = attribute(definition, &definition.partition_key)?;
-        (indexes.len() <= INDEXES_MAX).then_some(Schema { partition, sort, indexes })
+        let globals: Vec<_> =
+            definition.global_indexes.iter().map(|its| global(definition, its)).collect::<Option<_>>()?;
+        let fits = indexes.len() <= INDEXES_MAX && globals.len() <= GLOBAL_INDEXES_MAX;
+        fits.then_some(Schema { partition, sort, indexes, globals })
+    }
+
+    fn index_entry(&self, index: usize, value: &Bytes) -> Option<(Key, Bytes)> {
+        let (index, item) = (&self.globals[index], Document::open(value.clone()).ok()?);
+        Some((index.entry_key(self, &item)?, index.project(&item).bytes().clone()))
+    }
+
+    fn item_key(&self, entry: &Bytes) -> Option<Key> {
+        self.key_in(&Document::open(entry.clone()).ok()?).ok()
     }
 
     fn seconds_in(value: &Bytes, attribute: &str) -> Option<u64> {
@@ -43,4 +57,13 @@ fn index(definition: &Definition, index: &IndexDefinition) -> Option<Index> {
     let shown = index.projected.as_ref().map(|others| keys.chain(others).map(String::as_bytes));
     let (name, projection) = (index.name.clone().into(), shown.map(Projection::of_attributes));
     Some(Index { name, sort: attribute(definition, &index.sort_key)?, projection })
+}
+
+fn global(definition: &Definition, index: &GlobalIndexDefinition) -> Option<GlobalIndex> {
+    let keys = index.partition_key.iter().chain(&index.sort_key).chain([&definition.partition_key]);
+    let shown = index.projected.as_ref().map(|others| keys.chain(&definition.sort_key).chain(others));
+    let projection = shown.map(|names| Projection::of_attributes(names.map(String::as_bytes)));
+    let attributes = |names: &[String]| names.iter().map(|name| attribute(definition, name)).collect::<Option<_>>();
+    let (partition, sort) = (attributes(&index.partition_key)?, attributes(&index.sort_key)?);
+    Some(GlobalIndex { name: index.name.clone().into(), partition, sort, projection })
 }

@@ -212,7 +212,7 @@ impl From<Error> for ApiError {
             Error::Dropped => return Self::not_found(),
             Error::NoMajority | Error::TimedOut | Error::NotReady | Error::DiskFull => ErrorKind::Unavailable,
             Error::MayBeWritten | Error::Damaged | Error::NewerFormat => ErrorKind::Internal,
-            Error::Overloaded => ErrorKind::Throttling,
+            Error::Overloaded | Error::Behind => ErrorKind::Throttling,
             Error::Invalid => ErrorKind::Validation,
         };
         Self::new(kind, error.to_string())

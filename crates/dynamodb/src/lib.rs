@@ -9,6 +9,7 @@
 //! | `value` | the stored format of items and numbers, from and to JSON |
 //! | `expression` | conditions, updates and projections, from expressions and from the older parameters |
 //! | `schema` | the keys of items in a table and in its local indexes |
+//! | `global_index` | the entries of items in global indexes |
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables` | the operations |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
@@ -19,6 +20,7 @@ mod api;
 mod definition;
 mod error;
 mod expression;
+mod global_index;
 mod items;
 mod operation;
 mod parameters;

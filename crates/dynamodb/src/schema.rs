@@ -9,17 +9,30 @@ use dynamo_item::{IndexKey, Key, struct_codec};
 use crate::{
     error::{INVALID, Result, ensure, refuse},
     expression::Projection,
-    value::{Document, Type, text},
+    global_index::GlobalIndex,
+    value::{Document, Type, Value, text},
 };
 
 pub(crate) const MISMATCH: &str = "The provided key element does not match the schema";
+pub(crate) const PARTITION_KEY_MAX: usize = 2048;
+pub(crate) const SORT_KEY_MAX: usize = 1024;
+const NOT_VALID: &str = "One or more parameter values are not valid.";
 
-/// The part of a table's definition that never changes.
+/// A table's keys and indexes. Only its global indexes can change.
 pub(crate) struct Schema {
     pub partition: KeyAttribute,
     pub sort: Option<KeyAttribute>,
     /// The position of an index is its number in the store.
     pub indexes: Vec<Index>,
+    /// In the order of the definition.
+    pub globals: Vec<GlobalIndex>,
+}
+
+/// How an item came about. DynamoDB's messages differ.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin {
+    Put,
+    Update,
 }
 
 #[derive(Debug, Clone)]
@@ -49,23 +62,57 @@ impl KeyAttribute {
     }
 
     pub fn check_partition_key(&self, payload: &[u8]) -> Result<()> {
-        ensure!(payload.len() <= 2048, "{INVALID} Size of hashkey has exceeded the maximum size limit of2048 bytes");
+        let fits = payload.len() <= PARTITION_KEY_MAX;
+        ensure!(fits, "{INVALID} Size of hashkey has exceeded the maximum size limit of2048 bytes");
         self.check_not_empty(payload)
     }
 
     pub fn check_sort_key(&self, payload: &[u8]) -> Result<()> {
-        let fits = payload.len() <= 1024;
+        let fits = payload.len() <= SORT_KEY_MAX;
         ensure!(fits, "{INVALID} Aggregated size of all range keys has exceeded the size limit of 1024 bytes");
         self.check_not_empty(payload)
     }
 
     fn check_not_empty(&self, payload: &[u8]) -> Result<()> {
+        ensure!(!payload.is_empty(), "{NOT_VALID} {} Key: {}", self.cannot_be_empty(), text(&self.name));
+        Ok(())
+    }
+
+    fn cannot_be_empty(&self) -> String {
+        let kind = if self.kind == Type::Binary { "binary" } else { "string" };
+        format!("The AttributeValue for a key attribute cannot contain an empty {kind} value.")
+    }
+
+    /// Checks the attribute's value as a key of the named index.
+    pub fn check_in_index(&self, index: &[u8], value: Value<'_>, origin: Origin) -> Result<()> {
+        let (expected, actual) = (self.kind, value.kind);
+        if actual == expected && !value.payload.is_empty() {
+            return Ok(());
+        }
+        let (name, index, empty) = (text(&self.name), text(index), self.cannot_be_empty());
+        match origin {
+            _ if actual != expected => {
+                let types = format!("Expected: {expected} Actual: {actual}");
+                refuse!("{INVALID} Type mismatch for Index Key {name} {types} IndexName: {index}")
+            }
+            Origin::Put => refuse!(
+                "{NOT_VALID} A value specified for a secondary index key is not supported. {empty} IndexName: {index}, \
+                 IndexKey: {name}"
+            ),
+            Origin::Update => refuse!(
+                "{NOT_VALID} The update expression attempted to update a secondary index key to a value that is not \
+                 supported. {empty}"
+            ),
+        }
+    }
+
+    pub fn check_size_in_index(&self, index: &[u8], bytes: usize, bytes_max: usize) -> Result<()> {
         ensure!(
-            !payload.is_empty(),
-            "One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an \
-             empty {} value. Key: {}",
-            if self.kind == Type::Binary { "binary" } else { "string" },
-            text(&self.name)
+            bytes <= bytes_max,
+            "{INVALID} Size limit exceeded for Index Key {} Actual Size: {bytes} bytes Max Size: {bytes_max} bytes \
+             IndexName: {}",
+            text(&self.name),
+            text(index)
         );
         Ok(())
     }
@@ -115,18 +162,12 @@ impl Index {
 }
 
 /// The item's places in those indexes whose attribute it has.
-pub(crate) fn index_keys(indexes: &[Index], item: &Document, sort_key: &[u8]) -> Result<Vec<IndexKey>> {
+pub(crate) fn index_keys(indexes: &[Index], item: &Document, sort_key: &[u8], origin: Origin) -> Result<Vec<IndexKey>> {
     let mut keys = Vec::new();
     for (index, Index { name, sort, .. }) in (0..=u8::MAX).zip(indexes) {
         let Some(value) = item.root().get(&sort.name) else { continue };
-        let (expected, actual) = (sort.kind, value.kind);
-        ensure!(
-            actual == expected,
-            "{INVALID} Type mismatch for Index Key {} Expected: {expected} Actual: {actual} IndexName: {}",
-            text(&sort.name),
-            text(name)
-        );
-        sort.check_sort_key(value.payload)?;
+        sort.check_in_index(name, value, origin)?;
+        sort.check_size_in_index(name, value.payload.len(), SORT_KEY_MAX)?;
         keys.push(IndexKey { index, order: index_order(value.payload, sort_key) });
     }
     Ok(keys)
@@ -137,5 +178,14 @@ pub(crate) fn index_order(payload: &[u8], sort_key: &[u8]) -> Bytes {
 }
 
 pub(crate) fn escaped(payload: &[u8]) -> Vec<u8> {
-    payload.iter().flat_map(|&byte| std::iter::once(byte).chain((byte == 0).then_some(0xff))).collect()
+    let mut out = Vec::with_capacity(payload.len() + 2);
+    push_escaped(payload, &mut out);
+    out
+}
+
+pub(crate) fn push_escaped(payload: &[u8], out: &mut Vec<u8>) {
+    for piece in payload.split_inclusive(|byte| *byte == 0) {
+        out.extend_from_slice(piece);
+        out.extend(piece.ends_with(&[0]).then_some(0xff));
+    }
 }

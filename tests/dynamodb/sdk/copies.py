@@ -11,7 +11,7 @@ import subprocess
 import boto3
 
 from items import scan
-from support import FILES, NODES, client
+from support import FILES, NODES, client, until
 
 HERE = NODES[0]["endpoint"]
 ALL_TYPES = {
@@ -52,6 +52,14 @@ def create_orders(db):
         KeySchema=keys("order"),
         AttributeDefinitions=[{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()],
         LocalSecondaryIndexes=[{"IndexName": "by_code", "KeySchema": keys("code"), "Projection": projection}],
+        GlobalSecondaryIndexes=[
+            {
+                "IndexName": "by_order",
+                "KeySchema": [{"AttributeName": "order", "KeyType": "HASH"}],
+                "Projection": projection,
+                "ProvisionedThroughput": {"ReadCapacityUnits": 2, "WriteCapacityUnits": 3},
+            }
+        ],
         ProvisionedThroughput={"ReadCapacityUnits": 5, "WriteCapacityUnits": 7},
         WarmThroughput={"ReadUnitsPerSecond": 13000},
         TableClass="STANDARD_INFREQUENT_ACCESS",
@@ -81,6 +89,15 @@ def contents(db, name):
     c0 = {"KeyConditionExpression": "customer = :c", "ExpressionAttributeValues": {":c": {"S": "c0"}}}
     table["index"] = db.query(TableName=name, IndexName="by_code", ConsistentRead=True, **c0)["Items"]
     del table["LocalSecondaryIndexes"][0]["IndexArn"]
+    for own in ["IndexArn", "ItemCount", "IndexSizeBytes"]:
+        del table["GlobalSecondaryIndexes"][0][own]
+    shown = [{part: item[part] for part in ["customer", "order", "text"] if part in item} for item in table["items"]]
+
+    def has_all():
+        entries = db.scan(TableName=name, IndexName="by_order")["Items"]
+        return len(entries) == len(shown) and all(entry in shown for entry in entries)
+
+    until("the global index shows the items", has_all)
     for own in ["TableName", "TableArn", "TableId", "CreationDateTime", "ItemCount", "TableSizeBytes"]:
         del table[own]
     return table

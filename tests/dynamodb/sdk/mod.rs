@@ -87,6 +87,16 @@ fn conditional_counters_count_right_while_a_node_is_killed() {
 }
 
 #[test]
+fn global_indexes_converge_while_nodes_are_killed_a_disk_is_lost_and_the_ring_grows() {
+    check("indexes.crashes", 3, &[], no_files);
+}
+
+#[test]
+fn a_global_index_is_built_again_after_the_loss_of_most_disks() {
+    check("indexes.loss", 3, &[], no_files);
+}
+
+#[test]
 fn no_call_fails_in_a_rolling_restart_behind_a_service_that_lags() {
     check("restarts.rolling", 3, &["--set=dynamodb.quiet_ms=3000"], no_files);
 }

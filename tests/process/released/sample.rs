@@ -69,6 +69,11 @@ impl Api {
     /// after a broken connection or a server's error, up to ten times.
     #[track_caller]
     pub fn call(&self, node: usize, operation: &str, request: &Value) -> Value {
+        self.try_call(node, operation, request).unwrap_or_else(|body| panic!("{operation} {request}: {body}"))
+    }
+
+    /// The same, but it returns the body of a refusal.
+    pub fn try_call(&self, node: usize, operation: &str, request: &Value) -> Result<Value, String> {
         let mut failures = Vec::new();
         for url in self.urls.iter().cycle().skip(node % self.urls.len()).take(10) {
             let mut curl = Command::new("curl");
@@ -79,8 +84,8 @@ impl Api {
             curl.args(self.trust.iter().flat_map(|file| ["--cacert", file.to_str().unwrap()]));
             let output = run_to_end(curl.arg(url));
             match String::from_utf8_lossy(&output.stdout).rsplit_once('\n') {
-                Some((body, "200")) if output.status.success() => return body.parse().unwrap(),
-                Some((body, code)) if code.starts_with('4') => panic!("{operation} {request} at {url}: {body}"),
+                Some((body, "200")) if output.status.success() => return Ok(body.parse().unwrap()),
+                Some((body, code)) if code.starts_with('4') => return Err(format!("at {url}: {body}")),
                 _ => failures.push(output),
             }
             std::thread::sleep(Duration::from_millis(25 << (failures.len() - 1)));

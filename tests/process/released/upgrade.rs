@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     load::Load,
@@ -57,6 +57,8 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     release.ok("put added meanwhile --bucket carts");
     release.ok("backup create --to backups --id mixed");
     sample::export(&release);
+    let refusal = api.try_call(0, "CreateTable", &indexed_table()).unwrap_err();
+    assert!(refusal.contains("ValidationException") && refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
     // The way back stays open when all nodes were new, because the cluster has used nothing that the release lacks.
     take(&[("node-2", new), ("node-4", new), ("node-1", old)]);
     sample::check(&release, &api);
@@ -78,4 +80,28 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4", "node-5"]);
     tables::until_caught_up(&nodes);
     sample::check(&build, &api);
+
+    // The first global index waits for that node, and then keeps the release out.
+    assert!(api.try_call(0, "CreateTable", &indexed_table()).unwrap_err().contains("upgrade node-5 first"));
+    restart_as(&nodes, "node-5", new);
+    nodes.until("the index is created", || api.try_call(0, "CreateTable", &indexed_table()).is_ok());
+    sample::check(&build, &api);
+    nodes.add_as(old, "node-6", &zone(6));
+    nodes.until("the join is refused", || {
+        let output = nodes.run(&["node", "join", "node-6", "--yes"]);
+        assert!(!output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("node-6 runs a release without global indexes")
+    });
+}
+
+fn indexed_table() -> Value {
+    let keys = json!([{ "AttributeName": "k", "KeyType": "HASH" }]);
+    let index = json!({ "IndexName": "keys", "KeySchema": keys, "Projection": { "ProjectionType": "ALL" } });
+    json!({
+        "TableName": "Indexed",
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [{ "AttributeName": "k", "AttributeType": "S" }],
+        "KeySchema": keys,
+        "GlobalSecondaryIndexes": [index],
+    })
 }

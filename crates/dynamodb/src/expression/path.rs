@@ -117,6 +117,11 @@ impl Projection {
         Projection(paths)
     }
 
+    /// The attribute in which each path begins.
+    pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().map(Path::attribute)
+    }
+
     pub fn apply(&self, item: &Document) -> Document {
         let mut out = Document::begin(128);
         project(item.root(), &self.0, 0, &mut out);

@@ -122,6 +122,8 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
                 (None, Some(delete)) => (required(delete.key.as_ref(), "deleteRequest.key")?, WriteKind::Delete),
                 _ => refuse!("A WriteRequest must have exactly one of PutRequest and DeleteRequest"),
             };
+            // Only here DynamoDB does not say what is wrong with an item's key.
+            table.schema.key_in(subject)?;
             let write = Write { subject, kind, condition: Condition::default(), wanted };
             let (key, mutation) = write.compile(&table.schema)?;
             batch.add(subject, put_request.is_some(), write_request(context.backend, table.id, key, mutation))?;
@@ -216,6 +218,7 @@ impl<'a> Batch<'a> {
     }
 
     async fn write(&mut self, context: &Context<'_>) -> Result<()> {
+        let partitions: Vec<u16> = self.requests.iter().map(|request| request.partition).collect();
         let mut responses = send_all(context.backend, std::mem::take(&mut self.requests), WRITES_MAX);
         let mut is_uncertain = false;
         while let Some((position, response)) = responses.next().await {
@@ -226,7 +229,8 @@ impl<'a> Batch<'a> {
                 context.catalog.forget(&part.table.name);
             }
             match Written::from_response(response) {
-                Ok(written) => {
+                Ok((written, touches)) => {
+                    context.note_touches(&part.table, partitions[position], touches);
                     part.consumed.add_write(&written.units);
                     self.entries[position].is_done = true;
                 }

@@ -1,7 +1,10 @@
 //! `ConsumedCapacity` and `ItemCollectionMetrics`. They only inform: the store enforces no capacity.
 
 use bytes::Bytes;
-use dynamo_database::backend::{ResponseExt, eventual};
+use dynamo_database::{
+    backend::{ResponseExt, eventual},
+    definition::{GLOBAL_INDEXES_MAX, INDEXES_MAX},
+};
 use dynamo_item::{Action, partition_of};
 
 use crate::{
@@ -31,18 +34,18 @@ impl Detail {
     }
 }
 
-/// Halves of capacity units: first for a table, then for each of its indexes.
+/// Halves of capacity units: first for a table, then for each of its local indexes, then for each global one.
 #[derive(Default, Clone, Copy)]
-pub(super) struct Consumed([u64; 6]);
+pub(super) struct Consumed([u32; 1 + INDEXES_MAX + GLOBAL_INDEXES_MAX]);
 
 impl Consumed {
     pub fn add_read(&mut self, index: Option<u8>, size: usize, consistent: bool) {
-        let halves = (size.div_ceil(4096).max(1) as u64) << u8::from(consistent);
+        let halves = (size.div_ceil(4096).max(1) as u32) << u8::from(consistent);
         self.0[index.map_or(0, |index| usize::from(index) + 1)] += halves;
     }
 
     pub fn add_write(&mut self, units: &[u32]) {
-        self.0.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * u64::from(*units));
+        self.0.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * units);
     }
 
     /// Ends the answer of a call about one table.
@@ -57,20 +60,26 @@ impl Consumed {
         open_with_units(self.0.iter().sum(), json).key("TableName").string(table.name.as_bytes());
         if detail == Detail::Indexes {
             open_with_units(self.0[0], json.key("Table")).close(b'}');
-            let mut used = table.schema.indexes.iter().zip(&self.0[1..]).filter(|(_, halves)| **halves > 0).peekable();
-            if used.peek().is_some() {
-                json.key("LocalSecondaryIndexes").open(b'{');
-                for (index, halves) in used {
-                    open_with_units(*halves, json.name(&index.name)).close(b'}');
-                }
-                json.close(b'}');
-            }
+            let (local, global) = self.0[1..].split_at(table.schema.indexes.len());
+            write_indexes("LocalSecondaryIndexes", table.schema.indexes.iter().map(|its| &its.name).zip(local), json);
+            write_indexes("GlobalSecondaryIndexes", table.schema.globals.iter().map(|its| &its.name).zip(global), json);
         }
         json.close(b'}');
     }
 }
 
-fn open_with_units(halves: u64, json: &mut JsonWriter) -> &mut JsonWriter {
+fn write_indexes<'a>(key: &'static str, all: impl Iterator<Item = (&'a Bytes, &'a u32)>, json: &mut JsonWriter) {
+    let mut used = all.filter(|(_, halves)| **halves > 0).peekable();
+    if used.peek().is_some() {
+        json.key(key).open(b'{');
+        for (name, halves) in used {
+            open_with_units(*halves, json.name(name)).close(b'}');
+        }
+        json.close(b'}');
+    }
+}
+
+fn open_with_units(halves: u32, json: &mut JsonWriter) -> &mut JsonWriter {
     json.open(b'{').key("CapacityUnits").plain(&format_args!("{}.{}", halves / 2, halves % 2 * 5))
 }
 

@@ -2,6 +2,7 @@
 
 mod batch;
 mod capacity;
+mod global;
 mod input;
 mod page;
 mod query;

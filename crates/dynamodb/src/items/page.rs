@@ -1,10 +1,11 @@
 //! What `Query` and `Scan` share: filter, projection, and where a page ends.
 
 use bytes::Bytes;
-use dynamo_item::{Item, Key, PageSize};
+use dynamo_item::{Item, Key, PageSize, TableId};
 
 use super::{
     capacity::{Consumed, Detail},
+    global::GlobalRead,
     input::{Clauses, Input},
 };
 use crate::{
@@ -27,12 +28,12 @@ pub(super) const WRONG_START: &str = "The provided starting key is invalid: ";
 /// What a read returns of the items that it finds.
 pub(super) struct Selection {
     pub filter: Condition,
-    projection: Option<Projection>,
+    pub projection: Option<Projection>,
     only_counts: bool,
     /// Whether an index also shows the attributes that it does not project.
-    all_attributes: bool,
+    pub all_attributes: bool,
     limit: usize,
-    consistent: bool,
+    pub consistent: bool,
     detail: Detail,
 }
 
@@ -79,8 +80,11 @@ fn check_select(select: Option<&str>, input: &Input) -> Result<()> {
 /// An answer that is being filled.
 pub(super) struct Page<'a> {
     pub table: &'a Table,
+    /// Set for a local index. The items are then those of the table.
     pub index: Option<&'a Index>,
     pub index_number: Option<u8>,
+    /// Set for a global index. The items are then its entries.
+    pub global: Option<GlobalRead<'a>>,
     selection: &'a Selection,
     json: JsonWriter,
     scanned: usize,
@@ -97,25 +101,47 @@ impl<'a> Page<'a> {
     pub fn new(table: &'a Table, index_name: Option<&str>, selection: &'a Selection) -> Result<Self> {
         let is_named = |index: &Index| index_name.is_some_and(|name| index.name == name);
         let (index_number, index) = (0..).zip(&table.schema.indexes).find(|(_, index)| is_named(index)).unzip();
-        if let (Some(name), None) = (index_name, index) {
-            refuse!("The table does not have the specified index: {name}");
-        }
+        let global =
+            index_name.filter(|_| index.is_none()).map(|name| GlobalRead::new(table, name, selection)).transpose()?;
         let mut json = JsonWriter::object();
         if !selection.only_counts {
             json.key("Items").open(b'[');
         }
-        let (scanned, matched, read_size, charged_size) = (0, 0, 0, 0);
-        Ok(Page { table, index, index_number, selection, json, scanned, matched, read_size, charged_size, last: None })
+        let (scanned, matched, read_size, charged_size, last) = Default::default();
+        Ok(Page {
+            table,
+            index,
+            index_number,
+            global,
+            selection,
+            json,
+            scanned,
+            matched,
+            read_size,
+            charged_size,
+            last,
+        })
+    }
+
+    /// The table that has the items to read.
+    pub fn source(&self) -> TableId {
+        self.global.map_or(self.table.id, |global| global.consumer.id)
     }
 
     /// The attributes of `LastEvaluatedKey`.
     fn key_names(&self) -> impl Iterator<Item = &[u8]> {
-        self.table.schema.key_attributes().chain(self.index.map(|index| &index.sort)).map(|part| &part.name[..])
+        let in_index = self.global.iter().flat_map(|global| global.index.key_attributes());
+        let in_index = in_index.chain(self.index.map(|index| &index.sort));
+        self.table.schema.key_attributes().chain(in_index).map(|part| &part.name[..])
     }
 
-    /// The item's key in `ExclusiveStartKey`.
+    /// The key in `ExclusiveStartKey`, as [`Page::source`] has it.
     pub fn start_key(&self, start: &Document) -> Result<Key> {
         let has_only_keys = start.root().entries().all(|(name, _)| self.key_names().any(|known| known == name));
+        if let Some(global) = self.global {
+            let key = global.index.entry_key(&self.table.schema, start).filter(|_| has_only_keys);
+            return key.ok_or_else(|| ApiError::validation("The provided starting key is invalid"));
+        }
         ensure!(has_only_keys, "{WRONG_START}{MISMATCH}");
         self.table.schema.key_in(start).map_err(|error| error.prefixed(WRONG_START))
     }
@@ -174,7 +200,8 @@ impl<'a> Page<'a> {
             self.json.key("LastEvaluatedKey").document(&key);
         }
         let mut consumed = Consumed::default();
-        consumed.add_read(self.index_number, self.charged_size, self.selection.consistent);
+        let global = self.global.map(|global| (self.table.schema.indexes.len() + global.consumer.index) as u8);
+        consumed.add_read(global.or(self.index_number), self.charged_size, self.selection.consistent);
         consumed.finish(self.table, self.selection.detail, self.json)
     }
 }

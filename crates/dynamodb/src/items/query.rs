@@ -18,7 +18,7 @@ use crate::{
     value::{Document, Literal, text},
 };
 
-const UNSUPPORTED: &str = "Query key condition not supported";
+pub(super) const UNSUPPORTED: &str = "Query key condition not supported";
 
 pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     let input: Input = parse(&context.call.body)?;
@@ -27,16 +27,24 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     let tests = key_tests(&key_condition, input.key_condition_expression.is_some())?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
-    let mut range = range(&tests, &page, input.scan_index_forward == Some(false))?;
+    let backward = input.scan_index_forward == Some(false);
+    let mut range = match page.global {
+        Some(global) => global.range(&tests, backward, page.room())?,
+        None => range(&tests, &page, backward)?,
+    };
     check_filter(&selection.filter, &page)?;
     if let Some(start) = &input.exclusive_start_key {
-        start_behind(start, &page, &mut range)?;
+        let has_sort_test = tests.len() > page.global.map_or(1, |global| global.index.partition.len());
+        start_behind(start, &page, has_sort_test, &mut range)?;
     }
 
     let partition = partition_of(context.backend.partitions(), &range.partition_key);
+    if let Some(global) = page.global {
+        global.catch_up(context, Some(&range.partition_key)).await;
+    }
     while !page.is_full() && range.until.as_ref().is_none_or(|until| range.from < until) {
         let action = Action::Query(Query { size: page.room(), ..range.clone() });
-        let request = Request { partition, table: table.id, consistent: input.is_consistent(), action };
+        let request = Request { partition, table: page.source(), consistent: input.is_consistent(), action };
         let (items, end) = context.backend.request(request).await.page()?;
         let last = items.last().filter(|_| !end).map(|(key, item)| order_of(key, item, range.index)).transpose()?;
         page.extend(items)?;
@@ -58,11 +66,11 @@ fn expressions(input: &Input) -> Result<(Selection, Condition)> {
 }
 
 /// What a key condition says about one attribute. Only `BETWEEN` has two different values.
-struct KeyTest<'a> {
-    attribute: &'a [u8],
-    operator: Operator,
-    low: &'a Literal,
-    high: &'a Literal,
+pub(super) struct KeyTest<'a> {
+    pub attribute: &'a [u8],
+    pub operator: Operator,
+    pub low: &'a Literal,
+    pub high: &'a Literal,
 }
 
 fn key_tests(condition: &Condition, is_expression: bool) -> Result<Vec<KeyTest<'_>>> {
@@ -146,7 +154,7 @@ fn range(tests: &[KeyTest<'_>], page: &Page<'_>, backward: bool) -> Result<Query
 }
 
 /// The lower bound, which is included, and the upper one, which is not.
-fn bounds(test: &KeyTest<'_>, in_index: bool) -> Result<(Bytes, Option<Bytes>)> {
+pub(super) fn bounds(test: &KeyTest<'_>, in_index: bool) -> Result<(Bytes, Option<Bytes>)> {
     let (first, behind): (Bytes, Bytes) = if in_index {
         (escaped(&test.low.payload).into(), [&escaped(&test.high.payload)[..], &[0, 1]].concat().into())
     } else {
@@ -171,27 +179,29 @@ fn successor(order: &[u8]) -> Bytes {
 }
 
 fn check_filter(filter: &Condition, page: &Page<'_>) -> Result<()> {
-    for key in std::iter::once(&page.table.schema.partition).chain(sort_attribute(page)) {
+    let own = std::iter::once(&page.table.schema.partition).chain(sort_attribute(page));
+    let global = page.global.iter().flat_map(|global| global.index.key_attributes());
+    for key in own.filter(|_| page.global.is_none()).chain(global) {
         ensure!(
             filter.paths().all(|path| path.attribute() != key.name),
             "Filter Expression can only contain non-primary key attributes: Primary key attribute: {}",
             text(&key.name)
         );
     }
-    Ok(())
+    page.global.map_or(Ok(()), |global| global.check_filter(filter))
 }
 
-fn start_behind(start: &Document, page: &Page<'_>, range: &mut Query) -> Result<()> {
+fn start_behind(start: &Document, page: &Page<'_>, has_sort_test: bool, range: &mut Query) -> Result<()> {
     let Key { partition_key, sort_key: mut order } = page.start_key(start)?;
     if let Some(index) = page.index {
         order = index_order(&index.sort.payload_in(start).map_err(|error| error.prefixed(WRONG_START))?, &order);
     }
-    ensure!(
-        partition_key == range.partition_key,
-        "The provided starting key is outside query boundaries based on provided conditions"
-    );
     let is_inside = range.from <= order && range.until.as_ref().is_none_or(|until| order < until);
     ensure!(is_inside, "The provided starting key does not match the range key predicate");
+    if partition_key != range.partition_key {
+        ensure!(!has_sort_test, "The query can return at most one row and cannot be restarted");
+        refuse!("The provided starting key is outside query boundaries based on provided conditions");
+    }
     pass(order, range);
     Ok(())
 }

@@ -39,7 +39,10 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
     placeholders.finish()?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
-    let scanner = Scanner { backend, table: table.id, consistent: input.is_consistent() };
+    if let Some(global) = page.global {
+        global.catch_up(context, None).await;
+    }
+    let scanner = Scanner { backend, table: page.source(), consistent: input.is_consistent() };
 
     if let Some(start) = &input.exclusive_start_key {
         let key = page.start_key(start)?;
@@ -117,7 +120,7 @@ impl Scanner<'_> {
                 return Ok(());
             }
             let mut size = page.room();
-            // A scan of an index reads the table, of whose items only few may be in the index.
+            // A scan of a local index reads the table, of whose items only few may be in the index.
             if page.index.is_some() {
                 size.items = size.items.max(256);
             }

@@ -16,7 +16,7 @@ use crate::{
     parameters::{all, one_of, parse, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
     rights::Access,
-    schema::{Schema, index_keys},
+    schema::{Origin, Schema, index_keys},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, text},
 };
 
@@ -50,7 +50,10 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     }
     let (backend, subject) = (context.backend, write.subject);
     let (key, mutation) = write.compile(&table.schema)?;
-    let written = Written::from_response(backend.request(write_request(backend, table.id, key, mutation)).await)?;
+    let request = write_request(backend, table.id, key, mutation);
+    let partition = request.partition;
+    let (written, touches) = Written::from_response(backend.request(request).await)?;
+    context.note_touches(&table, partition, touches);
 
     let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
     consumed.add_write(&written.units);
@@ -133,7 +136,8 @@ impl<'a> Write<'a> {
         let change = match kind {
             WriteKind::Put => {
                 ensure!(subject.size() <= ITEM_SIZE_MAX, "{TOO_LARGE}");
-                let index_keys = index_keys(&schema.indexes, subject, &key.sort_key)?;
+                let index_keys = index_keys(&schema.indexes, subject, &key.sort_key, Origin::Put)?;
+                schema.globals.iter().try_for_each(|index| index.check(subject, Origin::Put, |_| true))?;
                 Change::Put { value: subject.bytes().clone(), index_keys }
             }
             WriteKind::Delete => Change::Delete,
@@ -146,7 +150,7 @@ impl<'a> Write<'a> {
             }
         };
         let indexes = if needs_indexes { schema.indexes.clone() } else { Vec::new() };
-        Ok((key, Program { condition, wanted, indexes, change }.to_mutation()?))
+        Ok((key, Program { condition, wanted, indexes, change }.to_mutation(&schema.globals)?))
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     expression::{Condition, Operand, Operator, Path, Step},
     parameters::parse,
     program::{Change, Program, Wanted, Written},
-    schema::{KeyAttribute, Schema, index_keys},
+    schema::{KeyAttribute, Origin, Schema, index_keys},
     tables::template,
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, Type, Value, number::Number, text},
 };
@@ -64,7 +64,7 @@ impl ItemFormat {
             condition.0.push(Step::Test { operator: Operator::NotExists, operands });
         }
         let wanted = Wanted { item_on_failure: keep_existing, ..Wanted::default() };
-        Program { condition, wanted, indexes: Vec::new(), change: Change::Put { value, index_keys } }.to_mutation()
+        Program { condition, wanted, indexes: Vec::new(), change: Change::Put { value, index_keys } }.to_mutation(&[])
     }
 
     /// Whether a [`put`](ItemFormat::put) of `value` has left a different item in place.
@@ -75,10 +75,11 @@ impl ItemFormat {
         }
     }
 
+    /// A table may have items that one of its global indexes leaves out. A copy must take them too.
     fn check(&self, item: &Document) -> Result<(Key, Vec<IndexKey>)> {
         let key = self.schema.key_of_item(item)?;
         ensure!(item.size() <= ITEM_SIZE_MAX, "{TOO_LARGE}");
-        let index_keys = index_keys(&self.schema.indexes, item, &key.sort_key)?;
+        let index_keys = index_keys(&self.schema.indexes, item, &key.sort_key, Origin::Put)?;
         Ok((key, index_keys))
     }
 

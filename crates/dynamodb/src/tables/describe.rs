@@ -1,10 +1,12 @@
 //! The answers that describe a table.
 
+use std::collections::BTreeMap;
+
 use dynamo_database::{
     backend::{CONCURRENCY, ResponseExt, eventual, send_all},
-    definition::{Definition, Encryption, IndexDefinition},
+    definition::{Billing, Definition, Encryption, GlobalIndexDefinition, IndexDefinition},
 };
-use dynamo_item::{Action, Count};
+use dynamo_item::{Action, Count, TableId};
 use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
@@ -12,19 +14,31 @@ use crate::{Backend, Call, definition::Table};
 
 const ACCOUNT: &str = "000000000000";
 
-/// Sums the partitions' counts. It stops at the first failure, so partitions that are down cost one deadline in all.
-pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Count {
-    let requests = backend.partitions().iter().map(|each| eventual(each.0, table.id, Action::Count)).collect();
-    let (mut responses, mut sum) = (send_all(backend, requests, CONCURRENCY), Count::default());
-    while let Some((_, response)) = responses.next().await {
-        let Ok(count) = response.count() else { break };
-        sum = Count { items: sum.items + count.items, bytes: sum.bytes + count.bytes };
-    }
-    sum
+/// The sizes of a table and of its global indexes, by id.
+pub(super) type Counts = BTreeMap<u64, Count>;
+
+/// The table whose size stands for the index's.
+fn counted(index: &GlobalIndexDefinition) -> Option<u64> {
+    index.serving.or(index.filling)
 }
 
-pub(super) fn table(table: &Table, count: Count, call: &Call<'_>) -> Json {
+/// Sums the partitions' counts. It stops at the first failure, so partitions that are down cost one deadline in all.
+pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
+    let ids = Vec::from_iter(table.definition.global_indexes.iter().filter_map(counted).chain([table.id.0]));
+    let in_partition = |partition: u16| ids.iter().map(move |id| eventual(partition, TableId(*id), Action::Count));
+    let requests = backend.partitions().iter().flat_map(|each| in_partition(each.0)).collect();
+    let (mut responses, mut counts) = (send_all(backend, requests, CONCURRENCY), Counts::new());
+    while let Some((position, response)) = responses.next().await {
+        let Ok(count) = response.count() else { break };
+        let sum = counts.entry(ids[position % ids.len()]).or_default();
+        *sum = Count { items: sum.items + count.items, bytes: sum.bytes + count.bytes };
+    }
+    counts
+}
+
+pub(super) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
     let (definition, id, region) = (&table.definition, table.id.0, call.region);
+    let count = counts.get(&id).copied().unwrap_or_default();
     let arn = format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{}", table.name);
     let mut description = json!({
         "TableName": *table.name,
@@ -40,6 +54,10 @@ pub(super) fn table(table: &Table, count: Count, call: &Call<'_>) -> Json {
     });
     if !definition.indexes.is_empty() {
         description["LocalSecondaryIndexes"] = definition.indexes.iter().map(|its| index(table, its, &arn)).collect();
+    }
+    if !definition.global_indexes.is_empty() {
+        let describe = |index| global_index(index, counts, &arn, definition.deleting);
+        description["GlobalSecondaryIndexes"] = definition.global_indexes.iter().map(describe).collect();
     }
     if let Some(wanted) = definition.billing.encryption.as_ref().filter(|_| call.volumes_encrypted) {
         description["SSEDescription"] = encryption(wanted, region);
@@ -64,12 +82,20 @@ pub(super) fn attributes(definition: &Definition) -> Json {
 }
 
 pub(super) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
-    let names = [&definition.partition_key[..]].into_iter().chain(sort_key);
-    names.zip(["HASH", "RANGE"]).map(|(name, kind)| json!({ "AttributeName": name, "KeyType": kind })).collect()
+    elements([&definition.partition_key[..]], sort_key)
 }
 
-pub(super) fn projection(index: &IndexDefinition) -> Json {
-    match index.projected.as_deref() {
+pub(super) fn global_key_schema(index: &GlobalIndexDefinition) -> Json {
+    elements(index.partition_key.iter().map(String::as_str), index.sort_key.iter().map(String::as_str))
+}
+
+fn elements<'a>(partition: impl IntoIterator<Item = &'a str>, sort: impl IntoIterator<Item = &'a str>) -> Json {
+    let all = partition.into_iter().map(|name| (name, "HASH")).chain(sort.into_iter().map(|name| (name, "RANGE")));
+    all.map(|(name, kind)| json!({ "AttributeName": name, "KeyType": kind })).collect()
+}
+
+pub(super) fn projection(projected: Option<&[String]>) -> Json {
+    match projected {
         None => json!({ "ProjectionType": "ALL" }),
         Some([]) => json!({ "ProjectionType": "KEYS_ONLY" }),
         Some(names) => json!({ "ProjectionType": "INCLUDE", "NonKeyAttributes": names }),
@@ -81,22 +107,60 @@ fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
         "IndexName": index.name,
         "IndexArn": format!("{table_arn}/index/{}", index.name),
         "KeySchema": key_schema(&table.definition, Some(&index.sort_key)),
-        "Projection": projection(index),
-        // The store does not count the entries of an index.
+        "Projection": projection(index.projected.as_deref()),
+        // The store does not count the entries of a local index.
         "ItemCount": 0,
         "IndexSizeBytes": 0,
     })
 }
 
+fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str, is_deleted: bool) -> Json {
+    let count = counted(index).and_then(|id| counts.get(&id).copied()).unwrap_or_default();
+    let status = match (index.serving, index.filling) {
+        _ if is_deleted => "DELETING",
+        (None, _) => "CREATING",
+        (Some(_), Some(_)) => "UPDATING",
+        (Some(_), None) => "ACTIVE",
+    };
+    let mut description = json!({
+        "IndexName": index.name,
+        "IndexArn": format!("{table_arn}/index/{}", index.name),
+        "IndexStatus": status,
+        "KeySchema": global_key_schema(index),
+        "Projection": projection(index.projected.as_deref()),
+        "ItemCount": count.items,
+        "IndexSizeBytes": count.bytes,
+    });
+    if index.filling.is_some() && !is_deleted {
+        description["Backfilling"] = true.into();
+    }
+    add_throughput(&index.billing, &mut description);
+    description
+}
+
+/// Shows an index that the call has deleted, as DynamoDB does.
+pub(super) fn add_deleted(index: &GlobalIndexDefinition, description: &mut Json) {
+    let deleted = global_index(index, &Counts::new(), description["TableArn"].as_str().unwrap_or_default(), true);
+    let others = description["GlobalSecondaryIndexes"].as_array().cloned().unwrap_or_default();
+    description["GlobalSecondaryIndexes"] = others.into_iter().chain([deleted]).collect();
+}
+
 fn add_billing(Definition { billing, created_ms, .. }: &Definition, description: &mut Json) {
-    let [read, write] = billing.provisioned.unwrap_or_default();
-    description["ProvisionedThroughput"] =
-        json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": read, "WriteCapacityUnits": write });
     if billing.provisioned.is_none() {
         let since = billing.on_demand_since_ms.unwrap_or(*created_ms) as f64 / 1000.0;
         description["BillingModeSummary"] =
             json!({ "BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": since });
     }
+    if let Some(class) = &billing.class {
+        description["TableClassSummary"] = json!({ "TableClass": class });
+    }
+    add_throughput(billing, description);
+}
+
+fn add_throughput(billing: &Billing, description: &mut Json) {
+    let [read, write] = billing.provisioned.unwrap_or_default();
+    description["ProvisionedThroughput"] =
+        json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": read, "WriteCapacityUnits": write });
     // Always there, because Terraform waits for this status. The defaults are DynamoDB's.
     let [read, write] = billing.provisioned.unwrap_or([12_000, 4_000]);
     description["WarmThroughput"] = json!({
@@ -108,9 +172,6 @@ fn add_billing(Definition { billing, created_ms, .. }: &Definition, description:
         if let Some(units) = units {
             description["OnDemandThroughput"][name] = units.into();
         }
-    }
-    if let Some(class) = &billing.class {
-        description["TableClassSummary"] = json!({ "TableClass": class });
     }
 }
 

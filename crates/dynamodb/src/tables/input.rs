@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Longer than any valid list, so that the checks can name the real limit.
-type Few<T> = Option<List<T, 128>>;
+type Few<T> = Option<List<T, 256>>;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -18,7 +18,9 @@ pub(super) struct Input {
     resource_arn: Option<String>,
     pub attribute_definitions: Few<Attribute>,
     pub key_schema: Few<Attribute>,
-    pub local_secondary_indexes: Few<LocalIndex>,
+    pub local_secondary_indexes: Few<IndexInput>,
+    pub global_secondary_indexes: Few<IndexInput>,
+    pub global_secondary_index_updates: Few<IndexUpdate>,
 
     pub billing_mode: Option<String>,
     pub provisioned_throughput: Option<Throughput>,
@@ -35,8 +37,6 @@ pub(super) struct Input {
     pub exclusive_start_table_name: Option<String>,
     pub limit: Option<i64>,
 
-    global_secondary_indexes: Few<IgnoredAny>,
-    global_secondary_index_updates: Few<IgnoredAny>,
     vector_indexes: Few<IgnoredAny>,
     vector_index_updates: Few<IgnoredAny>,
     replica_updates: Few<IgnoredAny>,
@@ -54,12 +54,24 @@ pub(super) struct Attribute {
     pub key_type: Option<String>,
 }
 
+/// An index of either kind, or a change to a global one.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct LocalIndex {
+pub(super) struct IndexInput {
     pub index_name: Option<String>,
     pub key_schema: Few<Attribute>,
     pub projection: Option<IndexProjection>,
+    pub provisioned_throughput: Option<Throughput>,
+    pub on_demand_throughput: Option<Throughput>,
+    pub warm_throughput: Option<Throughput>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct IndexUpdate {
+    pub create: Option<IndexInput>,
+    pub update: Option<IndexInput>,
+    pub delete: Option<IndexInput>,
 }
 
 #[derive(Deserialize)]
@@ -124,9 +136,7 @@ impl Input {
     pub fn check_supported(&self) -> Result<()> {
         let has = |list: &Few<IgnoredAny>| list.as_ref().is_some_and(|list| !list.is_empty());
         let is_on = |switch: &Option<Switch>| switch.as_ref().is_some_and(|switch| switch.enabled == Some(true));
-        let has_global_indexes = has(&self.global_secondary_indexes) || has(&self.global_secondary_index_updates);
         let features = [
-            (has_global_indexes, "global secondary indexes"),
             (has(&self.vector_indexes) || has(&self.vector_index_updates), "vector indexes"),
             (has(&self.replica_updates) || self.global_table_source_arn.is_some(), "global tables"),
             (is_on(&self.stream_specification), "streams"),

@@ -1,33 +1,72 @@
-//! Checks the keys and local indexes of a new table.
+//! Checks the keys and indexes of a new table.
 
 use dynamo_database::definition::{Definition, INDEXES_MAX, IndexDefinition};
 
-use super::input::{Attribute, IndexProjection, Input, LocalIndex};
+use super::{
+    global,
+    input::{Attribute, IndexInput, IndexProjection, Input},
+    settings::check_throughput,
+};
 use crate::{
     error::{INVALID, Result, ensure, refuse},
-    parameters::{all, check_list, check_name, check_text, one_of, required},
+    parameters::{check_list, check_name, check_text, one_of, required},
 };
 
-/// Checks each member of the table's keys and attributes by itself.
+/// Checks each member of the table's keys, attributes and indexes by itself.
 pub(super) fn check_members(input: &Input) -> Vec<Result<()>> {
-    let mut checks = check_key_schema(input.key_schema.as_deref());
+    let mut checks = check_key_schema(input.key_schema.as_deref(), "keySchema", 2);
     checks.push(required(input.attribute_definitions.as_deref(), "attributeDefinitions").map(drop));
-    for (number, attribute) in (1..).zip(input.attribute_definitions.as_deref().unwrap_or_default()) {
-        let at = format!("attributeDefinitions.{number}.member");
-        checks.extend(check_element(attribute, &at, ("attributeType", &attribute.attribute_type), &["B", "N", "S"]));
+    checks.extend(check_definitions(input));
+    let local = ("localSecondaryIndexes", &input.local_secondary_indexes, 2);
+    for (at, indexes, keys_max) in
+        [local, ("globalSecondaryIndexes", &input.global_secondary_indexes, global::KEYS_MAX)]
+    {
+        for (number, index) in (1..).zip(indexes.as_deref().unwrap_or_default()) {
+            checks.extend(check_index(index, &format!("{at}.{number}.member"), keys_max));
+        }
     }
     checks
 }
 
-fn check_key_schema(elements: Option<&[Attribute]>) -> Vec<Result<()>> {
-    let Some(elements) = elements else { return vec![required(None, "keySchema")] };
+pub(super) fn check_definitions(input: &Input) -> Vec<Result<()>> {
+    let attributes = (1..).zip(input.attribute_definitions.as_deref().unwrap_or_default());
+    let check = |(number, attribute): (u32, &Attribute)| {
+        let at = format!("attributeDefinitions.{number}.member");
+        check_element(attribute, &at, ("attributeType", &attribute.attribute_type), &["B", "N", "S"])
+    };
+    attributes.flat_map(check).collect()
+}
+
+pub(super) fn check_index(index: &IndexInput, at: &str, keys_max: i64) -> Vec<Result<()>> {
+    let mut checks = check_key_schema(index.key_schema.as_deref(), &format!("{at}.keySchema"), keys_max);
+    checks.push(required(index.projection.as_ref(), &format!("{at}.projection")).and_then(|projection| {
+        let (kind, at) = (projection.projection_type.as_deref(), format!("{at}.projection"));
+        one_of(kind, &format!("{at}.projectionType"), &["ALL", "INCLUDE", "KEYS_ONLY"])?;
+        let Some(names) = projection.non_key_attributes.as_deref() else { return Ok(()) };
+        check_list(names, &format!("{at}.nonKeyAttributes"), 1..=20)?;
+        names.iter().try_for_each(|name| check_text(name, &format!("{at}.nonKeyAttributes.member"), 1..=255))
+    }));
+    // A local index has no throughput, and ignores one.
+    checks.extend(check_name_and_throughput(index, at).into_iter().take(if keys_max > 2 { usize::MAX } else { 1 }));
+    checks
+}
+
+pub(super) fn check_name_and_throughput(index: &IndexInput, at: &str) -> Vec<Result<()>> {
+    let name_at = &format!("{at}.indexName");
+    let mut checks = vec![required(index.index_name.as_deref(), name_at).and_then(|name| check_name(name, name_at))];
+    checks.extend(check_throughput(index.provisioned_throughput.as_ref(), &format!("{at}.provisionedThroughput")));
+    checks
+}
+
+fn check_key_schema(elements: Option<&[Attribute]>, at: &str, keys_max: i64) -> Vec<Result<()>> {
+    let Some(elements) = elements else { return vec![required(None, at)] };
     let shown = elements.iter().map(|Attribute { attribute_name, key_type, .. }| {
         let [name, kind] = [attribute_name, key_type].map(|text| text.as_deref().unwrap_or_default());
         format!("KeySchemaElement(attributeName={name:.255}, keyType={kind:.255})")
     });
-    let mut checks = vec![check_list(&Vec::from_iter(shown), "keySchema", 1..=2)];
+    let mut checks = vec![check_list(&Vec::from_iter(shown), at, 1..=keys_max)];
     for (number, element) in (1..).zip(elements) {
-        let at = format!("keySchema.{number}.member");
+        let at = format!("{at}.{number}.member");
         checks.extend(check_element(element, &at, ("keyType", &element.key_type), &["HASH", "RANGE"]));
     }
     checks
@@ -58,16 +97,24 @@ pub(super) fn define(input: &Input) -> Result<Definition> {
             definition.indexes.push(local_index(index, &definition)?);
         }
     }
+    if let Some(indexes) = input.global_secondary_indexes.as_deref() {
+        ensure!(!indexes.is_empty(), "{INVALID} List of GlobalSecondaryIndexes is empty");
+        for index in indexes {
+            let name = index.index_name.as_deref().unwrap_or_default();
+            ensure!(!global::is_taken(name, &definition), "{INVALID} Duplicate index name: {name}");
+            definition.global_indexes.push(global::define(index, input)?);
+        }
+        global::check_limits(&definition)?;
+    }
     check_attributes(&definition).map(|()| definition)
 }
 
-fn name_of(attribute: &Attribute) -> String {
+pub(super) fn name_of(attribute: &Attribute) -> String {
     attribute.attribute_name.clone().unwrap_or_default()
 }
 
 /// The names of the partition key and the sort key.
 fn key_schema(elements: Option<&[Attribute]>) -> Result<(String, Option<String>)> {
-    all(check_key_schema(elements))?;
     let elements = elements.unwrap_or_default();
     for (element, (position, kind)) in elements.iter().zip([("first", "HASH"), ("second", "RANGE")]) {
         let fits = element.key_type.as_deref() == Some(kind);
@@ -81,10 +128,9 @@ fn key_schema(elements: Option<&[Attribute]>) -> Result<(String, Option<String>)
     Ok((partition_key, sort_key))
 }
 
-fn local_index(index: &LocalIndex, table: &Definition) -> Result<IndexDefinition> {
-    let name = required(index.index_name.clone(), "indexName")?;
-    check_name(&name, "indexName")?;
-    ensure!(table.indexes.iter().all(|other| other.name != name), "{INVALID} Duplicate index name: {name}");
+fn local_index(index: &IndexInput, table: &Definition) -> Result<IndexDefinition> {
+    let name = index.index_name.clone().unwrap_or_default();
+    ensure!(!global::is_taken(&name, table), "{INVALID} Duplicate index name: {name}");
     ensure!(
         table.sort_key.is_some(),
         "{INVALID} Table KeySchema does not have a range key, which is required when specifying a LocalSecondaryIndex"
@@ -98,38 +144,51 @@ fn local_index(index: &LocalIndex, table: &Definition) -> Result<IndexDefinition
          hash key: {partition_key}, table hash key: {}",
         table.partition_key
     );
-    Ok(IndexDefinition { name, sort_key, projected: projected(required(index.projection.as_ref(), "projection")?)? })
+    Ok(IndexDefinition { name, sort_key, projected: projected(index)? })
 }
 
-fn projected(projection: &IndexProjection) -> Result<Option<Vec<String>>> {
-    let kind = one_of(projection.projection_type.as_deref(), "projectionType", &["ALL", "INCLUDE", "KEYS_ONLY"])?;
-    match (kind, projection.non_key_attributes.as_deref()) {
+pub(super) fn projected(index: &IndexInput) -> Result<Option<Vec<String>>> {
+    let IndexProjection { projection_type, non_key_attributes } = required(index.projection.as_ref(), "projection")?;
+    match (projection_type.as_deref(), non_key_attributes.as_deref()) {
         (None, _) => refuse!("{INVALID} Unknown ProjectionType: null"),
         (Some("ALL"), None) => Ok(None),
         (Some("KEYS_ONLY"), None) => Ok(Some(Vec::new())),
-        (Some("INCLUDE"), Some(names)) => {
-            check_list(names, "nonKeyAttributes", 1..=20)?;
-            names.iter().try_for_each(|name| check_text(name, "nonKeyAttributes.member", 1..=255))?;
-            Ok(Some(names.to_vec()))
-        }
+        (Some("INCLUDE"), Some(names)) => Ok(Some(names.to_vec())),
         (Some(kind), None) => refuse!("{INVALID} ProjectionType is {kind}, but NonKeyAttributes is not specified"),
         (Some(kind), Some(_)) => refuse!("{INVALID} ProjectionType is {kind}, but NonKeyAttributes is specified"),
     }
 }
 
-/// Each key attribute must be defined once, and no other attribute.
-fn check_attributes(table: &Definition) -> Result<()> {
-    let defined: Vec<&str> = table.attributes.iter().map(|(name, _)| &name[..]).collect();
+/// The attributes that are a key of the table or of an index, each once.
+pub(super) fn in_use(table: &Definition) -> Vec<&str> {
+    let global = table.global_indexes.iter().flat_map(|index| index.partition_key.iter().chain(&index.sort_key));
     let mut keys = vec![&table.partition_key[..]];
-    for key in table.sort_key.iter().chain(table.indexes.iter().map(|index| &index.sort_key)) {
+    for key in table.sort_key.iter().chain(table.indexes.iter().map(|index| &index.sort_key)).chain(global) {
         keys.extend((!keys.contains(&&key[..])).then_some(&key[..]));
     }
+    keys
+}
+
+pub(super) fn check_defined(keys: &[&str], defined: &[&str]) -> Result<()> {
     ensure!(
         keys.iter().all(|key| defined.contains(key)),
         "{INVALID} Some index key attributes are not defined in AttributeDefinitions. Keys: [{}], \
          AttributeDefinitions: [{}]",
         keys.join(", "),
         defined.join(", ")
+    );
+    Ok(())
+}
+
+/// Each key attribute must be defined once, and no other attribute.
+fn check_attributes(table: &Definition) -> Result<()> {
+    let (keys, defined) = (in_use(table), Vec::from_iter(table.attributes.iter().map(|(name, _)| &name[..])));
+    check_defined(&keys, &defined)?;
+    ensure!(
+        keys.len() == defined.len() || table.global_indexes.is_empty(),
+        "{INVALID} Some AttributeDefinitions are not used. AttributeDefinitions: [{}], keys used: [{}]",
+        defined.join(", "),
+        keys.join(", ")
     );
     ensure!(
         keys.len() == defined.len(),

@@ -1,6 +1,7 @@
 //! The operations on tables. They always read the newest definition, never the cache.
 
 mod describe;
+mod global;
 mod input;
 mod keys;
 mod settings;
@@ -9,12 +10,11 @@ pub(crate) mod template;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_database::{catalog, definition::Definition};
-use dynamo_item::Count;
+use dynamo_database::{backend::Feature, catalog, definition::Definition};
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
 
-use self::input::Input;
+use self::{describe::Counts, input::Input};
 use crate::{
     Operation,
     api::Context,
@@ -32,15 +32,10 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         Operation::ListTables => list(context, input).await?,
         Operation::DescribeTable => {
             let table = find(context, input, Access::Describe).await?;
-            let count = describe::count(context.backend, &table).await;
-            json!({ "Table": describe::table(&table, count, &context.call) })
+            let counts = describe::count(context.backend, &table).await;
+            json!({ "Table": describe::table(&table, &counts, &context.call) })
         }
-        Operation::UpdateTable => {
-            let wall_ms = context.backend.wall_ms();
-            let table = change(context, input, &move |input, table| settings::update(input, table, wall_ms)).await?;
-            let count = describe::count(context.backend, &table).await;
-            json!({ "TableDescription": describe::table(&table, count, &context.call) })
-        }
+        Operation::UpdateTable => update(context, input).await?,
         Operation::UpdateTimeToLive => {
             let (enabled, attribute) = input.time_to_live()?;
             change(context, input, &settings::time_to_live).await?;
@@ -107,7 +102,7 @@ async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
     };
     context.used.push(table.name.clone());
-    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), &context.call) }))
+    Ok(json!({ "TableDescription": describe::table(&table, &Counts::new(), &context.call) }))
 }
 
 fn define(input: &Input) -> Result<Definition> {
@@ -117,11 +112,34 @@ fn define(input: &Input) -> Result<Definition> {
     settings::initial(input, &mut definition).map(|()| definition)
 }
 
+async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let (backend, updates) = (context.backend, global::updates(input));
+    let before = if updates.is_empty() { None } else { Some(find(context, input, Access::Manage).await?) };
+    if let Some(before) = before.as_ref().filter(|_| updates.iter().any(|update| update.create.is_some())) {
+        // A call that is refused must leave the way back to an earlier release open.
+        settings::update(input, &mut before.definition.clone(), backend)?;
+        backend.activate(Feature::Logs).await?;
+    }
+    let table = change(context, input, &|input, definition| settings::update(input, definition, backend)).await?;
+    if !table.definition.retired.is_empty() {
+        // If a partition is down, a background task finishes the work.
+        context.catalog.finish_retirement(backend, &table).await.ok();
+    }
+    let mut description = describe::table(&table, &describe::count(backend, &table).await, &context.call);
+    let deleted = updates.iter().find_map(|update| update.delete.as_ref()?.index_name.as_ref());
+    if let Some(index) =
+        before.as_ref().and_then(|its| its.definition.global_indexes.iter().find(|index| Some(&index.name) == deleted))
+    {
+        describe::add_deleted(index, &mut description);
+    }
+    Ok(json!({ "TableDescription": description }))
+}
+
 async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = allowed_name(context, input, Access::Manage)?;
     let deleted = context.catalog.delete(context.backend, name, check_unprotected).await?;
     let table = found(context, name, deleted)?;
-    Ok(json!({ "TableDescription": describe::table(&table, Count::default(), &context.call) }))
+    Ok(json!({ "TableDescription": describe::table(&table, &Counts::new(), &context.call) }))
 }
 
 fn check_unprotected(definition: &Definition) -> Result<()> {

@@ -2,8 +2,12 @@
 
 use dynamo_database::definition::{Definition, Encryption};
 
-use super::input::{Input, Throughput};
+use super::{
+    global,
+    input::{Input, Throughput},
+};
 use crate::{
+    Backend,
     error::{INVALID, Result, ensure, refuse},
     parameters::{all, check_text, one_of, required, within},
 };
@@ -12,14 +16,16 @@ const TAGS_MAX: usize = 50;
 
 pub(super) fn initial(input: &Input, definition: &mut Definition) -> Result<()> {
     apply(input, true, definition)?;
+    global::check_billing(definition)?;
     if input.tags.is_some() { tag(input, definition) } else { Ok(()) }
 }
 
-pub(super) fn update(input: &Input, definition: &mut Definition, wall_ms: u64) -> Result<()> {
+pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn Backend) -> Result<()> {
     input.check_supported()?;
     all(check_billing(input))?;
     let throughputs = [&input.provisioned_throughput, &input.on_demand_throughput, &input.warm_throughput];
     let has_change = throughputs.into_iter().any(Option::is_some)
+        || !global::updates(input).is_empty()
         || input.billing_mode.is_some()
         || input.table_class.is_some()
         || input.deletion_protection_enabled.is_some()
@@ -33,22 +39,35 @@ pub(super) fn update(input: &Input, definition: &mut Definition, wall_ms: u64) -
     let was_provisioned = definition.billing.provisioned.is_some();
     apply(input, was_provisioned, definition)?;
     if was_provisioned && definition.billing.provisioned.is_none() {
-        definition.billing.on_demand_since_ms = Some(wall_ms);
+        definition.billing.on_demand_since_ms = Some(backend.wall_ms());
+        definition.global_indexes.iter_mut().for_each(|index| index.billing.provisioned = None);
     }
-    Ok(())
+    if !global::updates(input).is_empty() {
+        global::update(input, definition, backend)?;
+    }
+    global::check_billing(definition)
 }
 
 /// Checks the billing mode and the throughput, each by itself.
 pub(super) fn check_billing(input: &Input) -> Vec<Result<()>> {
     let mode = one_of(input.billing_mode.as_deref(), "billingMode", &["PROVISIONED", "PAY_PER_REQUEST"]);
     let mut checks = vec![mode.map(drop)];
-    if let Some(Throughput { read, write }) = input.provisioned_throughput {
-        for (units, at) in [(write, "writeCapacityUnits"), (read, "readCapacityUnits")] {
-            let at = &format!("provisionedThroughput.{at}");
-            checks.push(required(units, at).and(within(units, at, 1..=i64::MAX)).map(drop));
-        }
-    }
+    checks.extend(check_throughput(input.provisioned_throughput.as_ref(), "provisionedThroughput"));
     checks
+}
+
+pub(super) fn check_throughput(provisioned: Option<&Throughput>, at: &str) -> Vec<Result<()>> {
+    let both =
+        provisioned.iter().flat_map(|units| [(units.write, "writeCapacityUnits"), (units.read, "readCapacityUnits")]);
+    let check = |(units, name)| {
+        let at = &format!("{at}.{name}");
+        required(units, at).and(within(units, at, 1..=i64::MAX)).map(drop)
+    };
+    both.map(check).collect()
+}
+
+pub(super) fn merged(new: &Option<Throughput>, old: [Option<i64>; 2]) -> [Option<i64>; 2] {
+    new.as_ref().map_or(old, |new| [new.read.or(old[0]), new.write.or(old[1])])
 }
 
 fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definition) -> Result<()> {
@@ -66,9 +85,6 @@ fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definitio
              PAY_PER_REQUEST"
         ),
     }
-    let merged = |new: &Option<Throughput>, old: [Option<i64>; 2]| {
-        new.as_ref().map_or(old, |new| [new.read.or(old[0]), new.write.or(old[1])])
-    };
     billing.on_demand = merged(&input.on_demand_throughput, billing.on_demand);
     billing.warm = merged(&input.warm_throughput, billing.warm);
     let class = one_of(input.table_class.as_deref(), "tableClass", &["STANDARD", "STANDARD_INFREQUENT_ACCESS"])?;

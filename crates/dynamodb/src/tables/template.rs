@@ -1,7 +1,7 @@
 //! A table's definition as backups and exports hold it: the parameters of `CreateTable` without the name, and the
 //! `TimeToLiveSpecification` of `UpdateTimeToLive`. Reading it applies all checks of these operations.
 
-use dynamo_database::definition::{Billing, Definition, IndexDefinition};
+use dynamo_database::definition::{Billing, Definition, GlobalIndexDefinition, IndexDefinition};
 use serde_json::{Map, Value as Json, json};
 
 use super::{define, describe, input::Input};
@@ -11,10 +11,11 @@ use crate::{
 };
 
 /// Any other setting is refused, so that an earlier release does not create half of a later one's table.
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 12] = [
     "AttributeDefinitions",
     "KeySchema",
     "LocalSecondaryIndexes",
+    "GlobalSecondaryIndexes",
     "TimeToLiveSpecification",
     "DeletionProtectionEnabled",
     "Tags",
@@ -53,6 +54,8 @@ pub(crate) fn write(definition: &Definition) -> String {
         deletion_protection,
         tags,
         billing,
+        global_indexes,
+        retired: _,
     } = definition;
     let mut template = json!({
         "AttributeDefinitions": describe::attributes(definition),
@@ -60,6 +63,9 @@ pub(crate) fn write(definition: &Definition) -> String {
     });
     if !indexes.is_empty() {
         template["LocalSecondaryIndexes"] = indexes.iter().map(|its| index(definition, its)).collect();
+    }
+    if !global_indexes.is_empty() {
+        template["GlobalSecondaryIndexes"] = global_indexes.iter().map(global_index).collect();
     }
     if let Some(name) = ttl_attribute {
         template["TimeToLiveSpecification"] = json!({ "Enabled": true, "AttributeName": name });
@@ -78,13 +84,28 @@ pub(crate) fn write(definition: &Definition) -> String {
 
 fn index(table: &Definition, index: &IndexDefinition) -> Json {
     let keys = describe::key_schema(table, Some(&index.sort_key));
-    json!({ "IndexName": index.name, "KeySchema": keys, "Projection": describe::projection(index) })
+    json!({ "IndexName": index.name, "KeySchema": keys, "Projection": describe::projection(index.projected.as_deref()) })
+}
+
+/// A copy holds no entries. Its index is filled as its items are written.
+fn global_index(index: &GlobalIndexDefinition) -> Json {
+    let (keys, projection) = (describe::global_key_schema(index), describe::projection(index.projected.as_deref()));
+    let mut template = json!({ "IndexName": index.name, "KeySchema": keys, "Projection": projection });
+    add_throughput(&index.billing, &mut template);
+    template
 }
 
 fn add_billing(billing: &Billing, template: &mut Json) {
+    template["BillingMode"] = if billing.provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" }.into();
+    if let Some(class) = &billing.class {
+        template["TableClass"] = class.as_str().into();
+    }
+    add_throughput(billing, template);
+}
+
+fn add_throughput(billing: &Billing, template: &mut Json) {
     // A copy has its own history, and lies on other volumes.
-    let Billing { provisioned, on_demand, warm, class, on_demand_since_ms: _, encryption: _ } = billing;
-    template["BillingMode"] = if provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" }.into();
+    let Billing { provisioned, on_demand, warm, class: _, on_demand_since_ms: _, encryption: _ } = billing;
     let provisioned = provisioned.map_or([None; 2], |units| units.map(Some));
     for (setting, names, units) in [
         ("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"], provisioned),
@@ -94,8 +115,5 @@ fn add_billing(billing: &Billing, template: &mut Json) {
         for (name, units) in names.into_iter().zip(units).filter(|(_, units)| units.is_some()) {
             template[setting][name] = units.into();
         }
-    }
-    if let Some(class) = class {
-        template["TableClass"] = class.as_str().into();
     }
 }

@@ -3,6 +3,8 @@
 mod batches;
 mod expressions;
 mod formats;
+mod global_indexes;
+mod index_upkeep;
 mod items;
 mod memory;
 mod messages;

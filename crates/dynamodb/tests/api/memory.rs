@@ -1,13 +1,14 @@
 //! A backend that keeps its items in memory. Tests set its clock and make its partitions fail.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, future::poll_fn, task::Poll};
 
 use bytes::Bytes;
-use dynamo_database::{DatabaseError, tasks::TaskBackend};
-use dynamo_dynamodb::{Backend, BoxFuture, evaluate};
+use dynamo_database::{DatabaseError, backend::Feature, tasks::TaskBackend};
+use dynamo_dynamodb::{Backend, BoxFuture, evaluate, is_deletion};
 use dynamo_item::{
     Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, PageSize, Query, Request, Response, Stamp,
     TableId,
+    log::{self, Logged},
 };
 use dynamo_ring::PartitionCount;
 use parking_lot::Mutex;
@@ -25,43 +26,61 @@ pub struct State {
     pub requests: Vec<Request>,
     /// Served just before the next write.
     pub racing: Option<Request>,
-    pub active: bool,
+    pub active: Option<Feature>,
+    /// Whether a node is of a release without logs.
+    pub has_old_node: bool,
+    pub losses: u64,
+    /// How long shipments travel.
+    pub delivery_ms: u64,
+    /// The logs that have grown since a test last looked.
+    pub logged: Vec<Logged>,
     pub is_read_only: bool,
+    /// Whether all disks are at their reserve.
+    pub is_full: bool,
     pub now_ms: u64,
     /// The ballot under which the node leads all partitions.
     pub ballot: Ballot,
     /// Counts the writes.
     counter: u64,
+    draws: u64,
 }
 
-struct TableDraft<'a>(&'a mut BTreeMap<Key, Item>, Stamp);
+struct MemoryDraft<'a> {
+    state: &'a State,
+    partition: u16,
+    changes: BTreeMap<(TableId, Key), Option<Item>>,
+}
 
-impl Draft for TableDraft<'_> {
+impl Draft for MemoryDraft<'_> {
     type Failure = Error;
 
     fn stamp(&self) -> Stamp {
-        self.1
+        Ballot::default().at(self.state.counter)
     }
 
-    fn get(&mut self, _: TableId, key: &Key, _: IfDamaged) -> Result<Option<Item>, Error> {
-        Ok(self.0.get(key).cloned())
+    fn count(&self, table: TableId) -> Count {
+        self.state.items.get(&(self.partition, table)).map(count).unwrap_or_default()
     }
 
-    fn set(&mut self, _: TableId, key: &Key, item: Option<Item>) -> Result<(), Error> {
-        self.0.remove(key);
-        self.0.extend(item.map(|item| (key.clone(), item)));
+    fn get(&mut self, table: TableId, key: &Key, _: IfDamaged) -> Result<Option<Item>, Error> {
+        let stored = || self.state.items.get(&(self.partition, table))?.get(key).cloned();
+        Ok(self.changes.get(&(table, key.clone())).cloned().unwrap_or_else(stored))
+    }
+
+    fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Error> {
+        self.changes.insert((table, key.clone()), item);
         Ok(())
     }
 }
 
 impl State {
     fn serve(&mut self, request: Request) -> Result<Response, Error> {
-        assert!(self.active && request.is_valid());
+        assert!(self.active.is_some() && request.is_valid());
         if let Some(racing) = self.racing.take_if(|_| request.is_write()) {
             self.serve(racing).unwrap();
         }
         self.requests.push(request.clone());
-        if self.is_read_only && request.is_write() {
+        if request.is_write() && (self.is_read_only || self.is_full && !request.may_use_reserve(is_deletion)) {
             return Err(Error::DiskFull);
         }
         self.counter += u64::from(request.is_write());
@@ -78,9 +97,29 @@ impl State {
             let tables = tables.filter(|((_, id), _)| action == Action::CountAll || *id == table);
             return Ok(Response::Counts(tables.map(|((_, id), items)| (*id, count(items))).collect()));
         }
+        if action.is_write() && action != Action::Purge {
+            return self.write(partition, table, &action);
+        }
         let mut items = self.items.remove(&(partition, table)).unwrap_or_default();
-        let response = act(action, self.counter, &mut items);
+        let response = act(action, &mut items);
         self.items.extend((!items.is_empty()).then_some(((partition, table), items)));
+        Ok(response)
+    }
+
+    fn write(&mut self, partition: u16, table: TableId, action: &Action) -> Result<Response, Error> {
+        let mut draft = MemoryDraft { state: self, partition, changes: BTreeMap::new() };
+        let response = dynamo_item::write(&mut draft, table, action, evaluate)?;
+        for ((table, key), item) in draft.changes {
+            if table.is_log() && key == log::HEAD {
+                assert_eq!(self.active, Some(Feature::Logs));
+                let last = log::decode::<log::Head>(item.clone().unwrap()).unwrap().last;
+                self.logged.push(Logged { partition, ballot: self.ballot, log: table, last });
+            }
+            let mut items = self.items.remove(&(partition, table)).unwrap_or_default();
+            items.remove(&key);
+            items.extend(item.map(|item| (key, item)));
+            self.items.extend((!items.is_empty()).then_some(((partition, table), items)));
+        }
         Ok(response)
     }
 }
@@ -89,13 +128,9 @@ fn count(items: &BTreeMap<Key, Item>) -> Count {
     Count { items: items.len() as u64, bytes: items.values().map(|item| item.value.len() as u64).sum() }
 }
 
-fn act(action: Action, sequence: u64, items: &mut BTreeMap<Key, Item>) -> Response {
+fn act(action: Action, items: &mut BTreeMap<Key, Item>) -> Response {
     match action {
         Action::Get(key) => Response::Item(items.get(&key).cloned()),
-        Action::Write { .. } | Action::WriteMany(_) => {
-            let mut draft = TableDraft(items, Ballot::default().at(sequence));
-            dynamo_item::write(&mut draft, TableId::CATALOG, &action, evaluate).unwrap()
-        }
         Action::Query(query) => range(&query, items),
         Action::Scan { after, size } => page(&mut items.iter().filter(|(key, _)| Some(*key) > after.as_ref()), size),
         _ => {
@@ -132,16 +167,39 @@ fn page(found: &mut dyn Iterator<Item = (&Key, &Item)>, size: PageSize) -> Respo
 
 impl Backend for Memory {
     fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
-        Box::pin(async { self.0.lock().serve(request) })
+        let delay_ms = if matches!(request.action, Action::Deliver { .. }) { self.0.lock().delivery_ms } else { 0 };
+        Box::pin(async move {
+            self.sleep(delay_ms).await;
+            self.0.lock().serve(request)
+        })
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
-        self.0.lock().active = true;
+    fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>> {
+        let mut state = self.0.lock();
+        if state.has_old_node && feature == Feature::Logs {
+            return Box::pin(async { Err(DatabaseError::Inactive { why: "upgrade first".into(), is_final: true }) });
+        }
+        state.active = state.active.max(Some(feature));
         Box::pin(async { Ok(()) })
     }
 
+    fn losses(&self) -> u64 {
+        self.0.lock().losses
+    }
+
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
+        let until_ms = self.now_ms() + ms;
+        Box::pin(poll_fn(move |context| {
+            if self.now_ms() >= until_ms {
+                return Poll::Ready(());
+            }
+            context.waker().wake_by_ref();
+            Poll::Pending
+        }))
+    }
+
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
-        Box::pin(async { Ok(self.0.lock().active) })
+        Box::pin(async { Ok(self.0.lock().active.is_some()) })
     }
 
     fn partitions(&self) -> PartitionCount {
@@ -157,7 +215,9 @@ impl Backend for Memory {
     }
 
     fn random(&self) -> u64 {
-        self.0.lock().counter << 3
+        let mut state = self.0.lock();
+        state.draws += 1;
+        (state.draws - 1) << 8
     }
 }
 
@@ -169,6 +229,10 @@ impl TaskBackend for Memory {
     fn leadership(&self, partition: u16) -> Option<Leadership> {
         let state = self.0.lock();
         Some(Leadership { partition, chosen: state.ballot.at(state.counter) })
+    }
+
+    fn full_partitions(&self) -> Vec<u16> {
+        if self.0.lock().is_full { (0..PARTITIONS).collect() } else { Vec::new() }
     }
 
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {

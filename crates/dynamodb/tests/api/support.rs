@@ -5,7 +5,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use dynamo_database::tasks::Worked;
+use dynamo_database::tasks::{TaskReport, Worked};
 use dynamo_dynamodb::{Api, ApiError, Backend, BoxFuture, Call, Operation, Rights};
 use dynamo_item::{Error, partition_of};
 use parking_lot::MutexGuard;
@@ -136,6 +136,27 @@ impl Node {
         let worked = finish(self.api.work(&*self.memory));
         self.state().now_ms += worked.pause_ms;
         worked
+    }
+
+    /// Lets time pass like [`Node::sweep`], while the node also keeps the indexes. Its loops begin anew with each call.
+    pub fn keep_indexes(&self, duration_ms: u64) {
+        let (mut indexes, until_ms) = (self.api.keep_indexes(&*self.memory), self.memory.now_ms() + duration_ms);
+        let mut work_ms = 0;
+        for now_ms in (self.memory.now_ms()..until_ms).step_by(10) {
+            self.state().now_ms = now_ms;
+            while now_ms >= work_ms {
+                work_ms = now_ms + finish(self.api.work(&*self.memory)).pause_ms;
+            }
+            let logged = std::mem::take(&mut self.state().logged);
+            logged.into_iter().for_each(|logged| self.api.on_logged(logged, now_ms));
+            for _ in 0..10 {
+                assert!(indexes.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+            }
+        }
+    }
+
+    pub fn tasks(&self) -> Vec<TaskReport> {
+        self.api.tasks(self.memory.now_ms())
     }
 
     /// Lets time pass, while the node leads all partitions.

@@ -18,7 +18,7 @@ fn only_a_valid_create_table_switches_tables_on() {
     node.refuses("TransactWriteItems", json!({}), "UnknownOperationException");
     for (change, text) in [
         (r#"{"TableName": "a b"}"#, "1 validation error detected: Value 'a b' at 'tableName' failed"),
-        (r#"{"GlobalSecondaryIndexes": [{}]}"#, "global secondary indexes are not supported"),
+        (r#"{"GlobalSecondaryIndexes": [{}]}"#, "Value null at 'globalSecondaryIndexes.1.member.keySchema'"),
         (r#"{"StreamSpecification": {"StreamEnabled": true}}"#, "streams are not supported"),
         (r#"{"GlobalTableSourceArn": "arn:aws:dynamodb:there:1:table/things"}"#, "global tables are not supported"),
         (r#"{"LocalSecondaryIndexes": null}"#, "does not exactly match"),
@@ -28,7 +28,7 @@ fn only_a_valid_create_table_switches_tables_on() {
     ] {
         node.refuses("CreateTable", with(definition("N"), parsed(change)), text);
     }
-    assert!(!node.state().active);
+    assert!(node.state().active.is_none());
     assert_eq!(node.ok("CreateTable", definition("N"))["TableDescription"]["TableStatus"], "ACTIVE");
     node.refuses("CreateTable", definition("N"), "ResourceInUseException");
 }

@@ -50,9 +50,9 @@ fn many_items_expire_in_steps_that_report_the_backlog() {
     let first = node.work();
     assert!(first.expired == Some(("things".into(), 7)) && first.bytes > 7 * 1024 && first.pause_ms > 0, "{first:?}");
     assert!(matches!(&node.state().requests.last().unwrap().action, Action::WriteMany(writes) if writes.len() == 7));
-    assert_eq!(node.api.tasks()[0].progress, Some(Progress { left: 993, backlog: 993 }));
+    assert_eq!(node.tasks()[0].progress, Some(Progress { left: 993, backlog: 993 }));
     node.sweep(5000);
-    assert_eq!(node.api.tasks(), []);
+    assert_eq!(node.tasks(), []);
     assert_eq!(node.ok("Scan", json!({}))["Count"], 0);
 }
 
@@ -83,7 +83,7 @@ fn a_half_deleted_table_loses_its_entry_then_its_items_and_after_a_day_its_marke
     for (hours, markers) in [(23, PARTITIONS), (1, 0)] {
         node.state().now_ms += hours * 60 * MINUTE_MS;
         node.sweep(3 * MINUTE_MS);
-        assert!(node.api.tasks().iter().all(|report| report.tasks == 1));
+        assert!(node.tasks().iter().all(|report| report.tasks == 1));
         assert_eq!(node.state().items.len(), usize::from(markers));
     }
 }
@@ -113,7 +113,7 @@ fn a_task_reports_why_it_fails_and_ends_with_its_ballot() {
     node.work();
     node.fail("a", Error::DiskFull);
     node.work();
-    let report = node.api.tasks().remove(0);
+    let report = node.tasks().remove(0);
     assert_eq!((report.kind, &*report.table, report.tasks), (TaskKind::Expiry, "things", 1));
     assert_eq!(report.problem, Some(Error::DiskFull.into()));
 
@@ -152,5 +152,5 @@ fn items_that_expiry_fails_to_delete_count_as_its_backlog() {
     (0..5).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
     node.state().is_read_only = true;
     node.sweep(5000);
-    assert_eq!(node.api.tasks()[0].progress.unwrap().backlog, 5);
+    assert_eq!(node.tasks()[0].progress.unwrap().backlog, 5);
 }

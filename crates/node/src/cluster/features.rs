@@ -12,7 +12,7 @@ use dynamo_ring::{
     Member, NodeId,
     ring_config::{RingConfig, TABLE_PARTITIONS_MAX},
 };
-use dynamo_wire::{PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, v1::ErrorCode};
+use dynamo_wire::{PEER_PROTOCOL_LOGS, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, v1::ErrorCode};
 use tokio::sync::oneshot;
 
 use super::{membership::Membership, protocol_version::known_by_all};
@@ -26,6 +26,8 @@ use crate::{
 pub enum Feature {
     /// Tables of both kinds.
     Tables,
+    /// Tables with logs, which global indexes need.
+    Logs,
     /// Deleting buckets.
     BucketDeletion,
 }
@@ -55,6 +57,7 @@ impl Feature {
     pub fn check_members(self, config: &RingConfig, gossip: &Gossip, me: NodeId) -> Result<(), Refused> {
         let (protocol, lack) = match self {
             Self::Tables => (PEER_PROTOCOL_TABLES, "without tables: nothing was created"),
+            Self::Logs => (PEER_PROTOCOL_LOGS, "without global indexes: nothing was created"),
             Self::BucketDeletion => (PEER_PROTOCOL_SCANS, "that can't delete buckets: nothing was deleted"),
         };
         let others = |which: &dyn Fn(&Member) -> bool| names(members(config).filter(|its| its.id != me && which(its)));
@@ -72,7 +75,7 @@ impl Feature {
     fn lacks_nodes(self, down: &str) -> Refused {
         let why = format!("{} needs all nodes, and there is no answer from {down}", self.occasion());
         match self {
-            Self::Tables => not_now(&why),
+            Self::Tables | Self::Logs => not_now(&why),
             Self::BucketDeletion => Refused::new(
                 ErrorCode::NotEnoughReplicas,
                 format!("{why}: nothing was changed; try again when all are up, or remove a lost node from the ring"),
@@ -83,20 +86,32 @@ impl Feature {
     fn occasion(self) -> &'static str {
         match self {
             Self::Tables => "a cluster's first table",
+            Self::Logs => "a cluster's first global index",
             Self::BucketDeletion => "deleting a bucket",
         }
     }
 
     fn added_to(self, config: &RingConfig) -> Result<RingConfig, Refused> {
+        let added = match self {
+            Self::Tables => config.with_tables(),
+            Self::Logs => config.with_logs(),
+            Self::BucketDeletion => Some(config.with_bucket_deletion()),
+        };
+        added.ok_or_else(|| {
+            let why = format!(
+                "tables need a cluster with at most {TABLE_PARTITIONS_MAX} partitions: nothing was created; use a \
+                 bucket, or another cluster"
+            );
+            Refused::new(ErrorCode::InvalidArgument, why)
+        })
+    }
+
+    /// Whether the cluster has the feature.
+    pub fn is_on(self, config: &RingConfig) -> bool {
         match self {
-            Self::BucketDeletion => Ok(config.with_bucket_deletion()),
-            Self::Tables => config.with_tables().ok_or_else(|| {
-                let why = format!(
-                    "tables need a cluster with at most {TABLE_PARTITIONS_MAX} partitions: nothing was created; use a \
-                     bucket, or another cluster"
-                );
-                Refused::new(ErrorCode::InvalidArgument, why)
-            }),
+            Self::Tables => config.has_tables(),
+            Self::Logs => config.has_logs(),
+            Self::BucketDeletion => config.deletes_buckets(),
         }
     }
 }

@@ -8,7 +8,8 @@ use std::fmt;
 
 use dynamo_gossip::NodeInfo;
 use dynamo_wire::{
-    PEER_PROTOCOL, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_UNSAID,
+    PEER_PROTOCOL, PEER_PROTOCOL_LOGS, PEER_PROTOCOL_LOWEST, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES,
+    PEER_PROTOCOL_UNSAID,
 };
 
 /// The protocol versions that a node knows, from the oldest to the newest.
@@ -103,25 +104,26 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     ))
 }
 
+/// As [`mismatch`], for a cluster that has global indexes.
+pub fn mismatch_with_logs(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
+    mismatch_below(PEER_PROTOCOL_LOGS, "without global indexes, and this cluster has had one", newcomer, member)
+}
+
 /// As [`mismatch`], for a cluster that has deleted a bucket. An older node would bring it back.
 pub fn mismatch_with_deletions(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
-    if newcomer.protocol == 0 || newcomer.protocol >= PEER_PROTOCOL_SCANS {
-        return mismatch(newcomer, member);
-    }
-    let name = &newcomer.name;
-    Some(format!(
-        "{name} runs a release that can't delete buckets, and this cluster has deleted one: nothing was changed; \
-         upgrade it"
-    ))
+    mismatch_below(PEER_PROTOCOL_SCANS, "that can't delete buckets, and this cluster has deleted one", newcomer, member)
 }
 
 /// As [`mismatch`], for a cluster that uses tables. The new node has to know them.
 pub fn mismatch_with_tables(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
-    if newcomer.protocol == 0 || newcomer.protocol >= PEER_PROTOCOL_TABLES {
+    mismatch_below(PEER_PROTOCOL_TABLES, "without tables, and this cluster uses them", newcomer, member)
+}
+
+fn mismatch_below(protocol: u32, lack: &str, newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
+    if newcomer.protocol == 0 || newcomer.protocol >= protocol {
         return mismatch(newcomer, member);
     }
-    let name = &newcomer.name;
-    Some(format!("{name} runs a release without tables, and this cluster uses them: nothing was changed; upgrade it"))
+    Some(format!("{} runs a release {lack}: nothing was changed; upgrade it", newcomer.name))
 }
 
 impl fmt::Display for Versions {

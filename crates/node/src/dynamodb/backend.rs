@@ -2,7 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dynamo_database::{Backend, DatabaseError, tasks::TaskBackend};
+use dynamo_database::{
+    Backend, DatabaseError,
+    backend::Feature,
+    tasks::{TaskBackend, TaskReport},
+};
 use dynamo_dynamodb::{Api, Call, Outcome};
 use dynamo_item::{Ballot, Error, Leadership, Request, Response};
 use dynamo_request::Refused;
@@ -13,14 +17,20 @@ use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::yield_now, time::sleep};
 
 use super::observe::ApiMetrics;
-use crate::{cluster::membership::Membership, local_node::LocalNode, system::clock::Clock, tables};
+use crate::{
+    cluster::{features, membership::Membership},
+    local_node::LocalNode,
+    system::clock::Clock,
+    tables,
+};
 
 /// How often the tasks check whether the node serves tables.
 const IDLE: Duration = Duration::from_secs(1);
+/// How often the tasks' reports go into the metrics.
+const SAMPLE: Duration = Duration::from_secs(2);
 
 /// The API of this node, without HTTP.
 pub struct NodeApi {
-    api: Api,
     node: Arc<LocalNode>,
     membership: Arc<Membership>,
     pub(super) metrics: ApiMetrics,
@@ -32,16 +42,21 @@ struct Background<'a>(&'a NodeApi);
 impl NodeApi {
     /// Registers the API's metrics.
     pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Arc<Self> {
-        Arc::new(Self { api: Api::default(), node, membership, metrics: ApiMetrics::new() })
+        Arc::new(Self { node, membership, metrics: ApiMetrics::new() })
     }
 
     /// The API, for calls that don't come over HTTP.
     pub fn api(&self) -> &Api {
-        &self.api
+        &self.node.tables.api
+    }
+
+    /// The node's background tasks.
+    pub fn tasks(&self) -> Vec<TaskReport> {
+        self.api().tasks(self.now_ms())
     }
 
     pub(super) async fn call(&self, call: Call<'_>) -> Outcome {
-        self.api.call(self, call).await
+        self.api().call(self, call).await
     }
 
     /// Whether the node has started, and is not about to stop.
@@ -52,11 +67,24 @@ impl NodeApi {
     /// Runs the background tasks until `stop` turns true. A node without the port does this too, because it leads
     /// partitions like any other.
     pub async fn run_tasks(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        loop {
-            tokio::select! {
-                () = self.work() => {}
-                _ = stop.wait_for(|stop| *stop) => return,
+        let background = Background(&self);
+        let work = async {
+            loop {
+                self.work().await;
             }
+        };
+        tokio::select! {
+            () = work => {}
+            () = self.api().keep_indexes(&background) => {}
+            () = self.sample() => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+    }
+
+    async fn sample(&self) {
+        loop {
+            self.metrics.sample(&self.tasks(), self.api().take_repairs());
+            sleep(SAMPLE).await;
         }
     }
 
@@ -64,11 +92,8 @@ impl NodeApi {
         if !self.is_serving() || !self.node.cluster.view().config.has_tables() {
             return sleep(IDLE).await;
         }
-        let worked = self.api.work(&Background(self)).await;
+        let worked = self.api().work(&Background(self)).await;
         worked.expired.iter().for_each(|(table, items)| self.metrics.expired(table, *items));
-        if worked.surveyed {
-            self.metrics.surveyed(&self.api.tasks());
-        }
         self.node.scans.charge(worked.bytes);
         match worked.pause_ms {
             0 => yield_now().await,
@@ -86,8 +111,12 @@ impl Backend for NodeApi {
         Box::pin(tables::request(&self.node, request))
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
-        Box::pin(async { tables::activate(&self.node, &self.membership).await.map_err(inactive) })
+    fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>> {
+        let feature = match feature {
+            Feature::Tables => features::Feature::Tables,
+            Feature::Logs => features::Feature::Logs,
+        };
+        Box::pin(async move { tables::activate(&self.node, &self.membership, feature).await.map_err(inactive) })
     }
 
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
@@ -96,6 +125,14 @@ impl Backend for NodeApi {
 
     fn partitions(&self) -> PartitionCount {
         self.node.cluster.view().ring().partitions()
+    }
+
+    fn losses(&self) -> u64 {
+        self.node.losses.extent()
+    }
+
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
+        Box::pin(sleep(Duration::from_millis(ms)))
     }
 
     fn now_ms(&self) -> u64 {
@@ -116,8 +153,8 @@ impl Backend for Background<'_> {
         Box::pin(tables::request_for_task(&self.0.node, request, None))
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
-        self.0.activate()
+    fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>> {
+        self.0.activate(feature)
     }
 
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
@@ -126,6 +163,14 @@ impl Backend for Background<'_> {
 
     fn partitions(&self) -> PartitionCount {
         self.0.partitions()
+    }
+
+    fn losses(&self) -> u64 {
+        self.0.losses()
+    }
+
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
+        self.0.sleep(ms)
     }
 
     fn now_ms(&self) -> u64 {
@@ -148,6 +193,10 @@ impl TaskBackend for Background<'_> {
 
     fn leadership(&self, partition: u16) -> Option<Leadership> {
         self.0.node.tables.look(|tables| tables.leadership(partition))
+    }
+
+    fn full_partitions(&self) -> Vec<u16> {
+        self.0.node.tables.look(Tables::full_partitions)
     }
 
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {

@@ -2,7 +2,11 @@
 //!
 //! The number of series is bounded. Only a table that exists gets a label, and only the first [`TABLES_MAX`] do.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use dynamo_database::tasks::{TaskKind, TaskReport};
 use dynamo_dynamodb::Outcome;
@@ -21,6 +25,7 @@ pub(super) struct ApiMetrics {
     tables: RwLock<HashMap<Arc<str>, Arc<Series>>>,
     none: Series,
     other: Arc<Series>,
+    failing: Gauge,
     pub reserved: Gauge,
 }
 
@@ -33,12 +38,17 @@ impl ApiMetrics {
         describe_counter!("dynamo_dynamodb_errors_total", "Calls answered with another error, by its type");
         describe_counter!("dynamo_dynamodb_expired_items_total", "Expired items that this node has deleted");
         describe_gauge!("dynamo_dynamodb_expiry_backlog_items", "Estimated expired items that are not deleted yet");
+        describe_gauge!("dynamo_dynamodb_index_lag_seconds", "How long the oldest write has waited for its indexes");
+        describe_gauge!("dynamo_dynamodb_index_backlog_entries", "Log entries that have not reached all indexes");
+        describe_counter!("dynamo_dynamodb_index_repairs_total", "Wrong index entries that the checker has found");
+        describe_gauge!("dynamo_tasks_failing", "Lines of `dynamo tasks` in the state failing");
         describe_gauge!("dynamo_dynamodb_reserved_bytes", "Memory that calls have reserved, of dynamodb.memory_mib");
         let (none, other) = (Series::new(NONE.into()), Arc::new(Series::new(OTHER.into())));
         // Dashboards find each metric before the first call.
         let _ = none.operation(NONE);
         none.errors("InternalServerError").increment(0);
-        Self { tables: RwLock::default(), none, other, reserved: gauge!("dynamo_dynamodb_reserved_bytes") }
+        let (failing, reserved) = (gauge!("dynamo_tasks_failing"), gauge!("dynamo_dynamodb_reserved_bytes"));
+        Self { tables: RwLock::default(), none, other, failing, reserved }
     }
 
     fn of(&self, table: &Arc<str>) -> Arc<Series> {
@@ -65,15 +75,21 @@ impl ApiMetrics {
         self.of(table).expired.increment(items);
     }
 
-    pub fn surveyed(&self, tasks: &[TaskReport]) {
-        let mut backlogs = HashMap::<Arc<str>, u64>::new();
-        for task in tasks.iter().filter(|task| task.kind == TaskKind::Expiry) {
-            *backlogs.entry(self.of(&task.table).table.clone()).or_default() +=
-                task.progress.map_or(0, |its| its.backlog);
+    pub fn sample(&self, tasks: &[TaskReport], repairs: BTreeMap<Arc<str>, u64>) {
+        self.failing.set(tasks.iter().filter(|task| task.problem.is_some()).count() as f64);
+        repairs.iter().for_each(|(table, items)| self.of(table).repairs.increment(*items));
+        let mut sums = HashMap::<(Arc<str>, bool), (u64, u64)>::new();
+        for task in tasks.iter().filter(|task| matches!(task.kind, TaskKind::Expiry | TaskKind::Delivery)) {
+            let sum = sums.entry((self.of(&task.table).table.clone(), task.kind == TaskKind::Expiry)).or_default();
+            *sum = (sum.0 + task.progress.map_or(0, |its| its.backlog), sum.1.max(task.lag_ms));
         }
-        // A table that is not listed was deleted, or has no TTL.
+        // A table that is not listed was deleted, or has no such task.
         for series in self.tables.read().values().chain([&self.other]) {
-            series.backlog.set(backlogs.get(&series.table).map_or(0.0, |items| *items as f64));
+            let sum = |is_expiry| sums.get(&(series.table.clone(), is_expiry)).copied().unwrap_or_default();
+            let ((expired, _), (entries, lag_ms)) = (sum(true), sum(false));
+            series.backlog.set(expired as f64);
+            series.index_backlog.set(entries as f64);
+            series.index_lag.set(lag_ms as f64 / 1000.0);
         }
     }
 
@@ -97,6 +113,9 @@ struct Series {
     conditions_failed: Counter,
     expired: Counter,
     backlog: Gauge,
+    index_backlog: Gauge,
+    index_lag: Gauge,
+    repairs: Counter,
 }
 
 impl Series {
@@ -109,6 +128,9 @@ impl Series {
             conditions_failed: counter!("dynamo_dynamodb_conditions_failed_total", &labels),
             expired: counter!("dynamo_dynamodb_expired_items_total", &labels),
             backlog: gauge!("dynamo_dynamodb_expiry_backlog_items", &labels),
+            index_backlog: gauge!("dynamo_dynamodb_index_backlog_entries", &labels),
+            index_lag: gauge!("dynamo_dynamodb_index_lag_seconds", &labels),
+            repairs: counter!("dynamo_dynamodb_index_repairs_total", &labels),
         }
     }
 
@@ -149,13 +171,12 @@ mod tests {
     fn tables_beyond_the_limit_share_one_label() {
         let recorder = PrometheusBuilder::new().build_recorder();
         let (kind, progress) = (TaskKind::Expiry, Some(Progress { backlog: 1, ..Progress::default() }));
-        let task =
-            |number| TaskReport { kind, table: format!("table-{number}").into(), tasks: 1, progress, problem: None };
+        let task = |number| TaskReport { progress, ..TaskReport::new(kind, format!("table-{number}").into()) };
         let tasks: Vec<_> = (0..TABLES_MAX + 7).map(task).collect();
         metrics::with_local_recorder(&recorder, || {
             let metrics = ApiMetrics::new();
             tasks.iter().for_each(|task| metrics.expired(&task.table, 1));
-            metrics.surveyed(&tasks);
+            metrics.sample(&tasks, BTreeMap::new());
         });
         let text = recorder.handle().render();
         assert_eq!(text.matches("expired_items_total{table=\"table-").count(), TABLES_MAX);

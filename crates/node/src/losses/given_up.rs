@@ -150,7 +150,7 @@ fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<
     for_each_page(node, |items| {
         for SetAside { meta_key, found } in items {
             done.push(meta_key);
-            let is_data = |(table, ..): &(TableId, _, _)| *table != TableId::CATALOG && table.marks().is_none();
+            let is_data = |(table, ..): &(TableId, _, _)| !table.is_metadata() && !table.is_derived();
             let Some((table, key, item)) = found.filter(is_data) else { continue };
             let export = match exports.entry(table) {
                 Entry::Occupied(export) => export.into_mut(),

@@ -47,6 +47,7 @@ struct Known {
     open: Option<(Arc<PossibleLoss>, v1::PossibleLoss)>,
     /// See [`Maintenance::accepted_losses`].
     accepted: u64,
+    extent: u64,
     /// Whether the peers that answer know the same.
     spread: bool,
     /// Whether this node has found that no member runs on an old copy of its disk.
@@ -72,6 +73,11 @@ impl NodeLosses {
         self.known.lock().open.as_ref().map(|(_, shown)| shown.clone())
     }
 
+    /// See [`Maintenance::extent_of_losses`].
+    pub fn extent(&self) -> u64 {
+        self.known.lock().extent
+    }
+
     /// The files with items that this node had to give up.
     pub fn files(&self) -> Vec<String> {
         self.files.lock().clone()
@@ -81,7 +87,7 @@ impl NodeLosses {
     pub fn update(&self, maintenance: &Maintenance) {
         let (mut known, open) = (self.known.lock(), maintenance.possible_loss());
         (known.spread, known.trusts_all) = (maintenance.losses_are_spread(), maintenance.doubted().next().is_none());
-        known.accepted = maintenance.accepted_losses();
+        (known.accepted, known.extent) = (maintenance.accepted_losses(), maintenance.extent_of_losses());
         if known.open.as_ref().map(|(loss, _)| loss) == open {
             return;
         }

@@ -13,7 +13,10 @@ use dynamo_wire::v1::{
 use tonic::{Request, Response, Status};
 
 use crate::{
-    cluster::membership::{self, Membership},
+    cluster::{
+        features::Feature,
+        membership::{self, Membership},
+    },
     local_node::LocalNode,
     requests::reply::status,
     system::clock::Clock,
@@ -138,7 +141,7 @@ pub async fn create_bucket(
         return Err(Refused::new(ErrorCode::NotReady, why));
     }
     if settings.table {
-        tables::activate(node, membership).await?;
+        tables::activate(node, membership, Feature::Tables).await?;
     }
     match membership.create_bucket(&settings, Clock::wall_ms()).await {
         Creation::Created => done(true),

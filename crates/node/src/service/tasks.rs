@@ -28,7 +28,7 @@ pub struct TasksService {
 impl Tasks for TasksService {
     async fn list(&self, _: Request<ListTasksRequest>) -> Result<Response<ListTasksResponse>, Status> {
         let (status, tables) = (self.maintenance.load_full(), self.node.tables.summary());
-        let mut tasks: Vec<Task> = self.api.api().tasks().into_iter().map(of_leader).collect();
+        let mut tasks: Vec<Task> = self.api.tasks().into_iter().map(of_leader).collect();
         let left = [
             ("catch-up", tables.behind as u64, "partitions"),
             ("refill", status.refilling as u64, "partitions"),
@@ -59,14 +59,18 @@ fn task(kind: &str, progress: Option<(u64, u64)>, unit: &str) -> Task {
 }
 
 fn of_leader(report: TaskReport) -> Task {
-    let kind = match report.kind {
-        TaskKind::Deletion => "delete-table",
-        TaskKind::Purge => "purge",
-        TaskKind::Expiry => "expiry",
-        TaskKind::Marker => "drop-markers",
+    let (kind, unit) = match report.kind {
+        TaskKind::Deletion => ("delete-table", "items"),
+        TaskKind::Purge => ("purge", "items"),
+        TaskKind::Expiry => ("expiry", "items"),
+        TaskKind::Marker => ("drop-markers", "items"),
+        TaskKind::Delivery => ("index-delivery", "entries"),
+        TaskKind::Fill => ("index-fill", "items"),
+        TaskKind::Upkeep => ("index-upkeep", "partitions"),
+        TaskKind::Check => ("index-check", "partitions"),
     };
     let progress = report.progress.map(|progress| (0, progress.left));
-    let task = Task { table: report.table.to_string(), ..task(kind, progress, "items") };
+    let task = Task { table: report.table.to_string(), ..task(kind, progress, unit) };
     match report.problem {
         Some(problem) => Task { state: "failing".into(), note: problem.to_string(), ..task },
         None => task,

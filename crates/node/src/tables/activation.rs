@@ -1,4 +1,4 @@
-//! Switches tables on for the whole cluster, when its first table is created.
+//! Switches tables on for the whole cluster, when its first table is created, and logs with its first global index.
 //!
 //! Until then nodes neither store nor send anything about tables, so each can go back to an earlier release. The switch
 //! is a part of the ring configuration, in a format that such a release refuses.
@@ -28,13 +28,13 @@ pub async fn are_active(node: &LocalNode) -> Result<bool, Refused> {
     Ok(known || newest(node).await?.ring_config.has_tables())
 }
 
-/// Switches tables on, unless they are. The error is `InvalidArgument` if trying again will not help.
-pub async fn activate(node: &Arc<LocalNode>, membership: &Membership) -> Result<(), Refused> {
-    if node.cluster.view().config.has_tables() {
+/// Switches a feature of tables on, unless it is. The error is `InvalidArgument` if trying again will not help.
+pub async fn activate(node: &Arc<LocalNode>, membership: &Membership, feature: Feature) -> Result<(), Refused> {
+    if feature.is_on(&node.cluster.view().config) {
         return Ok(());
     }
     let until = Instant::now() + PATIENCE;
-    while let Err(refused) = Feature::Tables.switch_on(node, membership).await {
+    while let Err(refused) = feature.switch_on(node, membership).await {
         if refused.code == ErrorCode::InvalidArgument || Instant::now() >= until {
             return Err(refused);
         }

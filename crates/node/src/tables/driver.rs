@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_item::{Error, Response};
+use dynamo_item::{Error, Response, log::Logged};
 use dynamo_storage::{Busy, Op, Outcome, Read, StoreError, tables::TableOutcome};
 use dynamo_table::{Effect, Tables, message::Answer};
 use dynamo_wire::v1::ReplicaReply;
@@ -33,6 +33,7 @@ pub(super) struct Caller {
 enum Later {
     Reply(Caller, Result<Response, Error>),
     Answer((u64, OwnedPermit<ReplicaReply>), Answer),
+    Logged(Logged),
 }
 
 /// Runs one step, and all its effects.
@@ -59,6 +60,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
                 reply(result);
             }
             Later::Answer((call, place), answer) => drop(place.send(answer.to_wire(call))),
+            Later::Logged(logged) => node.tables.api.on_logged(logged, now / 1000),
         }
     }
 }
@@ -108,6 +110,7 @@ impl Driver {
             Effect::Reply { caller, result } => {
                 return Some(Later::Reply(self.callers.try_remove(caller as usize)?, result));
             }
+            Effect::Logged(logged) => return Some(Later::Logged(logged)),
             Effect::Observe(partition, event) => node.tables.metrics.observe(partition, event),
         }
         None

@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use dynamo_dynamodb::Api;
 use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
 use dynamo_ring::NodeId;
@@ -48,13 +49,15 @@ pub struct NodeTables {
     /// Wakes the ticker when a request begins to wait.
     hurry: Notify,
     metrics: TableMetrics,
+    /// The layer above the machine. It is here because the machine wakes its sender.
+    pub api: Api,
 }
 
 impl NodeTables {
     /// The machine does nothing until the ring configuration has tables.
     pub fn new(machine: Tables) -> Self {
         let (driver, metrics) = (Mutex::new(Driver::new(machine)), TableMetrics::new());
-        Self { driver, serving: AtomicBool::new(false), hurry: Notify::new(), metrics }
+        Self { driver, serving: AtomicBool::new(false), hurry: Notify::new(), metrics, api: Api::default() }
     }
 
     /// The node is ready to lead from now on.

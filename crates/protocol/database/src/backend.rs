@@ -1,6 +1,6 @@
 //! What this crate needs from its node, and helpers that make requests.
 
-use dynamo_item::{Action, Count, Error, Item, Key, Mutation, Request, Response, TableId, partition_of};
+use dynamo_item::{Action, Count, Error, Item, Key, Mutation, Request, Response, TableId, log::LogState, partition_of};
 use dynamo_ring::PartitionCount;
 use futures_util::{
     StreamExt,
@@ -13,16 +13,29 @@ use crate::error::{DatabaseError, Result};
 /// The requests with small responses that one call has in flight.
 pub const CONCURRENCY: usize = 32;
 
+/// What all nodes must know before the cluster uses it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Feature {
+    /// Tables.
+    Tables,
+    /// Tables with logs.
+    Logs,
+}
+
 /// The cluster, the clocks and chance.
 pub trait Backend: Send + Sync {
     /// Makes a request to a partition. It must end by itself after a deadline. The caller may drop the future.
     fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
-    /// Switches tables on in the cluster, unless they are.
-    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>>;
+    /// Switches a feature on in the cluster, unless it is.
+    fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>>;
     /// Whether tables are switched on.
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>>;
     /// The ring's number of partitions.
     fn partitions(&self) -> PartitionCount;
+    /// A number that grows whenever the cluster may have lost acknowledged writes. All nodes come to the same one.
+    fn losses(&self) -> u64;
+    /// Waits.
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()>;
     /// A monotonic clock.
     fn now_ms(&self) -> u64;
     /// The time since 1970.
@@ -66,6 +79,8 @@ pub trait ResponseExt {
     fn page(self) -> Result<(Vec<(Key, Item)>, bool)>;
     /// The size of the table in the partition.
     fn count(self) -> Result<Count>;
+    /// The log after a write to it.
+    fn log(self) -> Result<LogState>;
 }
 
 impl ResponseExt for Result<Response, Error> {
@@ -80,5 +95,9 @@ impl ResponseExt for Result<Response, Error> {
     fn count(self) -> Result<Count> {
         let Response::Counts(counts) = self? else { return Err(DatabaseError::StrangeResponse) };
         Ok(counts.first().map(|(_, count)| *count).unwrap_or_default())
+    }
+
+    fn log(self) -> Result<LogState> {
+        if let Response::Log(state) = self? { Ok(*state) } else { Err(DatabaseError::StrangeResponse) }
     }
 }

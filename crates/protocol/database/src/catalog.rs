@@ -3,10 +3,11 @@
 //! The definitions are the items of one partition key of [`TableId::CATALOG`], with the table's name as sort key. Each
 //! change has the entry's version as its condition.
 //!
-//! Calls about items need only a table's id and schema, which never change. So a cached definition can be wrong in one
-//! way only: its table has been deleted. A deletion puts a marker into every partition before it frees the name, and
-//! the markers stay much longer than a definition stays in the cache. The [survey](crate::tasks) renews the cache all
-//! the time, so calls do not wait for the catalog, and go on for an hour without it.
+//! A table's id and keys never change, and its leaders log writes for new indexes by themselves. So an old definition
+//! can do harm in one way only: its table or index has been deleted. A deletion puts a marker into every partition
+//! before it frees the name, and the markers stay much longer than a definition stays in the cache. The
+//! [survey](crate::tasks) renews the cache all the time, so calls do not wait for the catalog, and go on for an hour
+//! without it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,7 +18,7 @@ use parking_lot::RwLock;
 
 use crate::{
     Backend, TableSchema,
-    backend::{CONCURRENCY, ResponseExt, eventual, get_request, send_all, write_request},
+    backend::{CONCURRENCY, Feature, ResponseExt, eventual, get_request, send_all, write_request},
     definition::{Definition, Table},
     error::{DatabaseError, Result},
 };
@@ -84,6 +85,13 @@ impl<S: TableSchema> Catalog<S> {
         self.cache.read().get(name).filter(is_usable).map(|cached| cached.table.clone())
     }
 
+    /// Picks from all cached tables that are not being deleted, however old their definitions are.
+    pub(crate) fn pick(&self, is_wanted: impl Fn(&Table<S>) -> bool) -> Vec<Arc<Table<S>>> {
+        let cache = self.cache.read();
+        let tables = cache.values().map(|cached| &cached.table);
+        tables.filter(|table| !table.definition.deleting && is_wanted(table)).cloned().collect()
+    }
+
     /// Drops a definition from the cache.
     pub fn forget(&self, name: &str) {
         self.cache.write().remove(name);
@@ -135,11 +143,18 @@ impl<S: TableSchema> Catalog<S> {
         &self,
         backend: &dyn Backend,
         name: &str,
-        definition: Definition,
+        mut definition: Definition,
     ) -> Result<(Arc<Table<S>>, bool)> {
-        let id = TableId::from_random(backend.random()).0;
-        let definition = Definition { id, created_ms: backend.wall_ms(), ..definition };
-        backend.activate().await?;
+        let (id, feature) = match definition.global_indexes[..] {
+            [] => (TableId::from_random(backend.random()), Feature::Tables),
+            _ => (TableId::born_with_log(backend.random()), Feature::Logs),
+        };
+        (definition.id, definition.created_ms) = (id.0, backend.wall_ms());
+        for index in &mut definition.global_indexes {
+            (index.serving, index.filling) = (Some(TableId::of_index(backend.random()).0), None);
+            (index.is_original, index.losses) = (true, backend.losses());
+        }
+        backend.activate(Feature::Tables).await?;
         for _ in 0..ATTEMPTS_MAX {
             if let Some(old) = self.read(backend, name).await? {
                 if !old.definition.deleting {
@@ -150,6 +165,8 @@ impl<S: TableSchema> Catalog<S> {
             if count(backend).await? >= TABLES_MAX {
                 return Err(DatabaseError::TooManyTables);
             }
+            // As late as possible, because it ends the way back to an earlier release.
+            backend.activate(feature).await?;
             if let Some(table) = self.write(backend, name, &definition, Condition::Absent).await? {
                 return Ok((table, true));
             }
@@ -182,6 +199,17 @@ impl<S: TableSchema> Catalog<S> {
         // The deletion is decided. If a partition is down, a background task finishes the work.
         finish_deletion(backend, &table).await.ok();
         Ok(Some(table))
+    }
+
+    /// Marks the former indexes of a table in all partitions, and then forgets their ids.
+    pub async fn finish_retirement(&self, backend: &dyn Backend, table: &Table<S>) -> Result<()> {
+        let retired = &table.definition.retired;
+        mark(backend, retired.iter().copied().map(TableId).collect()).await?;
+        let forget = |definition: &mut Definition| {
+            definition.retired.retain(|id| !retired.contains(id));
+            Ok(())
+        };
+        self.change(backend, &table.name, &forget).await.map(drop)
     }
 
     async fn edit_unless_deleting<E: From<DatabaseError>>(
@@ -227,17 +255,24 @@ impl<S: TableSchema> Catalog<S> {
 /// Marks a table whose entry says `deleting` in all partitions, and then removes the entry. Any node may do this, also
 /// again or while another one does.
 pub(crate) fn finish_deletion<'a, S: Sync>(backend: &'a dyn Backend, table: &'a Table<S>) -> BoxFuture<'a, Result<()>> {
-    let value = backend.wall_ms().to_be_bytes().to_vec().into();
-    let mark = Action::Write { key: marker_key(), mutation: Mutation::Put { condition: Condition::Absent, value } };
-    let marks = backend.partitions().iter().map(|each| eventual(each.0, table.id.drop_marker(), mark.clone()));
-    let mut responses = send_all(backend, marks.collect(), 2 * CONCURRENCY);
     async move {
-        while let Some((_, response)) = responses.next().await {
-            response?;
-        }
+        mark(backend, table.definition.ids().collect()).await?;
         let remove = Mutation::Delete(Condition::Version(table.version));
         backend.request(write_request(backend, TableId::CATALOG, entry_key(&table.name), remove)).await?;
         Ok(())
     }
     .boxed()
+}
+
+async fn mark(backend: &dyn Backend, tables: Vec<TableId>) -> Result<()> {
+    let value = backend.wall_ms().to_be_bytes().to_vec().into();
+    let mark = Action::Write { key: marker_key(), mutation: Mutation::Put { condition: Condition::Absent, value } };
+    for table in tables {
+        let marks = backend.partitions().iter().map(|each| eventual(each.0, table.drop_marker(), mark.clone()));
+        let mut responses = send_all(backend, marks.collect(), 2 * CONCURRENCY);
+        while let Some((_, response)) = responses.next().await {
+            response?;
+        }
+    }
+    Ok(())
 }

@@ -3,14 +3,16 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_item::{Error, Item, Stamp, TableId};
+use dynamo_item::{Error, Item, Key, Stamp, TableId};
 use serde::{Deserialize, Serialize};
 
 /// The most local indexes of a table.
 pub const INDEXES_MAX: usize = 5;
+/// The most global indexes of a table.
+pub const GLOBAL_INDEXES_MAX: usize = 20;
 
-/// A node refuses a table whose definition has a field that it does not know. Otherwise it would, for example, write
-/// items without their entries in a global index. So a later release leaves its new fields out while they are unused.
+/// A node refuses a table whose definition has a field that it does not know. So a release leaves its new fields out
+/// while they are unused.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Definition {
@@ -36,6 +38,78 @@ pub struct Definition {
     pub tags: BTreeMap<String, String>,
     /// Its settings without effect.
     pub billing: Billing,
+    /// Its global indexes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub global_indexes: Vec<GlobalIndexDefinition>,
+    /// The ids of former global indexes that may lack their drop markers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retired: Vec<u64>,
+}
+
+/// A global index. Its entries are the items of a table of their own.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GlobalIndexDefinition {
+    /// Its name.
+    pub name: String,
+    /// The attributes that choose an entry's partition.
+    pub partition_key: Vec<String>,
+    /// The attributes that order the entries of a partition key.
+    pub sort_key: Vec<String>,
+    /// The attributes that it shows besides the keys, unless it shows all.
+    pub projected: Option<Vec<String>>,
+    /// Its settings without effect.
+    pub billing: Billing,
+    /// The table that clients read. `None` until the index is filled for the first time.
+    pub serving: Option<u64>,
+    /// The table that is being filled, and takes the place of `serving` afterwards.
+    pub filling: Option<u64>,
+    /// Whether `serving` is as old as the indexed table.
+    pub is_original: bool,
+    /// [`Backend::losses`](crate::Backend::losses) when the newer of the two was begun.
+    pub losses: u64,
+}
+
+/// A table into which a log's entries go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Consumer {
+    /// Its id.
+    pub id: TableId,
+    /// Its place in [`Definition::global_indexes`].
+    pub index: usize,
+    /// Whether it is as old as the indexed table.
+    pub is_original: bool,
+}
+
+impl GlobalIndexDefinition {
+    /// Begins to fill a new table. Returns the id of the one that this replaces.
+    pub fn refill(&mut self, random: u64, losses: u64) -> Option<u64> {
+        self.losses = losses;
+        self.filling.replace(TableId::of_index(random).0)
+    }
+}
+
+impl Definition {
+    /// The tables of its global indexes.
+    pub fn consumers(&self) -> impl Iterator<Item = Consumer> {
+        self.global_indexes.iter().enumerate().flat_map(|(index, its)| {
+            let consumer = |id, is_original| Consumer { id: TableId(id), index, is_original };
+            [its.serving.map(|id| consumer(id, its.is_original)), its.filling.map(|id| consumer(id, false))]
+                .into_iter()
+                .flatten()
+        })
+    }
+
+    /// The tables of its global indexes that are being filled.
+    pub fn filling(&self) -> impl Iterator<Item = TableId> {
+        self.global_indexes.iter().filter_map(|index| index.filling.map(TableId))
+    }
+
+    /// Its own table, and those of its present and former indexes.
+    pub fn ids(&self) -> impl Iterator<Item = TableId> {
+        let indexes = self.consumers().map(|consumer| consumer.id).chain(self.retired.iter().copied().map(TableId));
+        std::iter::once(TableId(self.id)).chain(indexes)
+    }
 }
 
 /// A local index.
@@ -85,6 +159,12 @@ pub trait TableSchema: Sized + Send + Sync + 'static {
 
     /// The whole seconds since 1970 that this attribute of an item's value names, if it is such a number.
     fn seconds_in(value: &Bytes, attribute: &str) -> Option<u64>;
+
+    /// The key and the value of an item's entry in a global index, if it has one. No two items have the same key.
+    fn index_entry(&self, index: usize, value: &Bytes) -> Option<(Key, Bytes)>;
+
+    /// The key of the item to which the value of such an entry belongs.
+    fn item_key(&self, entry: &Bytes) -> Option<Key>;
 }
 
 /// A table, as its entry in the catalog describes it.

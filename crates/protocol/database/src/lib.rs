@@ -8,6 +8,7 @@
 //! | [`backend`] | what this crate needs from its node |
 //! | [`definition`] | what is stored about a table |
 //! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
+//! | [`indexes`] | sends the entries of logs to global indexes, and checks the indexes |
 //! | [`tasks`] | the background tasks of a partition's leader |
 //!
 //! This crate does not know how partitions are replicated, or what a value means. It asks a [`TableSchema`] for that.
@@ -18,6 +19,7 @@ pub mod backend;
 pub mod catalog;
 pub mod definition;
 mod error;
+pub mod indexes;
 pub mod tasks;
 
 pub use backend::Backend;

@@ -50,6 +50,12 @@ pub enum Error {
     /// The partition does not exist, or a key is empty or longer than [`Key::BYTES_MAX`](crate::Key::BYTES_MAX).
     #[error("the key is empty or too long for a table: nothing was read or written")]
     Invalid,
+    /// The table's log in the partition has reached [`BYTES_MAX`](crate::log::BYTES_MAX).
+    #[error(
+        "the table's global indexes are too far behind: nothing was written; try again later, and see `dynamo tasks` \
+         if this goes on"
+    )]
+    Behind,
 }
 
 enum_codec!(Error {
@@ -63,4 +69,5 @@ enum_codec!(Error {
     8 => NewerFormat,
     9 => Invalid,
     10 => TimedOut,
+    11 => Behind,
 });

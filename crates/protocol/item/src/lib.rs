@@ -7,15 +7,18 @@
 
 pub mod codec;
 mod error;
+pub mod log;
 mod mutation;
 mod record;
 mod request;
 mod stamp;
+mod table_id;
 mod write;
 
 pub use error::Error;
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
-pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, TableId, partition_of};
+pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, partition_of};
 pub use stamp::{Ballot, Leadership, Stamp};
+pub use table_id::TableId;
 pub use write::{Draft, IfDamaged, write};

@@ -9,7 +9,7 @@
 //! | --- | --- |
 //! | 1 | the value |
 //! | 2 | a key in a local index: the index's number, then the key |
-//! | 3, 4, 5 | reserved for transactions and global indexes: the value's own stamp, a lock, an old index key |
+//! | 3, 4, 5 | reserved |
 //!
 //! A node refuses requests for an item with a part that it does not know, or without a value. Otherwise an older node
 //! would ignore locks. It still stores and copies such a record.

@@ -3,55 +3,14 @@
 use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
-use crate::{Condition, IsDeletion, Item, Mutation, Stamp, enum_codec, struct_codec};
+use crate::{
+    Condition, IsDeletion, Item, Mutation, Stamp, TableId, enum_codec,
+    log::{LogAction, LogState, Shipment},
+    struct_codec,
+};
 
 /// A page ends at this size, whatever its request allows.
 pub const PAGE_BYTES_MAX: u32 = 4 << 20;
-
-/// The number under which a table's items are stored. A table needs no creation at this level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TableId(pub u64);
-
-impl TableId {
-    /// The table that holds the definitions of DynamoDB tables. The other ids below 2^61 are reserved.
-    pub const CATALOG: TableId = TableId(0);
-    const BUCKET: u64 = 1 << 63;
-    const MARKER: u64 = 1 << 62;
-    const CREATED: u64 = 1 << 61;
-
-    /// The id of a bucket whose mode is `table`.
-    pub fn of_bucket(name: &str) -> TableId {
-        TableId(Self::BUCKET | (Position::of(name.as_bytes()).0 >> 66) as u64)
-    }
-
-    /// Whether this is the id of a bucket.
-    pub fn is_bucket(self) -> bool {
-        self.0 & Self::BUCKET != 0
-    }
-
-    /// The id of a new DynamoDB table. A table that is created again under the same name gets another id.
-    pub fn from_random(random: u64) -> TableId {
-        TableId(Self::CREATED | random >> 3)
-    }
-
-    /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail
-    /// there with [`Error::Dropped`](crate::Error::Dropped), except for [`Action::Purge`]. So a node with an outdated
-    /// definition can't acknowledge writes to a deleted table.
-    #[must_use]
-    pub fn drop_marker(self) -> TableId {
-        TableId(self.0 | Self::MARKER)
-    }
-
-    /// If this is a drop marker: the table that it marks.
-    pub fn marks(self) -> Option<TableId> {
-        (self.0 & Self::MARKER != 0).then_some(TableId(self.0 & !Self::MARKER))
-    }
-
-    /// Whether this is the catalog or a drop marker. Both are small, and the deletion of a table writes to them.
-    pub fn is_metadata(self) -> bool {
-        self == Self::CATALOG || self.marks().is_some()
-    }
-}
 
 /// The key of an item in its table.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,6 +81,15 @@ pub enum Action {
     /// Changes several items in one write, in this order: [`Response::WrittenMany`]. A condition concerns only its own
     /// item. Keys and new values may have [`PAGE_BYTES_MAX`] in all. A leader of 0.2.0 does not know this request.
     WriteMany(Vec<(Key, Mutation)>),
+    /// Changes the table's log: [`Response::Log`].
+    Log(Box<LogAction>),
+    /// Changes global indexes, whatever the request's table is: [`Response::Delivered`].
+    Deliver {
+        /// For each index and log, they must continue what the partition has, in order and without a gap.
+        shipments: Vec<Shipment>,
+        /// Whether they may use a disk's reserve. A partition with full disks frees space only by trimming its logs.
+        uses_reserve: bool,
+    },
 }
 
 /// A range of the items of one partition key.
@@ -190,9 +158,12 @@ pub enum Response {
     },
     /// As `applied` in [`Response::Written`], for each mutation.
     WrittenMany(Vec<bool>),
+    /// The log after the write.
+    Log(Box<LogState>),
+    /// The partition has all shipments, except those for deleted indexes.
+    Delivered,
 }
 
-struct_codec!(TableId { 0 });
 struct_codec!(Key { partition_key, sort_key });
 struct_codec!(Request { partition, table, consistent, action });
 struct_codec!(Query { partition_key, index, from, until, backward, size });
@@ -207,6 +178,8 @@ enum_codec!(Action {
     6 => CountAll,
     7 => Purge,
     8 => WriteMany(writes),
+    9 => Log(action),
+    10 => Deliver { shipments, uses_reserve },
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -215,6 +188,8 @@ enum_codec!(Response {
     4 => Counts(counts),
     5 => Purged { left },
     6 => WrittenMany(applied),
+    7 => Log(state),
+    8 => Delivered,
 });
 
 impl Action {
@@ -227,16 +202,30 @@ impl Action {
         };
         one.into_iter().chain(many.iter().map(|(key, mutation)| (key, mutation)))
     }
+
+    /// Whether it may change items.
+    pub fn is_write(&self) -> bool {
+        matches!(self, Self::Write { .. } | Self::WriteMany(_) | Self::Purge | Self::Log(_) | Self::Deliver { .. })
+    }
+
+    /// The bytes of the keys and values that it brings.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Action::Deliver { shipments, .. } => shipments.iter().map(Shipment::bytes).sum(),
+            _ => self.mutations().map(|(key, mutation)| key.bytes() + mutation.bytes()).sum(),
+        }
+    }
 }
 
 impl Request {
     /// Whether the request may change items.
     pub fn is_write(&self) -> bool {
-        matches!(self.action, Action::Write { .. } | Action::WriteMany(_) | Action::Purge)
+        self.action.is_write()
     }
 
     /// Whether it is a write that may use a disk's reserve: a deletion, a drop marker, or a change to an existing
-    /// definition. Such a change begins a table's deletion, lifts its protection, or lets its items expire.
+    /// definition. Such a change begins a table's deletion, lifts its protection, or lets its items expire. The
+    /// upkeep of a log may use it too, because a deletion frees nothing while the log has the old value.
     pub fn may_use_reserve(&self, is_deletion: IsDeletion) -> bool {
         let may = |(_, mutation): (&Key, &Mutation)| match mutation {
             Mutation::Delete(_) => true,
@@ -244,7 +233,11 @@ impl Request {
             Mutation::Put { condition: Condition::Version(_), .. } => self.table.is_metadata(),
             Mutation::Put { .. } | Mutation::Add(_) => self.table.marks().is_some(),
         };
-        self.is_write() && self.action.mutations().all(may)
+        match &self.action {
+            Action::Log(action) => !matches!(**action, LogAction::Copy { .. } | LogAction::Repair { .. }),
+            Action::Deliver { uses_reserve, .. } => *uses_reserve,
+            action => action.is_write() && action.mutations().all(may),
+        }
     }
 
     /// Whether any home may answer it, and not only the leader.
@@ -257,11 +250,17 @@ impl Request {
         let fits = |partition_key: &Bytes, rest: usize| {
             (1..=Key::BYTES_MAX).contains(&partition_key.len()) && rest <= Key::BYTES_MAX
         };
+        let is_key = |key: &Key| fits(&key.partition_key, key.sort_key.len());
         match &self.action {
-            Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => {
-                fits(&key.partition_key, key.sort_key.len())
-            }
-            Action::WriteMany(writes) => writes.iter().all(|(key, _)| fits(&key.partition_key, key.sort_key.len())),
+            Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => is_key(key),
+            Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
+            Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),
+            Action::Log(action) => match &**action {
+                _ if !self.table.may_have_log() => false,
+                LogAction::Copy { keys, .. } => keys.iter().all(is_key),
+                LogAction::Repair { key, suspect, .. } => is_key(key) && is_key(suspect),
+                LogAction::Subscribe(_) | LogAction::Unsubscribe(_) | LogAction::Advance(_) => true,
+            },
             Action::Query(Query { partition_key, from, until, .. }) => {
                 fits(partition_key, from.len().max(until.as_ref().map_or(0, Bytes::len)))
             }

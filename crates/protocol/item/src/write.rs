@@ -2,7 +2,9 @@
 //! that counts as complete has all of these changes or none (docs/internals/TABLES.md, rule 12).
 
 use crate::{
-    Action, Condition, Decision, Error, Evaluate, Item, Key, Mutation, PAGE_BYTES_MAX, Response, Stamp, TableId,
+    Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Response,
+    Stamp, TableId,
+    log::{self, Entry, write::Appender},
 };
 
 /// A write that the leader is making: its newest records, with the changes so far. After a failure the leader drops
@@ -13,6 +15,9 @@ pub trait Draft {
 
     /// The stamp that the write takes if it changes anything.
     fn stamp(&self) -> Stamp;
+
+    /// The size of a table in the partition, before this write. It needs no disk.
+    fn count(&self, table: TableId) -> Count;
 
     /// Reads an item.
     fn get(&mut self, table: TableId, key: &Key, if_damaged: IfDamaged) -> Result<Option<Item>, Self::Failure>;
@@ -30,7 +35,7 @@ pub enum IfDamaged {
     Ignore,
 }
 
-/// Carries out an [`Action::Write`] or an [`Action::WriteMany`].
+/// Carries out an action that writes, except for a purge.
 pub fn write<D: Draft>(
     draft: &mut D,
     table: TableId,
@@ -38,11 +43,15 @@ pub fn write<D: Draft>(
     evaluate: Evaluate,
 ) -> Result<Response, D::Failure> {
     match action {
-        Action::Write { key, mutation } => mutate(draft, table, key, mutation, evaluate).map(|(response, _)| response),
+        Action::Write { key, mutation } => {
+            let mut log = Appender::open(draft, table)?;
+            mutate(draft, table, log.as_mut(), key, mutation, evaluate).map(|(response, _)| response)
+        }
         Action::WriteMany(writes) => {
             let (mut applied, mut bytes) = (Vec::with_capacity(writes.len()), 0);
+            let mut log = Appender::open(draft, table)?;
             for (key, mutation) in writes {
-                let (response, stored) = mutate(draft, table, key, mutation, evaluate)?;
+                let (response, stored) = mutate(draft, table, log.as_mut(), key, mutation, evaluate)?;
                 applied.push(matches!(response, Response::Written { applied: true, .. }));
                 // A small program can make a large item, and the whole write has to fit into one message.
                 bytes += key.bytes() + stored;
@@ -52,37 +61,48 @@ pub fn write<D: Draft>(
             }
             Ok(Response::WrittenMany(applied))
         }
+        Action::Log(action) => Ok(Response::Log(Box::new(log::write::act(draft, table, action)?))),
+        Action::Deliver { shipments, .. } => log::deliver::deliver(draft, shipments).map(|()| Response::Delivered),
         _ => Err(Error::Invalid.into()),
     }
 }
 
-/// Returns the response, and the bytes of the new value.
+/// Returns the response, and the bytes of the values that it stores.
 fn mutate<D: Draft>(
     draft: &mut D,
     table: TableId,
+    log: Option<&mut Appender>,
     key: &Key,
     mutation: &Mutation,
     evaluate: Evaluate,
 ) -> Result<(Response, usize), D::Failure> {
     let if_damaged = match mutation {
+        // An index would keep the entry of the old value.
+        _ if log.is_some() => IfDamaged::Fail,
         // Without another replica, this is the only way to get rid of a damaged record.
         Mutation::Put { condition: Condition::Always, .. } | Mutation::Delete(Condition::Always) => IfDamaged::Ignore,
         _ => IfDamaged::Fail,
     };
     let old = draft.get(table, key, if_damaged)?;
-    let evaluated = mutation.evaluate(old.as_ref(), evaluate);
-    let applied = evaluated.decision != Decision::Keep;
-    let (version, bytes) = match evaluated.decision {
-        Decision::Keep => (old.map(|item| item.version), 0),
-        Decision::Delete => draft.set(table, key, None).map(|()| (None, 0))?,
+    let Evaluated { decision, answer } = mutation.evaluate(old.as_ref(), evaluate);
+    let new = match decision {
+        Decision::Keep => {
+            return Ok((Response::Written { applied: false, version: old.map(|item| item.version), answer }, 0));
+        }
+        Decision::Delete => None,
         Decision::Put { index_keys, .. } if index_keys.iter().any(|key| key.order.len() > Key::BYTES_MAX) => {
             return Err(Error::Invalid.into());
         }
-        Decision::Put { value, index_keys } => {
-            let (version, bytes) = (draft.stamp(), value.len());
-            draft.set(table, key, Some(Item { version, value, index_keys }))?;
-            (Some(version), bytes)
-        }
+        Decision::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys }),
     };
-    Ok((Response::Written { applied, version, answer: evaluated.answer }, bytes))
+    let (version, mut bytes) = new.as_ref().map_or((None, 0), |item| (Some(item.version), item.value.len()));
+    if let Some(log) = log {
+        let (old, new) = (old.map(|item| item.value), new.as_ref().map(|item| item.value.clone()));
+        if old != new {
+            bytes = 2 * bytes + old.as_ref().map_or(0, |old| old.len());
+            log.append_change(draft, &Entry::Changed { key: key.clone(), old, new })?;
+        }
+    }
+    draft.set(table, key, new)?;
+    Ok((Response::Written { applied: true, version, answer }, bytes))
 }

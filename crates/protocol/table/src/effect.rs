@@ -1,6 +1,6 @@
 //! What [`Tables`](crate::Tables) asks its driver to do.
 
-use dynamo_item::{Ballot, Error, Response};
+use dynamo_item::{Ballot, Error, Response, log::Logged};
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::{TableOp, TableRead};
 
@@ -53,6 +53,8 @@ pub enum Effect {
         /// The result.
         result: Result<Response, Error>,
     },
+    /// Wake the sender of a log.
+    Logged(Logged),
     /// Something has happened in a partition. It is only for logs, metrics and traces.
     Observe(u16, Event),
 }

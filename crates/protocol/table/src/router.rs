@@ -335,6 +335,11 @@ impl Tables {
         self.replicas.get(&partition)?.leadership()
     }
 
+    /// Those of them that take only deletions, because most of their homes' disks are full.
+    pub fn full_partitions(&self) -> Vec<u16> {
+        self.replicas.iter().filter(|(_, replica)| replica.leads_full_homes(&self.node)).map(|(its, _)| *its).collect()
+    }
+
     /// While the scrubber is in a pass: the partitions that it has read, and all that it has to read.
     pub fn scrubbed(&self) -> Option<(usize, usize)> {
         self.scrubber.position().map(|at| (self.replicas.range(..at).count(), self.replicas.len()))

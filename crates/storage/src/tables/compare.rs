@@ -3,7 +3,7 @@
 //! All items of a partition key share a leaf of the hash tree. So the leaves that differ are compared in chunks of
 //! bounded size. An item that is equal costs 8 bytes on the network, but both sides read it.
 
-use std::{collections::BTreeSet, sync::atomic::Ordering};
+use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 
 use bytes::Bytes;
 use dynamo_item::TableId;
@@ -70,7 +70,7 @@ impl Reader<'_> {
     }
 
     pub fn scrub(&self, after: Option<&[u8]>) -> Result<Detail, Failure> {
-        let Page { entries, end } = self.page(after, CHUNK_ITEMS)?;
+        let Page { entries, end } = self.page(after, None, CHUNK_ITEMS)?;
         let go_on = entries.last().filter(|_| !end).map(|(slot, _)| Bytes::copy_from_slice(slot));
         let bytes = entries.iter().map(|(slot, stored)| (slot.len() + stored.len()) as u64).sum();
         let damaged = entries.into_iter().filter(|(slot, stored)| checked(slot, stored.clone()).is_err());
@@ -78,9 +78,29 @@ impl Reader<'_> {
         Ok(Detail::Scrubbed { damaged, go_on, bytes })
     }
 
-    fn page(&self, after: Option<&[u8]>, limit: usize) -> Result<Page, Failure> {
+    fn page(&self, after: Option<&[u8]>, until: Option<&[u8]>, limit: usize) -> Result<Page, Failure> {
         let prefix = &layout::partition_prefix(self.partition);
-        Ok(self.engine.scan(Scan { space: Space::Data, prefix, after, until: None, limit, bytes_max: PAGE_BYTES })?)
+        Ok(self.engine.scan(Scan { space: Space::Data, prefix, after, until, limit, bytes_max: PAGE_BYTES })?)
+    }
+
+    /// The first range behind `after` that belongs to a log, and to none of the leaves. A read must not pass through
+    /// it: the engine has a marker there for each entry that was trimmed.
+    fn next_gap(&self, leaves: &[u32], after: Option<&Bytes>) -> Option<Range<Bytes>> {
+        let bits = self.live.trees.shape().leaf_bits();
+        let start_of = |log: TableId, leaf: u32| match leaf >> bits {
+            0 => layout::hash_start(self.partition, log, (leaf << (16 - bits)) as u16),
+            _ => layout::hash_start(self.partition, TableId(log.0 + 1), 0),
+        };
+        let first = after.and_then(|slot| layout::table_of(slot)).unwrap_or(TableId::CATALOG);
+        let logs: Vec<TableId> = {
+            let tables = self.live.tables.lock(self.partition);
+            let behind = tables.counts.range(first.max(TableId::CATALOG.log())..).map(|(table, _)| *table);
+            behind.take_while(|table| table.is_log()).take(2).collect()
+        };
+        let firsts = std::iter::once(0).chain(leaves.iter().map(|leaf| leaf + 1));
+        let gaps = firsts.zip(leaves.iter().copied().chain([1 << bits])).filter(|(first, end)| first < end);
+        let gaps = logs.into_iter().flat_map(|log| gaps.clone().map(move |(first, end)| (log, first, end)));
+        gaps.map(|(log, first, end)| start_of(log, first)..start_of(log, end)).find(|gap| Some(&gap.end) > after)
     }
 
     /// Visits the items of the leaves in key order, up to `last`, while `visit` returns true. Returns whether it
@@ -96,7 +116,11 @@ impl Reader<'_> {
         let find = |slot: &[u8]| leaves.binary_search(&shape.leaf_of(tree_hash(slot)));
         let mut limit = FIRST_PAGE;
         loop {
-            let page = self.page(after.as_deref(), limit)?;
+            let gap = self.next_gap(leaves, after.as_ref());
+            let page = match &gap {
+                Some(gap) if Some(&gap.start) <= after.as_ref() => Page { entries: Vec::new(), end: true },
+                _ => self.page(after.as_deref(), gap.as_ref().map(|gap| &gap.start[..]), limit)?,
+            };
             for (slot, stored) in &page.entries {
                 if last.is_some_and(|last| slot > last) {
                     return Ok(true);
@@ -105,7 +129,11 @@ impl Reader<'_> {
                     return Ok(false);
                 }
             }
-            let Some((slot, _)) = page.entries.last().filter(|_| !page.end) else { return Ok(true) };
+            let Some((slot, _)) = page.entries.last().filter(|_| !page.end) else {
+                let Some(gap) = gap else { return Ok(true) };
+                (after, limit) = (Some(gap.end), FIRST_PAGE);
+                continue;
+            };
             (after, limit) = match (find(slot), layout::table_of(slot)) {
                 (Err(next), Some(table)) => {
                     let start = match leaves.get(next) {

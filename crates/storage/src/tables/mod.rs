@@ -17,7 +17,7 @@ pub(crate) mod undo;
 
 pub use aside::SetAside;
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Error, Evaluate, Request, Response, Stamp, TableId, struct_codec};
+use dynamo_item::{Action, Ballot, Error, Evaluate, Item, Request, Response, Stamp, TableId, log, struct_codec};
 pub use layout::{cursor_of, key_at};
 pub use state::ReplicaState;
 
@@ -233,12 +233,24 @@ impl Change {
     pub fn bytes(&self) -> usize {
         self.slot.len() + self.record.as_ref().map_or(0, |(record, _)| record.len())
     }
+
+    /// If it sets the head of a log: the log, and its last position.
+    pub fn log_head(&self) -> Option<(TableId, u64)> {
+        let table = layout::table_of(&self.slot).filter(|table| table.is_log())?;
+        let (record, _) = self.record.clone().filter(|_| layout::key_of(&self.slot) == Some(log::HEAD))?;
+        Some((table, Item::from_record(record).and_then(log::decode::<log::Head>).ok()?.last))
+    }
+
+    /// Whether it stores a record, in a table that is not exempt.
+    fn adds_data(&self, is_exempt: fn(TableId) -> bool) -> bool {
+        self.record.is_some() && !layout::table_of(&self.slot).is_some_and(is_exempt)
+    }
 }
 
 impl TableOp {
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            TableOp::Write { action, .. } => action.mutations().map(|(key, change)| key.bytes() + change.bytes()).sum(),
+            TableOp::Write { action, .. } => action.bytes(),
             TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } => changes.iter().map(Change::bytes).sum(),
             _ => 0,
         }
@@ -246,14 +258,20 @@ impl TableOp {
 
     /// A follower takes each deletion that its leader has begun, because some reads wait until it is chosen.
     pub(crate) fn needs(&self) -> Room {
-        let adds_data = |change: &Change| {
-            change.record.is_some() && !layout::table_of(&change.slot).is_some_and(TableId::is_metadata)
-        };
+        let adds = |changes: &[Change], is_exempt| changes.iter().any(|change| change.adds_data(is_exempt));
         match self {
             TableOp::Write { uses_reserve: true, .. } | TableOp::Purge { .. } => Room::Deletions,
             TableOp::Write { .. } => Room::Everything,
-            TableOp::Append { changes, .. } | TableOp::Copy { changes, .. } if changes.iter().any(adds_data) => {
-                if matches!(self, TableOp::Copy { urgent: true, .. }) { Room::Deletions } else { Room::Everything }
+            // A deletion from a table with global indexes adds to its log, and then to the indexes' positions.
+            TableOp::Append { changes, .. } if adds(changes, TableId::is_metadata) => {
+                if adds(changes, TableId::is_derived) { Room::Everything } else { Room::Deletions }
+            }
+            TableOp::Copy { changes, urgent, .. } if adds(changes, TableId::is_metadata) => {
+                if *urgent {
+                    Room::Deletions
+                } else {
+                    Room::Everything
+                }
             }
             // Even a deletion adds data here: its undo record.
             TableOp::Copy { undo: true, .. } => Room::Deletions,
@@ -332,7 +350,7 @@ pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<R
         Action::Get(key) => {
             let slot = layout::slot(partition, request.table, key);
             let record = Record::decode_checked(&slot, live.engine.at_hand(Space::Data, &slot)?).ok()?;
-            Ok(Response::Item(Some(dynamo_item::Item::from_record(record.set).ok()?)))
+            Ok(Response::Item(Some(Item::from_record(record.set).ok()?)))
         }
         Action::Count | Action::CountAll => query::serve(&*live.engine, live, request),
         _ => return None,

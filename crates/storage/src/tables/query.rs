@@ -38,7 +38,9 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
             Ok(Response::Counts(count.map(|count| (table, count)).into_iter().collect()))
         }
         Action::CountAll => Ok(Response::Counts(live.tables.lock(partition).counts.clone().into_iter().collect())),
-        Action::Write { .. } | Action::WriteMany(_) | Action::Purge => Err(Error::Invalid.into()),
+        Action::Write { .. } | Action::WriteMany(_) | Action::Purge | Action::Log(_) | Action::Deliver { .. } => {
+            Err(Error::Invalid.into())
+        }
     }
 }
 

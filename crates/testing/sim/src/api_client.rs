@@ -10,6 +10,7 @@ use serde_json::{Value as Json, json};
 use crate::{
     api_plan::{ApiCall, CallKind},
     chance::{Chance, For},
+    index_client,
     table_client::DEADLINE_US,
     world::{EPOCH_MS, Kernel, say},
 };
@@ -28,6 +29,8 @@ pub struct Called {
     pub outcome: Outcome,
     /// Whether the answer says that there is no such table.
     pub no_table: bool,
+    /// The answer to a successful scan or description of `tagged`.
+    pub answer: Json,
     pub began_us: u64,
     /// Until it is answered: the deadline of its last request.
     pub ended_us: u64,
@@ -36,6 +39,8 @@ pub struct Called {
 /// What the clients have done and seen.
 pub struct ApiClients {
     pub calls: Vec<Called>,
+    /// The items that the nodes' checkers of indexes have had repaired.
+    pub repairs: u64,
     /// The number that each item of `numbers` had in its last answer.
     seen: BTreeMap<u16, Value>,
     chance: Chance,
@@ -43,7 +48,7 @@ pub struct ApiClients {
 
 impl ApiClients {
     pub fn new(seed: u64) -> Self {
-        Self { calls: Vec::new(), seen: BTreeMap::new(), chance: Chance::new(seed, For::Api, 1) }
+        Self { calls: Vec::new(), repairs: 0, seen: BTreeMap::new(), chance: Chance::new(seed, For::Api, 1) }
     }
 
     fn compose(&mut self, call: ApiCall, now_seconds: u64) -> (Operation, Json, Option<Command>) {
@@ -102,6 +107,10 @@ impl ApiClients {
             DeleteScratch => (Operation::DeleteTable, json!({}), None),
             DescribeScratch => (Operation::DescribeTable, json!({}), None),
             PutScratch => (Operation::PutItem, json!({ "Item": { "k": key, "n": n(0) } }), None),
+            CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
+                let (operation, body) = index_client::compose(call, &mut self.chance);
+                (operation, body, None)
+            }
         }
     }
 
@@ -132,7 +141,15 @@ impl Kernel {
         }
         body["TableName"] = call.what.table().into();
         let (number, outcome) = (clients.calls.len(), Outcome::Unknown);
-        clients.calls.push(Called { call, command, outcome, no_table: false, began_us: now, ended_us: now });
+        clients.calls.push(Called {
+            call,
+            command,
+            outcome,
+            no_table: false,
+            answer: Json::Null,
+            began_us: now,
+            ended_us: now,
+        });
         say!(self, "node-{} begins call {number}: {operation:?} {body}", call.via);
         Some((number, operation, body.to_string().into()))
     }
@@ -153,6 +170,9 @@ impl Kernel {
             Err(error) if error.status() == 500 => Outcome::Unknown,
             Err(_) => Outcome::Refused,
         };
+        if let (Ok(answer), CallKind::ScanTagged | CallKind::DescribeTagged) = (result, called.call.what) {
+            called.answer = serde_json::from_slice(answer).expect("an answer is JSON");
+        }
         called.no_table = result.as_ref().is_err_and(|error| error.name() == "ResourceNotFoundException");
         if let (Outcome::Done(value), Some(_)) = (called.outcome, called.command) {
             self.api_clients.seen.insert(called.call.item, value);

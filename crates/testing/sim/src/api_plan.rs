@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The table with global indexes.
+pub const TAGGED: &str = "tagged";
+
 /// A planned call. None waits for another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -17,7 +20,7 @@ pub struct ApiCall {
 }
 
 /// What a client does. The table `numbers` is never deleted, the items of `sessions` expire, and `scratch` is created
-/// and deleted over and over.
+/// and deleted over and over. The table `tagged` has global indexes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CallKind {
@@ -55,6 +58,24 @@ pub enum CallKind {
     PutScratch,
     /// Reads an item of it.
     GetScratch,
+    /// Creates `tagged`. Unless the call's item is 0, it has the index `by_g`.
+    CreateTagged,
+    /// Adds the index `by_h`.
+    AddIndex,
+    /// Deletes it.
+    DeleteIndex,
+    /// Puts an item with random values of `g` and `h`.
+    Tag,
+    /// Changes or removes one of them, or changes another attribute.
+    Retag,
+    /// Deletes an item.
+    Untag,
+    /// Reads a partition key of `by_g`.
+    QueryTagged,
+    /// Reads the table (item 0), `by_g` (1) or `by_h` (2).
+    ScanTagged,
+    /// Describes the table.
+    DescribeTagged,
 }
 
 impl CallKind {
@@ -65,6 +86,9 @@ impl CallKind {
             CreateNumbers | Get | EventualGet | Put | PutIf | Add | Delete => "numbers",
             CreateSessions | EnableExpiry | OpenSession | Prolong | GetSession => "sessions",
             CreateScratch | DeleteScratch | DescribeScratch | PutScratch | GetScratch => "scratch",
+            CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
+                TAGGED
+            }
         }
     }
 }

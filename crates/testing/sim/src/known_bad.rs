@@ -117,12 +117,22 @@ pub enum BadTable {
     ExpiryUnconditional,
     /// The deletion of a table marks no partition.
     NoDropMarkers,
+    /// A partition of an index applies shipments that it has had before.
+    IndexTakesRepeats,
+    /// The sender goes on behind shipments that have failed.
+    IndexSkipsFailed,
+    /// A cursor moves on before all targets have its entries.
+    IndexCursorAhead,
+    /// A copy entry has the value that a scan has found before the entry was appended.
+    IndexStaleCopy,
+    /// Indexes go on as they are after a possible loss.
+    IndexNotRebuilt,
 }
 
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 47] = [
+    pub const ALL: [(Self, &'static str); 52] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -159,6 +169,11 @@ impl KnownBad {
         (Self::Table(BadTable::CopiesFromTheFuture), "table-copies-from-the-future"),
         (Self::Table(BadTable::ExpiryUnconditional), "api-expiry-unconditional"),
         (Self::Table(BadTable::NoDropMarkers), "api-no-drop-markers"),
+        (Self::Table(BadTable::IndexTakesRepeats), "index-takes-repeats"),
+        (Self::Table(BadTable::IndexSkipsFailed), "index-skips-failed"),
+        (Self::Table(BadTable::IndexCursorAhead), "index-cursor-ahead"),
+        (Self::Table(BadTable::IndexStaleCopy), "index-stale-copy"),
+        (Self::Table(BadTable::IndexNotRebuilt), "index-not-rebuilt"),
         (Self::Table(BadTable::NotSetAside), "loss-not-set-aside"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),

@@ -23,6 +23,7 @@ pub mod coverage;
 mod disk;
 pub mod edit;
 pub mod fault;
+mod index_client;
 mod known_bad;
 pub mod kubernetes;
 mod message;

@@ -146,6 +146,11 @@ pub enum OpKind {
 }
 
 impl Plan {
+    /// Whether its calls are about global indexes.
+    pub fn has_indexes(&self) -> bool {
+        self.calls.iter().any(|call| call.what.table() == crate::api_plan::TAGGED)
+    }
+
     /// When all faults end and clients stop, microseconds.
     pub fn run_us(&self) -> u64 {
         u64::from(self.run_ms) * 1000

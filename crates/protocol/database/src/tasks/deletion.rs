@@ -23,8 +23,8 @@ const STEP_ITEMS: u64 = 256;
 /// The leader of the catalog's partition runs it for a table whose entry says `deleting`.
 pub(super) struct Deletion<S>(pub Arc<Table<S>>);
 
-impl<S: TableSchema> Task for Deletion<S> {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
+impl<S: TableSchema> Task<S> for Deletion<S> {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async { finish_deletion(turn.backend, &self.0).await.map(|()| Step::default()) })
     }
 }
@@ -35,8 +35,8 @@ pub(super) struct Purge {
     left: Option<u64>,
 }
 
-impl Task for Purge {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
+impl<S: TableSchema> Task<S> for Purge {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
             let items = self.left.unwrap_or(turn.items).max(1);
             let Response::Purged { left } = turn.request(turn.table, Action::Purge).await? else {
@@ -53,8 +53,8 @@ impl Task for Purge {
 /// It runs only where the table has no more items.
 pub(super) struct Marker;
 
-impl Task for Marker {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
+impl<S: TableSchema> Task<S> for Marker {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
             let (marker, step) = (turn.table.drop_marker(), Step { bytes: DELETION_BYTES, ..Step::default() });
             let Some(item) = turn.request(marker, Action::Get(marker_key())).await.item()? else { return Ok(step) };

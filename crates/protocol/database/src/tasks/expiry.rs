@@ -4,7 +4,7 @@ use dynamo_item::{Action, Condition, Key, Mutation, PageSize, Response, Stamp};
 use futures_util::future::BoxFuture;
 
 use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
-use crate::{DatabaseError, backend::ResponseExt, error::Result};
+use crate::{DatabaseError, TableSchema, backend::ResponseExt, error::Result};
 
 const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
 /// What reading an item counts for in the rate of background work, besides its value.
@@ -42,7 +42,7 @@ impl Expiry {
         Expiry { attribute, pass: None, units_kept: 0, undeleted: 0 }
     }
 
-    async fn read_page(&mut self, turn: &Turn<'_>) -> Result<Step> {
+    async fn read_page<S: TableSchema>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
         let (now, chosen) = (turn.backend.wall_ms() / 1000, turn.leadership.chosen);
         // A client may have switched expiry off while the catalog can't be read.
         let finds_nothing = |last: &Pass| last.after.is_none() && last.began_at == chosen && now <= last.next_seconds;
@@ -55,7 +55,7 @@ impl Expiry {
         let (mut step, mut deletions, mut next_seconds, mut kept) = (Step::default(), Vec::new(), u64::MAX, 0);
         for (key, item) in &items {
             step.bytes += READ_BYTES + item.value.len();
-            match (turn.seconds_in)(&item.value, &self.attribute) {
+            match S::seconds_in(&item.value, &self.attribute) {
                 Some(time) if time >= now => next_seconds = next_seconds.min(time),
                 // An item that a client has written since then stays.
                 Some(time) if now - time <= AGE_MAX_SECONDS => {
@@ -101,8 +101,8 @@ impl Pass {
     }
 }
 
-impl Task for Expiry {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>> {
+impl<S: TableSchema> Task<S> for Expiry {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(self.read_page(turn))
     }
 

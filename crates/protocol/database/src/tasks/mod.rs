@@ -8,6 +8,7 @@
 
 mod deletion;
 mod expiry;
+mod indexing;
 mod survey;
 mod task;
 
@@ -25,7 +26,7 @@ use self::{
     survey::{Census, TaskId, Wanted},
     task::{Next, Step, Task, Turn},
 };
-use crate::{DatabaseError, TableSchema, catalog::Catalog, definition::Table, error::Result};
+use crate::{DatabaseError, TableSchema, catalog::Catalog, definition::Table, error::Result, indexes::Indexes};
 
 /// The time between two surveys, and what each table adds to it.
 const SURVEY_MS: u64 = 2000;
@@ -45,15 +46,15 @@ struct Schedule<S> {
     census: Census,
     /// See [`Turn::units_on_node`].
     units: BTreeMap<TableId, u64>,
-    slots: BTreeMap<TaskId, Slot>,
+    slots: BTreeMap<TaskId, Slot<S>>,
     /// When which task has its next turn. The number keeps those of one millisecond in their order.
     due: BTreeSet<(u64, u64, TaskId)>,
     turns: u64,
 }
 
-struct Slot {
+struct Slot<S> {
     /// `None` during its step.
-    task: Option<Box<dyn Task>>,
+    task: Option<Box<dyn Task<S>>>,
     name: Arc<str>,
     setting: Option<String>,
     items: u64,
@@ -62,6 +63,9 @@ struct Slot {
     /// Why its last step has failed.
     problem: Option<DatabaseError>,
 }
+
+/// A task that is about to make a step.
+type Begun<'a, S> = (TaskId, Box<dyn Task<S>>, Turn<'a, S>);
 
 /// What [`Tasks::step`] has done.
 #[derive(Debug, Default)]
@@ -89,6 +93,25 @@ pub struct TaskReport {
     pub progress: Option<Progress>,
     /// Why the last step of one of them has failed.
     pub problem: Option<DatabaseError>,
+    /// For a delivery: how long the oldest entry has waited.
+    pub lag_ms: u64,
+}
+
+impl TaskReport {
+    /// A report without tasks.
+    pub fn new(kind: TaskKind, table: Arc<str>) -> Self {
+        TaskReport { kind, table, tasks: 0, progress: None, problem: None, lag_ms: 0 }
+    }
+
+    /// Counts one more task.
+    pub fn add(&mut self, progress: Option<Progress>, problem: Option<&DatabaseError>) {
+        self.tasks += 1;
+        self.problem = self.problem.take().or_else(|| problem.cloned());
+        if let Some(its) = progress {
+            let sum = self.progress.get_or_insert_default();
+            (sum.left, sum.backlog) = (sum.left + its.left, sum.backlog + its.backlog);
+        }
+    }
 }
 
 impl<S> Default for Tasks<S> {
@@ -100,14 +123,19 @@ impl<S> Default for Tasks<S> {
 
 impl<S: TableSchema> Tasks<S> {
     /// Makes a survey, or one step of one task, if either is due.
-    pub fn step<'a>(&'a self, catalog: &'a Catalog<S>, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
+    pub fn step<'a>(
+        &'a self,
+        catalog: &'a Catalog<S>,
+        indexes: &'a Indexes<S>,
+        backend: &'a dyn TaskBackend,
+    ) -> BoxFuture<'a, Worked> {
         Box::pin(async move {
             let surveyed = backend.now_ms() >= self.0.lock().survey_at_ms;
             let mut worked = Worked { surveyed, ..Worked::default() };
             if surveyed {
-                self.survey(catalog, backend).await;
+                self.survey(catalog, indexes, backend).await;
             } else {
-                let next = self.0.lock().next_turn(backend);
+                let next = self.0.lock().next_turn(catalog, backend);
                 if let Some((id, mut task, turn)) = next {
                     let result = task.step(&turn).await;
                     worked = self.0.lock().end_turn(id, task, result, backend.now_ms());
@@ -120,17 +148,20 @@ impl<S: TableSchema> Tasks<S> {
         })
     }
 
-    async fn survey(&self, catalog: &Catalog<S>, backend: &dyn TaskBackend) {
+    async fn survey(&self, catalog: &Catalog<S>, indexes: &Indexes<S>, backend: &dyn TaskBackend) {
         let tables = catalog.read_all(backend).await;
         let last = std::mem::take(&mut self.0.lock().census);
         let census = survey::census(backend, last).await;
+        for (leadership, log) in survey::logs_with_entries(&census) {
+            indexes.on_found(leadership.partition, leadership.chosen.ballot, log);
+        }
 
         let mut schedule = self.0.lock();
         // A table that has just left the catalog still gives its name to its purge.
-        let mut names: BTreeMap<_, _> = schedule.tables.values().map(|table| (table.id, table.name.clone())).collect();
+        let mut names: BTreeMap<_, _> = schedule.tables.values().flat_map(|table| names_of(table)).collect();
         schedule.knows_catalog = tables.is_ok();
         if let Ok(tables) = tables {
-            names.extend(tables.iter().map(|table| (table.id, table.name.clone())));
+            names.extend(tables.iter().flat_map(|table| names_of(table)));
             schedule.tables = tables.into_iter().map(|table| (table.id, table)).collect();
         }
         let wanted = survey::wanted(backend, &schedule.tables, &census);
@@ -144,22 +175,21 @@ impl<S: TableSchema> Tasks<S> {
         let mut reports = BTreeMap::new();
         for (id, slot) in &self.0.lock().slots {
             let (kind, table) = (id.kind, if id.kind == TaskKind::Marker { Arc::default() } else { slot.name.clone() });
-            let empty = TaskReport { kind, table: table.clone(), tasks: 0, progress: None, problem: None };
-            let report = reports.entry((kind, table)).or_insert(empty);
-            report.tasks += 1;
-            report.problem = report.problem.take().or_else(|| slot.problem.clone());
-            if let Some(its) = slot.progress {
-                let sum = report.progress.get_or_insert_default();
-                (sum.left, sum.backlog) = (sum.left + its.left, sum.backlog + its.backlog);
-            }
+            let report = reports.entry((kind, table.clone())).or_insert_with(|| TaskReport::new(kind, table));
+            report.add(slot.progress, slot.problem.as_ref());
         }
         reports.into_values().collect()
     }
 }
 
+/// All ids under which a table has items, each with the table's name.
+fn names_of<S>(table: &Table<S>) -> impl Iterator<Item = (TableId, Arc<str>)> {
+    table.definition.ids().flat_map(|id| [id, id.companion()]).map(|id| (id, table.name.clone()))
+}
+
 impl<S: TableSchema> Schedule<S> {
     /// Ends the tasks that are not wanted, and begins the missing ones.
-    fn adopt(&mut self, wanted: Vec<Wanted>, mut names: BTreeMap<TableId, Arc<str>>, now_ms: u64) {
+    fn adopt(&mut self, wanted: Vec<Wanted<S>>, mut names: BTreeMap<TableId, Arc<str>>, now_ms: u64) {
         let mut before = std::mem::take(&mut self.slots);
         before.iter().for_each(|(id, slot)| _ = names.entry(id.table).or_insert_with(|| slot.name.clone()));
         let mut begun = BTreeSet::new();
@@ -186,7 +216,7 @@ impl<S: TableSchema> Schedule<S> {
     }
 
     /// The task whose turn it is. Tasks whose ballot has ended go.
-    fn next_turn<'a>(&mut self, backend: &'a dyn TaskBackend) -> Option<(TaskId, Box<dyn Task>, Turn<'a>)> {
+    fn next_turn<'a>(&mut self, catalog: &'a Catalog<S>, backend: &'a dyn TaskBackend) -> Option<Begun<'a, S>> {
         loop {
             self.due.first().filter(|(at_ms, ..)| *at_ms <= backend.now_ms())?;
             let (.., id) = self.due.pop_first()?;
@@ -195,14 +225,14 @@ impl<S: TableSchema> Schedule<S> {
                 continue;
             };
             let slot = self.slots.get_mut(&id)?;
-            let (table, items, knows_catalog, seconds_in) = (id.table, slot.items, self.knows_catalog, S::seconds_in);
+            let (table, items, knows_catalog) = (id.table, slot.items, self.knows_catalog);
             let units_on_node = self.units.get(&table).copied().unwrap_or(0);
-            let turn = Turn { backend, leadership, table, items, units_on_node, knows_catalog, seconds_in };
+            let turn = Turn { catalog, backend, leadership, table, items, units_on_node, knows_catalog };
             return Some((id, slot.task.take()?, turn));
         }
     }
 
-    fn end_turn(&mut self, id: TaskId, task: Box<dyn Task>, result: Result<Step>, now_ms: u64) -> Worked {
+    fn end_turn(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> Worked {
         let slot = self.slots.get_mut(&id).expect("no survey runs during a step");
         let undeleted = task.undeleted();
         (slot.task, slot.problem) = (Some(task), result.as_ref().err().cloned());
@@ -213,10 +243,10 @@ impl<S: TableSchema> Schedule<S> {
             return Worked::default();
         };
         let expired = (expired > 0).then(|| (slot.name.clone(), expired));
-        slot.progress = if let Next::Work(progress) = next { Some(progress) } else { None };
+        slot.progress = if let Next::Work(progress) | Next::Wait(progress, _) = next { Some(progress) } else { None };
         match next {
             Next::Work(_) => self.queue(id, now_ms),
-            Next::Rest(rest_ms) => self.queue(id, now_ms + rest_ms),
+            Next::Wait(_, rest_ms) | Next::Rest(rest_ms) => self.queue(id, now_ms + rest_ms),
             Next::End => drop(self.slots.remove(&id)),
         }
         Worked { bytes, expired, ..Worked::default() }

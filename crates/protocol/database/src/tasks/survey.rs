@@ -7,11 +7,12 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_item::{Action, Ballot, Count, Leadership, Response, TableId};
+use dynamo_item::{Action, Ballot, Count, Leadership, Response, TableId, log};
 
 use super::{
     deletion::{Deletion, Marker, Purge},
     expiry::Expiry,
+    indexing::{Fill, Upkeep},
     task::{Task, TaskBackend, TaskKind},
 };
 use crate::{TableSchema, backend::eventual, catalog, definition::Table};
@@ -29,13 +30,13 @@ pub(super) struct TaskId {
 }
 
 /// A task that the node should have.
-pub(super) struct Wanted {
+pub(super) struct Wanted<S> {
     pub id: TaskId,
     /// The table's items in the partition.
     pub count: Count,
     /// An existing task goes on only while this stays the same.
     pub setting: Option<String>,
-    pub task: Box<dyn Task>,
+    pub task: Box<dyn Task<S>>,
 }
 
 /// Counts again where a write was chosen since the last census. It leaves out the partitions that do not answer.
@@ -59,10 +60,13 @@ pub(super) fn wanted<S: TableSchema>(
     backend: &dyn TaskBackend,
     tables: &BTreeMap<TableId, Arc<Table<S>>>,
     census: &Census,
-) -> Vec<Wanted> {
+) -> Vec<Wanted<S>> {
     let (mut wanted, mut marked) = (Vec::new(), BTreeSet::new());
+    let is_filling = |table: &&Arc<Table<S>>| !table.definition.deleting && table.definition.filling().next().is_some();
+    let filling: Vec<_> = tables.values().filter(is_filling).collect();
+    let version = |table: &Table<S>| Some(format!("{:?}", table.version));
     for (Leadership { partition, chosen }, counts) in census {
-        let mut want = |kind, table, setting, task: Box<dyn Task>| {
+        let mut want = |kind, table, setting, task: Box<dyn Task<S>>| {
             let id = TaskId { kind, table, partition: *partition, ballot: chosen.ballot };
             wanted.push(Wanted { id, count: counts.get(&table).copied().unwrap_or_default(), setting, task });
         };
@@ -72,6 +76,9 @@ pub(super) fn wanted<S: TableSchema>(
                 (Some(table), _) if counts.contains_key(&table) => {
                     want(TaskKind::Purge, table, None, Box::<Purge>::default());
                 }
+                (Some(table), _) if counts.contains_key(&table.companion()) => {
+                    want(TaskKind::Purge, table.companion(), None, Box::<Purge>::default());
+                }
                 // Tests delete thousands of tables a day, so the partitions of each take turns.
                 (Some(table), _) if marked.insert(table) => want(TaskKind::Marker, table, None, Box::new(Marker)),
                 (None, Some(attribute)) => {
@@ -80,12 +87,29 @@ pub(super) fn wanted<S: TableSchema>(
                 _ => {}
             }
         }
+        for table in &filling {
+            want(TaskKind::Fill, table.id, version(table), Box::new(Fill::new(Arc::clone(table))));
+        }
+        if *partition != catalog::partition(backend) {
+            continue;
+        }
         // One at a time: while a partition is down, each attempt holds up the other tasks for seconds.
-        if *partition == catalog::partition(backend)
-            && let Some(table) = tables.values().find(|table| table.definition.deleting)
-        {
+        if let Some(table) = tables.values().find(|table| table.definition.deleting) {
             want(TaskKind::Deletion, table.id, None, Box::new(Deletion(table.clone())));
+        }
+        let losses = backend.losses();
+        for table in tables.values().filter(|table| Upkeep::<S>::is_needed(&table.definition, losses)) {
+            want(TaskKind::Upkeep, table.id, version(table), Box::new(Upkeep::new(table.clone())));
         }
     }
     wanted
+}
+
+/// The logs that have entries, except those of deleted tables.
+pub(super) fn logs_with_entries(census: &Census) -> impl Iterator<Item = (Leadership, TableId)> {
+    census.iter().flat_map(|(leadership, counts)| {
+        let deleted: BTreeSet<_> = counts.keys().filter_map(|id| id.marks().map(TableId::log)).collect();
+        let logs = counts.iter().filter(|(id, count)| id.is_log() && count.items > log::EMPTY_RECORDS);
+        logs.filter(move |(id, _)| !deleted.contains(id)).map(|(id, _)| (*leadership, *id))
+    })
 }

@@ -1,10 +1,9 @@
 //! The trait of background tasks, and the input and the result of a step.
 
-use bytes::Bytes;
 use dynamo_item::{Action, Ballot, Error, Leadership, Request, Response, TableId};
 use futures_util::future::BoxFuture;
 
-use crate::{Backend, error::Result};
+use crate::{Backend, catalog::Catalog, error::Result};
 
 /// What the deletion of an item counts for in the rate of background work.
 pub(super) const DELETION_BYTES: usize = 1024;
@@ -16,6 +15,9 @@ pub trait TaskBackend: Backend {
 
     /// One of them.
     fn leadership(&self, partition: u16) -> Option<Leadership>;
+
+    /// Those of them that take only deletions, because most of their homes' disks are full.
+    fn full_partitions(&self) -> Vec<u16>;
 
     /// Serves a request here, and only while the node leads under this ballot. Otherwise it fails at once.
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
@@ -32,13 +34,21 @@ pub enum TaskKind {
     Expiry,
     /// Removes the marker of a deleted table when no cache can have the table any more.
     Marker,
+    /// Sends the entries of a log to the global indexes.
+    Delivery,
+    /// Copies the existing items into the log, for a new index.
+    Fill,
+    /// Makes filled indexes readable, marks deleted ones, and has them built again after a possible loss.
+    Upkeep,
+    /// Compares a table with its indexes.
+    Check,
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
 /// next leader's task starts from the beginning. Two tasks may do the same work without harm.
-pub(super) trait Task: Send {
+pub(super) trait Task<S>: Send {
     /// Does one bounded piece of the work. After an error, the step is repeated later.
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a>) -> BoxFuture<'a, Result<Step>>;
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>>;
 
     /// The items that its last pass has read and left in place. An item counts once for each KiB.
     fn units_kept(&self) -> u64 {
@@ -52,7 +62,8 @@ pub(super) trait Task: Send {
 }
 
 /// What a task knows during a step.
-pub(super) struct Turn<'a> {
+pub(super) struct Turn<'a, S> {
+    pub catalog: &'a Catalog<S>,
     pub backend: &'a dyn TaskBackend,
     pub leadership: Leadership,
     pub table: TableId,
@@ -62,11 +73,9 @@ pub(super) struct Turn<'a> {
     pub units_on_node: u64,
     /// Whether the last read of the catalog has succeeded.
     pub knows_catalog: bool,
-    /// See [`TableSchema::seconds_in`](crate::TableSchema::seconds_in).
-    pub seconds_in: fn(&Bytes, &str) -> Option<u64>,
 }
 
-impl Turn<'_> {
+impl<S> Turn<'_, S> {
     /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's stamp.
     pub fn request(&self, table: TableId, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
         let Leadership { partition, chosen } = self.leadership;
@@ -89,6 +98,8 @@ pub(super) struct Step {
 pub(super) enum Next {
     /// It goes on at its next turn.
     Work(Progress),
+    /// It has work left, and waits so many milliseconds for others.
+    Wait(Progress, u64),
     /// It has nothing to do for so many milliseconds.
     Rest(u64),
     /// It has ended.
@@ -96,11 +107,11 @@ pub(super) enum Next {
     End,
 }
 
-/// How far a task is, in items.
+/// How far a task is. Upkeep and check count partitions, delivery counts entries, and the others count items.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// Those that it has still to read or delete.
     pub left: u64,
-    /// An estimate of the expired ones among them.
+    /// An estimate of those among them that are overdue: expired items, or entries.
     pub backlog: u64,
 }

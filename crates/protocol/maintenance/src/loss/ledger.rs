@@ -90,6 +90,10 @@ impl Ledger {
         self.0.values().flat_map(|entry| &entry.accepted).map(|partitions| 1 + partitions.len() as u64).sum()
     }
 
+    pub(super) fn extent(&self) -> u64 {
+        self.0.values().map(|entry| (entry.partitions.len() + entry.accepted.as_ref().map_or(0, Vec::len)) as u64).sum()
+    }
+
     pub(super) fn accept_all(&mut self) {
         for (disk, entry) in self.0.clone() {
             self.add(disk, &Entry { accepted: Some(entry.partitions.clone()), ..entry });

@@ -133,6 +133,10 @@ impl LossWatch {
         self.stored.ledger.accepted()
     }
 
+    pub(crate) fn extent(&self) -> u64 {
+        self.stored.ledger.extent()
+    }
+
     pub(crate) fn provenance(&self) -> Provenance {
         self.stored.provenance
     }

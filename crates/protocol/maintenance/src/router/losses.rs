@@ -23,6 +23,11 @@ impl Maintenance {
         self.losses.accepted()
     }
 
+    /// A number that grows with each possible loss of a partition's writes, accepted or not. It is 0 before the first.
+    pub fn extent_of_losses(&self) -> u64 {
+        self.losses.extent()
+    }
+
     /// Whether each peer that answers knows the same about losses as this node.
     pub fn losses_are_spread(&self) -> bool {
         self.losses.is_spread(&self.peers)

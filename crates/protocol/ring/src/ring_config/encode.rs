@@ -12,6 +12,7 @@
 //!   change, nor mistake it for another one.
 //! - Format 4 says that the cluster uses tables. A byte behind the change says whether that accepts a loss.
 //! - Format 5 says that the cluster deletes buckets. It adds a byte behind the leavers: whether it uses tables.
+//! - Format 6 says that the cluster uses tables with logs. That byte then says whether it deletes buckets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +26,9 @@ use crate::{
 };
 
 /// The newest format that is written and read.
-pub const RING_CONFIG_FORMAT: u8 = 5;
+pub const RING_CONFIG_FORMAT: u8 = 6;
+/// This format has no logs.
+const FORMAT_5: u8 = 5;
 /// This format has no deletion of buckets.
 const FORMAT_4: u8 = 4;
 /// This format has no tables.
@@ -41,7 +44,8 @@ impl RingConfig {
     pub fn encode(&self) -> Vec<u8> {
         let plain = self.barrier == Barrier::default() && self.leavers.is_empty();
         let format = match &self.change {
-            _ if self.deletes_buckets => RING_CONFIG_FORMAT,
+            _ if self.logs => RING_CONFIG_FORMAT,
+            _ if self.deletes_buckets => FORMAT_5,
             _ if self.tables => FORMAT_4,
             Some(change) if change.accept_loss => FORMAT_3,
             _ if plain => FORMAT_1,
@@ -68,7 +72,7 @@ impl RingConfig {
             out.extend_from_slice(&(self.leavers.len() as u16).to_be_bytes());
             self.leavers.iter().for_each(|id| out.extend_from_slice(&id.0.to_be_bytes()));
         }
-        out.extend(self.deletes_buckets.then_some(u8::from(self.tables)));
+        out.extend((format > FORMAT_4).then_some(u8::from(if self.logs { self.deletes_buckets } else { self.tables })));
         let check = check(&out);
         out.extend_from_slice(&check);
         out
@@ -117,12 +121,14 @@ impl RingConfig {
                 leavers.insert(id(&mut input)?);
             }
         }
-        let deletes_buckets = format > FORMAT_4;
-        let tables = format == FORMAT_4 || (deletes_buckets && take(&mut input)? == [1]);
+        let (flag, logs) = (format > FORMAT_4 && take(&mut input)? == [1], format > FORMAT_5);
+        let (tables, deletes_buckets) =
+            if logs { (true, flag) } else { (format == FORMAT_4 || flag, format == FORMAT_5) };
         if !input.0.is_empty() {
             return Err(RingConfigError::Malformed("bytes after its end"));
         }
-        let ring_config = RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, deletes_buckets };
+        let ring_config =
+            RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, logs, deletes_buckets };
         // Later code relies on every step making a ring, so all steps are checked here.
         let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {

@@ -109,14 +109,15 @@ pub struct RingConfig {
     barrier: Barrier,
     leavers: BTreeSet<NodeId>,
     tables: bool,
+    logs: bool,
     deletes_buckets: bool,
 }
 
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
-        let (incarnations, gone, barrier, leavers) = Default::default();
-        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables: false, deletes_buckets: false }
+        let (incarnations, gone, barrier, leavers, tables, logs, deletes_buckets) = Default::default();
+        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables, logs, deletes_buckets }
     }
 
     /// The settled ring.
@@ -133,6 +134,16 @@ impl RingConfig {
     /// than [`TABLE_PARTITIONS_MAX`] partitions.
     pub fn with_tables(&self) -> Option<RingConfig> {
         (self.ring.partitions().get() <= TABLE_PARTITIONS_MAX).then(|| RingConfig { tables: true, ..self.clone() })
+    }
+
+    /// Whether tables may have logs, and other writes of several records that must stay whole. This too stays so.
+    pub fn has_logs(&self) -> bool {
+        self.logs
+    }
+
+    /// As [`RingConfig::with_tables`], with logs.
+    pub fn with_logs(&self) -> Option<RingConfig> {
+        self.with_tables().map(|config| RingConfig { logs: true, ..config })
     }
 
     /// Whether the cluster may have deleted a bucket. Once this is true, it stays so.

@@ -327,3 +327,14 @@ fn tables_stay_on_through_every_change_in_a_format_that_older_nodes_refuse() {
         }
     }
 }
+
+#[test]
+fn logs_stay_on_with_or_without_the_deletion_of_buckets_in_a_format_that_older_nodes_refuse() {
+    for before in [first(5), first(5).with_bucket_deletion()] {
+        assert!(!kept(&before.with_tables().unwrap()).has_logs());
+        let ring_config = kept(&before.with_logs().unwrap());
+        let next = kept(&ring_config.begin(2, join(&ring_config, &[3, 9], 1)).unwrap().switch_epoch().unwrap());
+        assert_eq!((next.has_logs(), next.has_tables(), next.encode()[1]), (true, true, 6));
+        assert_eq!(next.deletes_buckets(), before.deletes_buckets());
+    }
+}

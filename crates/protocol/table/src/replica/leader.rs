@@ -210,7 +210,7 @@ impl Replica {
         leader.contact_replicas(node);
         if let Some(chosen) = leader.chosen_stamp() {
             let confirmed = leader.reached(leader.round, |other| other.confirmed.1.then_some(other.confirmed.0));
-            leader.requests.answer(chosen, confirmed.unwrap_or(0), node);
+            leader.requests.answer(leader.partition, chosen, confirmed.unwrap_or(0), node);
             self.readable = Some(chosen.min(leader.ballot.at(leader.durable)));
         }
         self.advance_ending(node);

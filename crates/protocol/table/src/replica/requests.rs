@@ -6,16 +6,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp};
+use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp, TableId, log::Logged};
 use dynamo_ring::NodeId;
 use dynamo_storage::{
     StoreError,
-    tables::{Detail, ReplicaState, TableOp, TableOutcome, TableRead},
+    tables::{Change, Detail, ReplicaState, TableOp, TableOutcome, TableRead},
 };
 
 use super::{Replica, Role, leader::Leader};
 use crate::{
-    Event,
+    Effect, Event,
     message::{Health, Served},
     node::{Node, Origin, Waiter},
 };
@@ -55,6 +55,8 @@ struct Held {
     /// 0 if it needs none.
     round: u64,
     wrote: bool,
+    /// The log to which the write has appended, and its last position.
+    logged: Option<(TableId, u64)>,
     since: u64,
 }
 
@@ -70,11 +72,14 @@ impl Requests {
         !self.unapplied.is_empty() || self.held.iter().any(|held| held.wrote)
     }
 
-    pub fn answer(&mut self, chosen: Stamp, confirmed: u64, node: &mut Node) {
-        for Held { origin, result, .. } in
+    pub fn answer(&mut self, partition: u16, chosen: Stamp, confirmed: u64, node: &mut Node) {
+        for Held { origin, result, logged, .. } in
             self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
         {
             node.finish(origin, Served::Done { result, chosen });
+            if let Some((log, last)) = logged {
+                node.effects.push_back(Effect::Logged(Logged { partition, ballot: chosen.ballot, log, last }));
+            }
         }
     }
 
@@ -106,6 +111,10 @@ fn refusal(result: Result<&TableOutcome, &StoreError>) -> Served {
 }
 
 impl Leader {
+    fn are_most_full(&self, node: &Node) -> bool {
+        self.homes.all.iter().filter(|home| node.health(**home) != Health::ReadOnly).count() < self.homes.majority()
+    }
+
     /// A request that could not be finished is not begun, so that its client knows that nothing was written.
     fn admit(&self, request: &Request, node: &Node) -> Result<(), Served> {
         let later = |why| Err(Served::Retry { leader: Some(node.me()), why });
@@ -118,7 +127,7 @@ impl Leader {
         }
         let has_room = |home| node.health(home) != Health::ReadOnly;
         let takes = |home| has_room(home) || request.may_use_reserve(node.settings.is_deletion);
-        let are_most_full = self.homes.all.iter().filter(|home| has_room(**home)).count() < self.homes.majority();
+        let are_most_full = self.are_most_full(node);
         if are_most_full && !request.may_use_reserve(node.settings.is_deletion) {
             Err(Served::failed(Error::DiskFull))
         } else if !self.has_majority(|other| other.in_sync && !node.is_absent(other.node) && takes(other.node)) {
@@ -134,7 +143,7 @@ impl Leader {
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
-            action @ (Action::Write { .. } | Action::WriteMany(_)) => {
+            action @ (Action::Write { .. } | Action::WriteMany(_) | Action::Log(_) | Action::Deliver { .. }) => {
                 TableOp::Write { ballot, table, action, evaluate, uses_reserve }
             }
             Action::Purge => TableOp::Purge { ballot, table },
@@ -175,6 +184,11 @@ impl Leader {
 }
 
 impl Replica {
+    /// Whether this node leads, and too few homes have room for other writes than deletions.
+    pub fn leads_full_homes(&self, node: &Node) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.are_most_full(node))
+    }
+
     /// Begins a request at once, or refuses it.
     pub fn serve(&mut self, request: Request, at_least: Stamp, witness: Witness, origin: Origin, node: &mut Node) {
         let refused = match &mut self.role {
@@ -220,7 +234,8 @@ impl Replica {
                 leader.round += 1;
             }
             let (shows, round) = (outcome.state.applied, if wrote { 0 } else { leader.round });
-            leader.requests.held.push(Held { origin, result: result.clone(), shows, round, wrote, since: node.now });
+            let (result, logged) = (result.clone(), changes.iter().find_map(Change::log_head));
+            leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since: node.now });
         } else {
             node.finish(origin, refusal(Ok(outcome)));
         }
@@ -264,7 +279,8 @@ impl Replica {
         match (self.leading(ballot), result) {
             (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
                 let shows = shown_by(&result, &state);
-                leader.requests.held.push(Held { origin, result, shows, round, wrote: false, since: node.now });
+                let (wrote, logged, since) = (false, None, node.now);
+                leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since });
                 self.lead(node);
             }
             (_, result) => node.finish(origin, refusal(result.as_ref())),

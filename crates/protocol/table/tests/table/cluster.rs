@@ -68,7 +68,7 @@ pub struct Cluster {
     network: VecDeque<Message>,
     places: BTreeMap<u64, Message>,
     counter: u64,
-    now: u64,
+    pub now: u64,
 }
 
 struct NoTrees;
@@ -307,6 +307,7 @@ impl Cluster {
                 node.reads.push((ticket, Read::Table(partition, Box::new(read))));
             }
             Effect::Reply { caller, result } => drop(self.replies.insert(caller, result)),
+            Effect::Logged(_) => unreachable!("a bucket has no log"),
             Effect::Observe(0, event) => node.events.push(event),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use bytes::Bytes;
-use dynamo_item::{Draft, IfDamaged, Item, Key, Stamp, TableId};
+use dynamo_item::{Count, Draft, IfDamaged, Item, Key, Stamp, TableId};
 use dynamo_version::SiblingSet;
 
 use crate::{
@@ -60,6 +60,10 @@ impl Draft for StoreDraft<'_, '_> {
 
     fn stamp(&self) -> Stamp {
         self.stamp
+    }
+
+    fn count(&self, table: TableId) -> Count {
+        self.planner.live.tables.lock(self.partition).counts.get(&table).copied().unwrap_or_default()
     }
 
     fn get(&mut self, table: TableId, key: &Key, if_damaged: IfDamaged) -> Result<Option<Item>, Failure> {

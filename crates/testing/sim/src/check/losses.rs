@@ -85,6 +85,10 @@ impl Losses {
         self.faults == 0 && !self.votes_lost
     }
 
+    pub fn were_accepted(&self) -> bool {
+        !self.excused.is_empty()
+    }
+
     pub fn has_lost_votes(&self) -> bool {
         self.votes_lost
     }

@@ -3,12 +3,14 @@
 pub mod atomic;
 mod catalog;
 mod expiry;
+mod index;
 mod losses;
 mod seals;
 
 pub use self::{
     catalog::check_catalog,
     expiry::check_expiry,
+    index::check_indexes,
     losses::{Losses, check_losses, check_report},
     seals::Seals,
 };

@@ -247,6 +247,7 @@ impl Node {
             NodeEvent::TableTick => self.tables_time(kernel),
             NodeEvent::TableRead { ticket, read } => self.tables_read(ticket, &read, kernel),
             NodeEvent::ApiPoll(owner) => self.poll_api(owner, kernel),
+            NodeEvent::ApiTimer(number) => self.api_timer(number, kernel),
             NodeEvent::ApiWork => self.api_work(kernel),
             NodeEvent::Tick => self.tick(kernel),
             NodeEvent::MaintenanceTick => self.maintenance_time(kernel),

@@ -1,8 +1,11 @@
-//! The scenario with clients of the DynamoDB API.
+//! The scenarios with clients of the DynamoDB API.
 
-use super::tables::{any_faults, any_node};
+use super::{
+    losses,
+    tables::{any_faults, any_node},
+};
 use crate::{
-    api_plan::{ApiCall, CallKind::*},
+    api_plan::{ApiCall, CallKind, CallKind::*},
     chance::{Chance, For},
     plan::Plan,
 };
@@ -35,8 +38,42 @@ pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
         calls.extend([(at_ms, DeleteScratch, 0), (at_ms + chance.below(again_ms), CreateScratch, 0)]);
         calls.push((at_ms + again_ms + 500, CreateScratch, 0));
     }
+    with_calls(plan, calls, &mut chance)
+}
+
+pub fn indexes(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = any_faults(seed, shape);
+    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    with_indexes(plan, seed)
+}
+
+pub fn indexes_and_losses(seed: u64, shape: &mut Chance) -> Plan {
+    let plan = Some(losses::most_disks(seed, shape)).filter(|plan| plan.table.is_some());
+    with_indexes(plan.unwrap_or_else(|| losses::old_copy(seed, shape)), seed)
+}
+
+fn with_indexes(plan: Plan, seed: u64) -> Plan {
+    let mut chance = Chance::new(seed, For::Api, 0);
+    let has_index = u16::from(chance.permille(750));
+    let mut calls = Vec::from_iter((2_000..20_000).step_by(1_500).map(|at_ms| (at_ms, CreateTagged, has_index)));
+    let mut at_ms = chance.between(3_000, 8_000);
+    for what in [AddIndex, DeleteIndex, AddIndex].into_iter().take(*chance.pick(&[1, 3])) {
+        calls.extend([(at_ms, what, 0), (at_ms + 400, what, 0)]);
+        at_ms += chance.between(500, 9_000);
+    }
+    let (items, pause_ms) = *chance.pick(&[(6, 30), (40, 30), (40, 150), (400, 30)]);
+    at_ms = 2_200;
+    while at_ms < plan.run_ms.into() {
+        let what = *chance.pick(&[Tag, Tag, Tag, Retag, Retag, Retag, Untag, QueryTagged, QueryTagged]);
+        calls.push((at_ms, what, chance.below(items) as u16));
+        at_ms += chance.below(pause_ms);
+    }
+    with_calls(plan, calls, &mut chance)
+}
+
+fn with_calls(mut plan: Plan, mut calls: Vec<(u64, CallKind, u16)>, chance: &mut Chance) -> Plan {
     calls.sort_by_key(|(at_ms, ..)| *at_ms);
-    let planned = |(at_ms, what, item)| ApiCall { at_ms: at_ms as u32, what, item, via: any_node(&plan, &mut chance) };
+    let planned = |(at_ms, what, item)| ApiCall { at_ms: at_ms as u32, what, item, via: any_node(&plan, chance) };
     plan.calls = calls.into_iter().map(planned).collect();
     plan
 }

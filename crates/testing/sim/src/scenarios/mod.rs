@@ -227,6 +227,16 @@ pub const ALL: &[Scenario] = &[
         plan: api::faults,
     },
     Scenario {
+        name: "index-faults",
+        about: "global indexes that come and go under writes, among the faults of tables",
+        plan: api::indexes,
+    },
+    Scenario {
+        name: "index-losses",
+        about: "global indexes while more disks are lost than the replicas can bear",
+        plan: api::indexes_and_losses,
+    },
+    Scenario {
         name: "table-network",
         about: "a table: cuts, also one way; paused leaders, stuck messages, and tombstone barriers",
         plan: tables::network,

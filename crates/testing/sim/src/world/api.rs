@@ -1,15 +1,16 @@
 //! The DynamoDB API's part of a run: begins the planned calls, and checks the end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_history::tables::{self, Operation, Outcome};
+use dynamo_item::{TableId, log};
 use dynamo_ring::Partition;
 
 use super::{Event, World};
 use crate::{
     api_client::Called,
     api_plan::{ApiCall, CallKind},
-    check::{check_catalog, check_expiry},
+    check::{check_catalog, check_expiry, check_indexes},
     history::Violation,
 };
 
@@ -39,6 +40,9 @@ impl World {
         self.kernel.shape.plan.calls.first()?;
         // Calls under way end first.
         self.run_until(self.kernel.now + TASKS_US);
+        if self.kernel.shape.plan.has_indexes() {
+            return is_settled.then(|| self.check_tagged()).flatten();
+        }
         self.last_calls([(CreateNumbers, 0), (CreateSessions, 0)]);
         self.last_calls([(EnableExpiry, 0)]);
         self.run_until(self.kernel.now + TASKS_US);
@@ -70,13 +74,41 @@ impl World {
         self.run_until(self.kernel.now + CALL_US);
     }
 
+    /// A loss may have taken the table or its index, and a plan may end without either.
+    fn check_tagged(&mut self) -> Option<Violation> {
+        use CallKind::*;
+        self.last_calls([(CreateTagged, 0)]);
+        self.last_calls([(AddIndex, 0)]);
+        self.run_until(self.kernel.now + 2 * TASKS_US);
+        let first = self.kernel.api_clients.calls.len();
+        self.last_calls([(DescribeTagged, 0), (ScanTagged, 0), (ScanTagged, 1), (ScanTagged, 2)]);
+        let clients = &self.kernel.api_clients;
+        let wrong = check_indexes(std::array::from_fn(|at| &clients.calls[first + at].answer)).or_else(|| {
+            // A table that the catalog has lost keeps its log.
+            (!self.kernel.losses.were_accepted()).then_some(())?;
+            let repaired = (clients.repairs > 0).then(|| "a checker has found a wrong entry without a loss".to_owned());
+            let is_untrimmed = |(table, items): (&TableId, &u64)| table.is_log() && *items > log::EMPTY_RECORDS;
+            let untrimmed = || self.tables_by_partition().find(|(_, tables)| tables.iter().any(is_untrimmed));
+            repaired.or_else(|| untrimmed().map(|(partition, _)| format!("p{partition} never trims its log")))
+        });
+        wrong.map(|what| Violation::new("index", None, what)).or_else(|| self.unpurged())
+    }
+
+    /// The number of each table's items, at each partition's first home.
+    fn tables_by_partition(&self) -> impl Iterator<Item = (u16, BTreeMap<TableId, u64>)> {
+        let newest = self.kernel.newest();
+        newest.ring().partitions().iter().filter_map(move |partition| {
+            let home = self.hosts[usize::from(newest.homes(partition)[0])].node.as_ref()?;
+            Some((partition.0, home.tables_in(partition.0)))
+        })
+    }
+
     /// A partition that still has items of a deleted table.
     fn unpurged(&self) -> Option<Violation> {
-        let newest = self.kernel.newest();
-        newest.ring().partitions().iter().find_map(|partition| {
-            let tables = self.hosts[usize::from(newest.homes(partition)[0])].node.as_ref()?.tables_in(partition.0);
-            let table = tables.iter().find(|table| table.marks().is_some_and(|marked| tables.contains(&marked)))?;
-            Some(Violation::new("catalog", None, format!("p{} keeps the items that {table:?} marks", partition.0)))
+        self.tables_by_partition().find_map(|(partition, tables)| {
+            let is_left = |marked: TableId| tables.contains_key(&marked) || tables.contains_key(&marked.companion());
+            let table = tables.keys().find(|table| table.marks().is_some_and(is_left))?;
+            Some(Violation::new("catalog", None, format!("p{partition} keeps the items that {table:?} marks")))
         })
     }
 }

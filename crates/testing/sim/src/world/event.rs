@@ -95,6 +95,8 @@ pub enum NodeEvent {
     ApiPoll(Owner),
     /// The pause of the background tasks is over.
     ApiWork,
+    /// A pause of one of the API's futures ends.
+    ApiTimer(u64),
     /// Check handoff.
     HandoffTick,
     /// Check maintenance.

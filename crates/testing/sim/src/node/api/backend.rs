@@ -8,7 +8,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use dynamo_database::{Backend, DatabaseError, tasks::TaskBackend};
+use dynamo_database::{Backend, DatabaseError, backend::Feature, tasks::TaskBackend};
 use dynamo_dynamodb::BoxFuture;
 use dynamo_item::{Ballot, Error, Leadership, Request, Response};
 use dynamo_ring::PartitionCount;
@@ -21,8 +21,12 @@ pub(super) struct Mailbox {
     pub now_ms: u64,
     pub wall_ms: u64,
     pub leaderships: Vec<Leadership>,
+    pub losses: u64,
+    pub full: Vec<u16>,
     /// The requests of the last poll, each with its number.
     pub sent: Vec<(u64, Request, Option<Ballot>)>,
+    /// The timers of the last poll, each with its number and its milliseconds.
+    pub timers: Vec<(u64, u64)>,
     pub chance: Chance,
     partitions: PartitionCount,
     open: BTreeMap<u64, Open>,
@@ -39,10 +43,13 @@ pub(super) struct SimBackend(pub Arc<Mutex<Mailbox>>);
 
 impl SimBackend {
     pub fn new(partitions: PartitionCount, chance: Chance) -> Self {
-        let (now_ms, wall_ms, leaderships, sent, open, requests) = Default::default();
-        Self(Arc::new(Mutex::new(Mailbox { now_ms, wall_ms, leaderships, sent, chance, partitions, open, requests })))
+        let (now_ms, wall_ms, leaderships, losses, full, sent, timers, open, requests) = Default::default();
+        let mailbox =
+            Mailbox { now_ms, wall_ms, leaderships, losses, full, sent, timers, chance, partitions, open, requests };
+        Self(Arc::new(Mutex::new(mailbox)))
     }
 
+    /// Ends a request, or a timer with any result.
     pub fn answer(&self, number: u64, result: Result<Response, Error>) {
         let before = self.0.lock().open.insert(number, Open::Answered(result));
         if let Some(Open::Waits(waker)) = before {
@@ -52,11 +59,15 @@ impl SimBackend {
 
     /// As in a real node, the request begins at the first poll.
     async fn send(&self, request: Request, leader: Option<Ballot>) -> Result<Response, Error> {
+        self.wait(|mailbox, number| mailbox.sent.push((number, request, leader))).await
+    }
+
+    async fn wait(&self, leave_note: impl FnOnce(&mut Mailbox, u64)) -> Result<Response, Error> {
         let number = {
             let mut mailbox = self.0.lock();
             let number = mailbox.requests + 1;
             mailbox.requests = number;
-            mailbox.sent.push((number, request, leader));
+            leave_note(&mut mailbox, number);
             number
         };
         poll_fn(|context| {
@@ -77,7 +88,7 @@ impl Backend for SimBackend {
         Box::pin(self.send(request, None))
     }
 
-    fn activate(&self) -> BoxFuture<'_, Result<(), DatabaseError>> {
+    fn activate(&self, _: Feature) -> BoxFuture<'_, Result<(), DatabaseError>> {
         Box::pin(ready(Ok(())))
     }
 
@@ -87,6 +98,14 @@ impl Backend for SimBackend {
 
     fn partitions(&self) -> PartitionCount {
         self.0.lock().partitions
+    }
+
+    fn losses(&self) -> u64 {
+        self.0.lock().losses
+    }
+
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move { drop(self.wait(|mailbox, number| mailbox.timers.push((number, ms))).await) })
     }
 
     fn now_ms(&self) -> u64 {
@@ -109,6 +128,10 @@ impl TaskBackend for SimBackend {
 
     fn leadership(&self, partition: u16) -> Option<Leadership> {
         self.0.lock().leaderships.iter().copied().find(|its| its.partition == partition)
+    }
+
+    fn full_partitions(&self) -> Vec<u16> {
+        self.0.lock().full.clone()
     }
 
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {

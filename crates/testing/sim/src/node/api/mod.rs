@@ -4,6 +4,7 @@
 //! The futures end with the node's process.
 
 mod backend;
+mod tamper;
 
 use std::{
     collections::BTreeMap,
@@ -13,10 +14,13 @@ use std::{
 
 use dynamo_database::tasks::{TaskKind, Worked};
 use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights};
-use dynamo_item::{Action, Condition, Error, Mutation, Request, Response, TableId};
+use dynamo_item::{
+    Action, Error, Response,
+    log::{LogAction, Logged},
+};
 use parking_lot::Mutex;
 
-use self::backend::SimBackend;
+use self::{backend::SimBackend, tamper::Tamper};
 use super::Node;
 use crate::{
     api_plan::ApiCall,
@@ -40,6 +44,8 @@ pub enum Owner {
     Call(usize),
     /// A step of the background tasks.
     Tasks,
+    /// The work for global indexes, which never ends.
+    Indexes,
 }
 
 enum Output {
@@ -53,6 +59,7 @@ pub struct ApiTask {
     backend: SimBackend,
     futures: BTreeMap<Owner, BoxFuture<'static, Output>>,
     woken: Arc<Mutex<Vec<Owner>>>,
+    tamper: Tamper,
 }
 
 struct OwnerWaker(Owner, Arc<Mutex<Vec<Owner>>>);
@@ -66,7 +73,13 @@ impl Wake for OwnerWaker {
 impl ApiTask {
     pub fn new(shape: &Shape, stream: u64) -> Self {
         let backend = SimBackend::new(shape.ring.partitions(), Chance::new(shape.plan.seed, For::Api, stream + 2));
-        Self { api: Arc::default(), backend, futures: BTreeMap::new(), woken: Arc::default() }
+        Self {
+            api: Arc::default(),
+            backend,
+            futures: BTreeMap::new(),
+            woken: Arc::default(),
+            tamper: Tamper::default(),
+        }
     }
 }
 
@@ -91,9 +104,29 @@ impl Node {
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
         self.api.futures.insert(Owner::Tasks, Box::pin(async move { Output::Tasks(api.work(&backend).await) }));
         self.poll_api(Owner::Tasks, kernel);
+        if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.has_indexes() {
+            let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
+            let future = async move {
+                api.keep_indexes(&backend).await;
+                unreachable!("the work for indexes never ends")
+            };
+            self.api.futures.insert(Owner::Indexes, Box::pin(future));
+            self.poll_api(Owner::Indexes, kernel);
+        }
     }
 
-    pub(super) fn api_replied(&mut self, caller: u64, result: Result<Response, Error>, kernel: &mut Kernel) {
+    pub(super) fn api_logged(&mut self, logged: Logged, kernel: &mut Kernel) {
+        self.api.api.on_logged(logged, kernel.clock_us() / 1000);
+        self.poll_woken_later(kernel);
+    }
+
+    pub(super) fn api_timer(&mut self, number: u64, kernel: &mut Kernel) {
+        self.api.backend.answer(number, Err(Error::TimedOut));
+        self.poll_woken_later(kernel);
+    }
+
+    pub(super) fn api_replied(&mut self, caller: u64, mut result: Result<Response, Error>, kernel: &mut Kernel) {
+        self.api.tamper.result(kernel.known_bad, caller & !API_CALLER, &mut result);
         self.api.backend.answer(caller & !API_CALLER, result);
         self.poll_woken_later(kernel);
     }
@@ -111,16 +144,26 @@ impl Node {
         let mut mailbox = self.api.backend.0.lock();
         (mailbox.now_ms, mailbox.wall_ms) = (kernel.clock_us() / 1000, kernel.wall_ms(self.me));
         mailbox.leaderships = self.tables.machine.leaderships();
+        let heeds_losses = kernel.known_bad != Some(KnownBad::Table(BadTable::IndexNotRebuilt));
+        mailbox.losses = if heeds_losses { self.maintenance.machine.extent_of_losses() } else { 0 };
+        mailbox.full = self.tables.machine.full_partitions();
         drop(mailbox);
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));
         let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
 
+        for (number, ms) in std::mem::take(&mut self.api.backend.0.lock().timers) {
+            kernel.node_after(ms * 1000, self.me, self.life, NodeEvent::ApiTimer(number));
+        }
         let sent = std::mem::take(&mut self.api.backend.0.lock().sent);
         for (number, mut request, leader) in sent {
             if let Owner::Call(call) = owner {
                 kernel.api_goes_on(call);
             }
-            tamper(kernel.known_bad, &mut request);
+            if matches!(request.action, Action::Log(_) | Action::Deliver { .. }) {
+                say!(kernel, "node-{} in p{}: request {number}: {:?}", self.me, request.partition, request.action);
+                count(&request.action);
+            }
+            self.api.tamper.request(kernel.known_bad, number, &mut request, kernel.now);
             self.drive_tables(kernel, |tables, now| tables.begin_as(API_CALLER | number, request, leader, now));
         }
         self.poll_woken_later(kernel);
@@ -140,26 +183,25 @@ impl Node {
             say!(kernel, "node-{} deletes {items} expired items of {table}", self.me);
             cover!("task.expired");
         }
-        for report in if worked.surveyed { self.api.api.tasks() } else { Vec::new() } {
+        kernel.api_clients.repairs += self.api.api.take_repairs().into_values().sum::<u64>();
+        for report in if worked.surveyed { self.api.api.tasks(kernel.clock_us() / 1000) } else { Vec::new() } {
             say!(kernel, "node-{} has {report:?}", self.me);
             match report.kind {
                 TaskKind::Deletion => cover!("task.deletion"),
                 TaskKind::Purge => cover!("task.purge"),
-                TaskKind::Expiry | TaskKind::Marker => {}
+                TaskKind::Upkeep if self.maintenance.machine.extent_of_losses() > 0 => cover!("index.rebuilt"),
+                _ => {}
             }
         }
     }
 }
 
-/// The known-bad variants of the catalog and of expiry.
-fn tamper(known_bad: Option<KnownBad>, request: &mut Request) {
-    match (known_bad, &mut request.action) {
-        (Some(KnownBad::Table(BadTable::ExpiryUnconditional)), Action::WriteMany(writes)) => {
-            writes.iter_mut().for_each(|(_, mutation)| *mutation = Mutation::Delete(Condition::Always));
-        }
-        (Some(KnownBad::Table(BadTable::NoDropMarkers)), _) if request.table.marks().is_some() => {
-            request.table = TableId::of_bucket("elsewhere");
-        }
+fn count(action: &Action) {
+    match action {
+        Action::Deliver { shipments, .. } if shipments.is_empty() => cover!("index.probed"),
+        Action::Deliver { .. } => cover!("index.delivered"),
+        Action::Log(action) if matches!(**action, LogAction::Copy { .. }) => cover!("index.copied"),
+        Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)) => cover!("index.unsubscribed"),
         _ => {}
     }
 }

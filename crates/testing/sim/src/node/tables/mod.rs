@@ -159,12 +159,12 @@ impl Node {
         }
     }
 
-    /// The tables that have items in a partition of this node's disk.
-    pub fn tables_in(&self, partition: u16) -> Vec<TableId> {
+    /// The tables that have items in a partition of this node's disk, and how many.
+    pub fn tables_in(&self, partition: u16) -> BTreeMap<TableId, u64> {
         let request = Request { partition, table: TableId::CATALOG, consistent: false, action: Action::CountAll };
         match self.look_at_disk(request).map(|outcome| outcome.detail) {
             Some(Detail::Served { result: Ok(Response::Counts(counts)), .. }) => {
-                counts.iter().map(|its| its.0).collect()
+                counts.iter().map(|(table, count)| (*table, count.items)).collect()
             }
             other => panic!("counts need no disk, and the store answers {other:?}"),
         }
@@ -208,6 +208,7 @@ impl Node {
             }
             Effect::Reply { caller, result } if caller & API_CALLER != 0 => self.api_replied(caller, result, kernel),
             Effect::Reply { caller, result } => kernel.table_reply(caller, result),
+            Effect::Logged(logged) => self.api_logged(logged, kernel),
             Effect::Observe(partition, event) => {
                 say!(kernel, "node-{} in p{partition}: {event:?}", self.me);
                 count(event);

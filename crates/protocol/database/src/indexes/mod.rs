@@ -1,0 +1,137 @@
+//! Keeps global indexes equal to their tables. docs/internals/INDEXES.md has the rules.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `access` | reads a log, and changes it |
+//! | `shipping` | turns entries into shipments, and sends them |
+//! | `feed` | what a leader remembers about the delivery of one log |
+//! | `sender` | delivers the logs of all partitions that the node leads |
+//! | `trimming` | moves their cursors |
+//! | `own_writes` | lets a client read its own writes in an index |
+//! | `checker` | compares tables and indexes |
+//!
+//! This work waits for other nodes, and clients notice each delay. So it does not take turns with the
+//! [tasks](crate::tasks), but runs in loops of its own. Two tasks fill new indexes.
+
+pub(crate) mod access;
+mod checker;
+mod feed;
+mod own_writes;
+mod sender;
+mod shipping;
+mod trimming;
+mod waiting;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dynamo_item::{Ballot, TableId, log::Logged};
+use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+
+pub use self::own_writes::{OwnWrites, key_hash};
+use self::{checker::Checker, feed::Feed, waiting::Signal};
+use crate::{
+    DatabaseError, TableSchema,
+    catalog::Catalog,
+    tasks::{Progress, TaskBackend, TaskKind, TaskReport},
+};
+
+/// A partition, and a log in it.
+type FeedId = (u16, TableId);
+
+/// One node's work for global indexes.
+pub struct Indexes<S> {
+    state: Mutex<State<S>>,
+    /// A feed may have something to send.
+    has_news: Signal,
+    /// A feed's table is not in the node's cache.
+    has_stranger: Signal,
+    /// A target has failed.
+    has_failure: Signal,
+    checker: Checker,
+}
+
+struct State<S> {
+    /// The logs that have had entries lately.
+    feeds: BTreeMap<FeedId, Feed<S>>,
+    /// The partitions that take no shipments at present, with or without their reserve, and why.
+    down: BTreeMap<(u16, bool), DatabaseError>,
+}
+
+/// What the loops work with.
+struct Work<'a, S> {
+    indexes: &'a Indexes<S>,
+    catalog: &'a Catalog<S>,
+    backend: &'a dyn TaskBackend,
+}
+
+impl<S> Default for Indexes<S> {
+    fn default() -> Self {
+        let (feeds, down, has_news, has_stranger, has_failure, checker) = Default::default();
+        Indexes { state: Mutex::new(State { feeds, down }), has_news, has_stranger, has_failure, checker }
+    }
+}
+
+impl<S: TableSchema> Indexes<S> {
+    /// Does the work. It never ends, and may be dropped at any time.
+    pub fn run<'a>(&'a self, catalog: &'a Catalog<S>, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let work = Work { indexes: self, catalog, backend };
+            let loops: [BoxFuture<'_, ()>; 5] = [
+                Box::pin(work.deliver()),
+                Box::pin(work.probe_targets()),
+                Box::pin(work.learn_tables()),
+                Box::pin(work.trim()),
+                Box::pin(self.checker.run(catalog, backend)),
+            ];
+            join_all(loops).await;
+        })
+    }
+
+    /// A write has appended to a log.
+    pub fn on_logged(&self, Logged { partition, ballot, log, last }: Logged, now_ms: u64) {
+        self.tell((partition, log), ballot, |feed| feed.on_logged(last, now_ms));
+    }
+
+    /// A census has found entries in a log. They may be from another leader, or the news about them was lost.
+    pub fn on_found(&self, partition: u16, ballot: Ballot, log: TableId) {
+        self.tell((partition, log), ballot, Feed::on_found);
+    }
+
+    fn tell(&self, id: FeedId, ballot: Ballot, news: impl FnOnce(&mut Feed<S>)) {
+        let mut state = self.state.lock();
+        let feed = state.feeds.entry(id).or_insert_with(|| Feed::new(ballot));
+        if feed.ballot < ballot {
+            *feed = Feed::new(ballot);
+        }
+        if feed.ballot == ballot {
+            news(feed);
+        }
+        drop(state);
+        self.has_news.raise();
+    }
+
+    /// The delivery of each table's logs, and the checker's pass.
+    pub fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
+        let (state, mut reports) = (self.state.lock(), BTreeMap::new());
+        for feed in state.feeds.values() {
+            let Some(sending) = &feed.sending else { continue };
+            let table = &sending.table.name;
+            let report = reports.entry(table).or_insert_with(|| TaskReport::new(TaskKind::Delivery, table.clone()));
+            let (left, lag_ms) = feed.backlog(now_ms);
+            let failing = || {
+                sending
+                    .owed_targets()
+                    .find_map(|target| Some(state.down.range((target, false)..=(target, true)).next()?.1))
+            };
+            report.add((left > 0).then_some(Progress { left, backlog: left }), feed.problem.as_ref().or_else(failing));
+            report.lag_ms = report.lag_ms.max(lag_ms);
+        }
+        reports.into_values().chain(self.checker.report()).collect()
+    }
+
+    /// For each table, the items that the checker has had repaired since the last call.
+    pub fn take_repairs(&self) -> BTreeMap<Arc<str>, u64> {
+        self.checker.take_repairs()
+    }
+}

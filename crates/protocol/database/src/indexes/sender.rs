@@ -1,0 +1,264 @@
+//! Delivers the logs of all partitions that the node leads.
+//!
+//! The sender works in *rounds*. It reads the new entries of many logs, and then sends each target one write with its
+//! shipments from all of them. A target that fails is left out of the next rounds, until a probe succeeds. The feeds
+//! that owe it something then read their logs again.
+//!
+//! A partition whose disks are full takes only deletions, and these free nothing until its log is trimmed. Such
+//! partitions have rounds of their own, whose writes may use the targets' reserve.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::ready,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+use dynamo_item::{Ballot, Error, log::Shipment};
+use futures_util::{StreamExt, stream};
+
+use super::{
+    FeedId, Work,
+    access::{Entries, LogAccess, Way},
+    feed::{Feed, Sending},
+    shipping::{Cargo, Packer, send},
+    waiting::while_answered,
+};
+use crate::{TableSchema, backend::CONCURRENCY, error::Result};
+
+/// A round begins to read no further log once it holds this much. An entry counts for `ENTRY_BYTES` more.
+const ROUND_BYTES: usize = 8 << 20;
+const ENTRY_BYTES: usize = 256;
+const WRITES_IN_FLIGHT: usize = 128;
+/// After a round the sender pauses this long for each entry. So a single write is sent at once, and many share writes.
+const PAUSE_PER_ENTRY_MS: u64 = 2;
+const PAUSE_MAX_MS: u64 = 80;
+/// A round goes on without the partitions that stay silent this long. The time doubles with each round that does so,
+/// or a target that is only slow would never get anything. It halves after `CALM_MS` without such a round.
+const PATIENCE_MS: std::ops::RangeInclusive<u64> = 200..=6400;
+const CALM_MS: u64 = 10_000;
+/// The pause of a feed after a failed turn.
+const RETRY_MS: u64 = 500;
+/// The pause after probes, and after a reading of the catalog.
+const AGAIN_MS: u64 = 200;
+
+/// A feed's part in a round.
+struct Turn<S> {
+    id: FeedId,
+    ballot: Ballot,
+    sending: Sending<S>,
+    /// The last position that was read.
+    end: u64,
+    entries: usize,
+    /// Whether the log had more than one page.
+    has_more: bool,
+    shipments: Vec<(u16, Shipment)>,
+    targets: BTreeSet<u16>,
+}
+
+impl<S: TableSchema> Work<'_, S> {
+    pub async fn deliver(&self) {
+        let (mut patience_ms, mut changed_ms) = (*PATIENCE_MS.start(), 0);
+        loop {
+            self.indexes.has_news.wait().await;
+            let (mut pause_ms, mut was_answered, full) = (0, true, self.backend.full_partitions());
+            for uses_reserve in [false, true] {
+                let is_chosen = |partition| full.contains(&partition) == uses_reserve;
+                let (its_pause_ms, its_answered) = self.round(patience_ms, uses_reserve, &is_chosen).await;
+                (pause_ms, was_answered) = (pause_ms.max(its_pause_ms), was_answered && its_answered);
+            }
+            let now_ms = self.backend.now_ms();
+            if !was_answered || now_ms >= changed_ms + CALM_MS {
+                let wanted_ms = if was_answered { patience_ms / 2 } else { patience_ms * 2 };
+                (patience_ms, changed_ms) = (wanted_ms.clamp(*PATIENCE_MS.start(), *PATIENCE_MS.end()), now_ms);
+            }
+            if pause_ms > 0 {
+                self.backend.sleep(pause_ms).await;
+            }
+        }
+    }
+
+    /// Returns how long to pause, and whether all partitions have answered.
+    async fn round(
+        &self,
+        patience_ms: u64,
+        uses_reserve: bool,
+        is_chosen: &(dyn Fn(u16) -> bool + Sync),
+    ) -> (u64, bool) {
+        let (due, down) = self.due(uses_reserve, is_chosen);
+        if due.is_empty() {
+            return (0, true);
+        }
+        let (bytes, wanted) = (AtomicUsize::new(0), due.len());
+        let reads = stream::iter(due).take_while(|_| ready(bytes.load(Ordering::Relaxed) < ROUND_BYTES));
+        let reads = reads.map(|id| self.read(id, &down, &bytes)).buffer_unordered(CONCURRENCY).boxed();
+        let (turns, all_read) = while_answered(self.backend, patience_ms, reads).await;
+        let mut has_more = turns.len() < wanted;
+        let (mut turns, mut cargo): (Vec<_>, _) = (turns.into_iter().flatten().collect(), Cargo::new());
+        for (target, shipment) in turns.iter_mut().flat_map(|turn| turn.shipments.drain(..)) {
+            cargo.entry(target).or_default().push(shipment);
+        }
+
+        let mut failures: BTreeMap<_, _> = cargo.keys().map(|target| (*target, Error::TimedOut.into())).collect();
+        let send = |(target, all)| async move { (target, send(self.backend, target, all, uses_reserve).await) };
+        let writes = stream::iter(cargo).map(send).buffer_unordered(WRITES_IN_FLIGHT).boxed();
+        let (results, all_sent) = while_answered(self.backend, patience_ms, writes).await;
+        for (target, result) in results {
+            failures.remove(&target);
+            failures.extend(result.err().map(|error| (target, error)));
+        }
+
+        let mut entries = 0;
+        for Turn { id, ballot, mut sending, end, mut targets, entries: read, has_more: is_cut, .. } in turns {
+            targets.retain(|target| down.contains(target) || failures.contains_key(target));
+            sending.advance(end, &down, &targets);
+            self.with_feed(id, ballot, |feed| feed.end_turn(sending));
+            (entries, has_more) = (entries + read as u64, has_more || is_cut);
+        }
+        if !failures.is_empty() {
+            self.indexes
+                .state
+                .lock()
+                .down
+                .extend(failures.into_iter().map(|(target, why)| ((target, uses_reserve), why)));
+            self.indexes.has_failure.raise();
+        }
+        self.indexes.has_news.raise();
+        (if has_more { 0 } else { (entries * PAUSE_PER_ENTRY_MS).min(PAUSE_MAX_MS) }, all_read && all_sent)
+    }
+
+    /// The feeds of the chosen partitions that have something to do, and the targets that are down for them.
+    fn due(&self, uses_reserve: bool, is_chosen: &dyn Fn(u16) -> bool) -> (Vec<FeedId>, BTreeSet<u16>) {
+        let (now_ms, state) = (self.backend.now_ms(), self.indexes.state.lock());
+        let down = state.down.keys().filter(|(_, its)| *its == uses_reserve).map(|(target, _)| *target).collect();
+        let chosen = state.feeds.iter().filter(|((partition, _), _)| is_chosen(*partition));
+        let due = chosen.filter(|(_, feed)| feed.retry_ms <= now_ms && feed.wants_turn(&down));
+        let mut due: Vec<_> = due.map(|(id, feed)| (feed.turn_ms, *id)).collect();
+        due.sort_unstable();
+        (due.into_iter().map(|(_, id)| id).collect(), down)
+    }
+
+    /// Changes a feed, unless it has ended.
+    pub(super) fn with_feed<T>(&self, id: FeedId, ballot: Ballot, change: impl FnOnce(&mut Feed<S>) -> T) -> Option<T> {
+        self.indexes.state.lock().feeds.get_mut(&id).filter(|feed| feed.ballot == ballot).map(change)
+    }
+
+    async fn read(&self, id: FeedId, down: &BTreeSet<u16>, bytes: &AtomicUsize) -> Option<Turn<S>> {
+        let now_ms = self.backend.now_ms();
+        let (ballot, sending, is_unsure) = {
+            let mut state = self.indexes.state.lock();
+            let feed = state.feeds.get_mut(&id)?;
+            // Only the end of the turn takes this back, because the round may not wait for it.
+            (feed.turn_ms, feed.retry_ms) = (now_ms, now_ms + RETRY_MS);
+            let sending = feed.sending.clone().filter(|_| !feed.is_outdated);
+            (feed.ballot, sending, std::mem::take(&mut feed.is_unsure))
+        };
+        let turn = async {
+            let Some((sending, last)) = self.prepare(id, ballot, sending, is_unsure).await? else { return Ok(None) };
+            self.pack(id, ballot, sending, last, down, bytes).await.map(Some)
+        };
+        turn.await.unwrap_or_else(|problem| {
+            self.with_feed(id, ballot, |feed| feed.problem = Some(problem));
+            None
+        })
+    }
+
+    /// Reads the log's head and cursors, if the feed needs them. Returns where it stands, and the log's last position.
+    async fn prepare(
+        &self,
+        id @ (partition, log): FeedId,
+        ballot: Ballot,
+        sending: Option<Sending<S>>,
+        is_unsure: bool,
+    ) -> Result<Option<(Sending<S>, u64)>> {
+        let access = |table| LogAccess { way: Way::Leading(self.backend, ballot), partition, table };
+        let (sending, stored, is_new) = match sending {
+            Some(sending) if is_unsure => (sending.clone(), Some(access(sending.table.id).state().await?), false),
+            Some(sending) => (sending, None, false),
+            None => {
+                let Some(table) = self.catalog.pick(|table| table.id.log() == log).pop() else {
+                    self.with_feed(id, ballot, |feed| feed.sending = None);
+                    self.indexes.has_stranger.raise();
+                    return Ok(None);
+                };
+                let stored = access(table.id).subscribe(&table.definition).await?;
+                (Sending::new(table, &stored), Some(stored), true)
+            }
+        };
+        let now_ms = self.backend.now_ms();
+        Ok(self.with_feed(id, ballot, |feed| {
+            if let Some(stored) = stored {
+                feed.on_logged(stored.head.last, now_ms);
+                feed.stored = stored;
+            }
+            if is_new {
+                (feed.sending, feed.is_outdated) = (Some(sending.clone()), false);
+            }
+            (sending, feed.last)
+        }))
+    }
+
+    async fn pack(
+        &self,
+        id @ (partition, _): FeedId,
+        ballot: Ballot,
+        sending: Sending<S>,
+        last: u64,
+        down: &BTreeSet<u16>,
+        round_bytes: &AtomicUsize,
+    ) -> Result<Turn<S>> {
+        let access = LogAccess { way: Way::Leading(self.backend, ballot), partition, table: sending.table.id };
+        let mut page = access.entries(sending.start(down), last).await?;
+        // The reads that were under way when the round got full. Packing may multiply their size.
+        if round_bytes.load(Ordering::Relaxed) >= ROUND_BYTES {
+            page = Entries { end: sending.start(down), ..Entries::default() };
+        }
+        let (mut shipments, mut targets, partitions) = (Vec::new(), BTreeSet::new(), self.backend.partitions());
+        for &(consumer, first) in sending.consumers.iter() {
+            let packer = Packer { schema: &sending.table.schema, partitions, consumer, from: partition };
+            let entries = page.list.iter().filter(|(position, _)| *position > first);
+            for (target, shipment) in entries.flat_map(|(position, entry)| packer.pack(*position, entry)) {
+                if shipment.position > sending.position_of(target) {
+                    targets.insert(target);
+                    shipments.extend((!down.contains(&target)).then_some((target, shipment)));
+                }
+            }
+        }
+        let shipped: usize = shipments.iter().map(|(_, shipment)| shipment.bytes() + ENTRY_BYTES).sum();
+        round_bytes.fetch_add(page.bytes + shipped, Ordering::Relaxed);
+        let (end, entries) = (page.end, page.list.len());
+        Ok(Turn { id, ballot, sending, end, entries, has_more: end < last, shipments, targets })
+    }
+
+    /// Asks the targets that are down whether they take writes again.
+    pub async fn probe_targets(&self) {
+        loop {
+            self.indexes.has_failure.wait().await;
+            let down: Vec<_> = self.indexes.state.lock().down.keys().copied().collect();
+            let probe = |way: (u16, bool)| async move { (way, send(self.backend, way.0, Vec::new(), way.1).await) };
+            let mut results = stream::iter(down).map(probe).buffer_unordered(WRITES_IN_FLIGHT).boxed();
+            while let Some((way, result)) = results.next().await {
+                let mut state = self.indexes.state.lock();
+                state.down.remove(&way);
+                state.down.extend(result.clone().err().map(|error| (way, error)));
+                if result.is_ok() { self.indexes.has_news.raise() } else { self.indexes.has_failure.raise() }
+            }
+            self.backend.sleep(AGAIN_MS).await;
+        }
+    }
+
+    /// Reads the catalog when a new table is written before the next survey has found it.
+    pub async fn learn_tables(&self) {
+        loop {
+            self.indexes.has_stranger.wait().await;
+            let known = self.catalog.read_all(self.backend).await.unwrap_or_default();
+            let logs: BTreeSet<_> = known.iter().map(|table| table.id.log()).collect();
+            for ((_, log), feed) in &mut self.indexes.state.lock().feeds {
+                if feed.sending.is_none() && logs.contains(log) {
+                    feed.retry_ms = 0;
+                }
+            }
+            self.indexes.has_news.raise();
+            self.backend.sleep(AGAIN_MS).await;
+        }
+    }
+}

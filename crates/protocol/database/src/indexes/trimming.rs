@@ -1,0 +1,108 @@
+//! Once a second: stores how far each feed has come, which trims its log, and ends the feeds that are idle.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dynamo_item::{
+    Ballot, TableId,
+    log::{LogAction, LogState},
+};
+use futures_util::{StreamExt, stream};
+
+use super::{
+    FeedId, Work,
+    access::{LogAccess, Way},
+    feed::Feed,
+    waiting::while_answered,
+};
+use crate::{TableSchema, backend::CONCURRENCY, definition::Table, error::Result};
+
+const EVERY_MS: u64 = 1000;
+const PATIENCE_MS: u64 = 2000;
+
+/// What has to change in one log.
+struct Trim<S> {
+    id: FeedId,
+    ballot: Ballot,
+    table: Arc<Table<S>>,
+    positions: Vec<(TableId, u64)>,
+    /// Cursors that the feed's definition does not have. They are of deleted indexes, or of very new ones.
+    strangers: Vec<TableId>,
+}
+
+impl<S: TableSchema> Work<'_, S> {
+    pub async fn trim(&self) {
+        loop {
+            self.backend.sleep(EVERY_MS).await;
+            if self.indexes.state.lock().feeds.is_empty() {
+                continue;
+            }
+            let trims = self.review();
+            // Also for the feeds whose pause after a failure has ended.
+            self.indexes.has_news.raise();
+            let results = stream::iter(trims).map(|trim| self.carry_out(trim)).buffer_unordered(CONCURRENCY).boxed();
+            while_answered(self.backend, PATIENCE_MS, results).await;
+        }
+    }
+
+    fn review(&self) -> Vec<Trim<S>> {
+        let led: BTreeSet<_> =
+            self.backend.leaderships().iter().map(|its| (its.partition, its.chosen.ballot)).collect();
+        let tables = self.catalog.pick(|_| true).into_iter();
+        let versions: BTreeMap<_, _> = tables.map(|table| (table.id, table.version)).collect();
+        let mut trims = Vec::new();
+        self.indexes.state.lock().feeds.retain(|id, feed| {
+            let is_used = std::mem::take(&mut feed.is_used);
+            if !led.contains(&(id.0, feed.ballot)) {
+                return is_used;
+            }
+            let Some(table) = feed.sending.as_ref().map(|sending| &sending.table) else { return is_used };
+            feed.is_outdated |= versions.get(&table.id) != Some(&table.version);
+            let trim = plan(*id, feed);
+            let stays = is_used || trim.is_some() || feed.backlog(0).0 > 0;
+            trims.extend(trim);
+            stays
+        });
+        trims
+    }
+
+    async fn carry_out(&self, trim: Trim<S>) {
+        match self.change_log(&trim).await {
+            Ok(stored) => self.with_feed(trim.id, trim.ballot, |feed| (feed.stored, feed.problem) = (stored, None)),
+            Err(problem) => self.with_feed(trim.id, trim.ballot, |feed| feed.problem = Some(problem)),
+        };
+    }
+
+    async fn change_log(&self, Trim { id, ballot, table, positions, strangers }: &Trim<S>) -> Result<LogState> {
+        let log = LogAccess { way: Way::Leading(self.backend, *ballot), partition: id.0, table: table.id };
+        let mut stored = log.change(LogAction::Advance(positions.clone())).await?;
+        // A definition had the index before the log had its cursor. So an index that is missing now is gone for ever.
+        if !strangers.is_empty()
+            && let Some(newest) = self.catalog.read(self.backend, &table.name).await?.filter(|its| its.id == table.id)
+        {
+            let is_gone = |id: &TableId| newest.definition.consumers().all(|consumer| consumer.id != *id);
+            stored = log.change(LogAction::Unsubscribe(strangers.iter().copied().filter(is_gone).collect())).await?;
+        }
+        let passed = stored.passed();
+        while stored.cursors.trimmed < passed.min(stored.passed()) {
+            stored = log.change(LogAction::Advance(Vec::new())).await?;
+        }
+        Ok(stored)
+    }
+}
+
+/// `None` if the log is as it should be.
+fn plan<S>(id: FeedId, Feed { ballot, sending, stored, .. }: &Feed<S>) -> Option<Trim<S>> {
+    let sending = sending.as_ref()?;
+    let (confirmed, mut positions, mut strangers) = (sending.confirmed(), Vec::new(), Vec::new());
+    for cursor in &stored.cursors.list {
+        match sending.consumers.iter().any(|(consumer, _)| consumer.id == cursor.consumer) {
+            true => positions.extend((cursor.position < confirmed).then_some((cursor.consumer, confirmed))),
+            false => strangers.push(cursor.consumer),
+        }
+    }
+    let is_due = !positions.is_empty() || !strangers.is_empty() || stored.cursors.trimmed < stored.passed();
+    is_due.then(|| Trim { id, ballot: *ballot, table: sending.table.clone(), positions, strangers })
+}

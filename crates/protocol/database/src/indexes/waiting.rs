@@ -1,0 +1,53 @@
+//! Two ways in which a loop waits.
+
+use std::{
+    future::poll_fn,
+    sync::atomic::{AtomicBool, Ordering},
+    task::Poll,
+};
+
+use futures_util::{StreamExt, stream::BoxStream, task::AtomicWaker};
+
+use crate::Backend;
+
+/// Wakes one loop. It stays raised until the loop has noticed it.
+#[derive(Default)]
+pub(super) struct Signal {
+    is_raised: AtomicBool,
+    waker: AtomicWaker,
+}
+
+impl Signal {
+    pub fn raise(&self) {
+        if !self.is_raised.swap(true, Ordering::AcqRel) {
+            self.waker.wake();
+        }
+    }
+
+    pub async fn wait(&self) {
+        poll_fn(|context| {
+            self.waker.register(context.waker());
+            if self.is_raised.swap(false, Ordering::AcqRel) { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+}
+
+/// Collects results until none has come for a whole period of `patience_ms`. Also returns whether these are all.
+pub(super) async fn while_answered<T>(
+    backend: &dyn Backend,
+    patience_ms: u64,
+    mut results: BoxStream<'_, T>,
+) -> (Vec<T>, bool) {
+    let mut collected = Vec::new();
+    loop {
+        let (before, mut period) = (collected.len(), results.by_ref().take_until(backend.sleep(patience_ms)));
+        while let Some(result) = period.next().await {
+            collected.push(result);
+        }
+        let has_ended = period.take_result().is_none();
+        if has_ended || collected.len() == before {
+            return (collected, has_ended);
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The two tasks that build global indexes. One copies a partition's items into its log. The other one changes the
+//! definition when all partitions are done, and when an index has to go or to be built again.
+
+use std::sync::Arc;
+
+use dynamo_item::{
+    Action, Condition, Item, Key, Mutation, PageSize, TableId,
+    codec::Codec,
+    log::{Copying, Cursor, LogAction},
+};
+use futures_util::{StreamExt, future::BoxFuture, stream};
+
+use super::task::{Next, Progress, Step, Task, Turn};
+use crate::{
+    DatabaseError, TableSchema,
+    backend::{CONCURRENCY, ResponseExt},
+    definition::{Definition, Table},
+    error::Result,
+    indexes::access::{LogAccess, Way},
+};
+
+const PAGE: PageSize = PageSize { items: 1024, bytes: 1 << 20 };
+/// The copy pauses while the log is this large, so that it never gets writers throttled.
+const LOG_BYTES_MAX: u64 = 8 << 20;
+/// How soon a task looks again whether others have got on.
+const WAIT_MS: u64 = 200;
+/// The rest of a task that is done. A survey ends it when the index is filled in all partitions.
+const DONE_MS: u64 = 60_000;
+
+pub(super) struct Fill<S> {
+    table: Arc<Table<S>>,
+    /// The items that it has copied for the present index.
+    copied: u64,
+    /// Behind which record of the log it has still to look for orphans. `None` when that is done.
+    unswept: Option<Option<Key>>,
+}
+
+impl<S: TableSchema> Fill<S> {
+    pub fn new(table: Arc<Table<S>>) -> Self {
+        Fill { table, copied: 0, unswept: Some(None) }
+    }
+
+    /// A log that a loss has torn may have entries outside its bounds. No trimming finds these orphans, and they would
+    /// count towards the log's limits for ever.
+    async fn sweep(&mut self, turn: &Turn<'_, S>, log: LogAccess<'_>, after: Option<Key>) -> Result<Step> {
+        let (records, end) = turn.request(turn.table.log(), Action::Scan { after, size: PAGE }).await.page()?;
+        let state = log.state().await?;
+        let bounds = state.cursors.trimmed + 1..=state.head.last;
+        let orphans =
+            records.iter().filter(|(key, _)| u64::decode(key.sort_key.clone()).is_some_and(|at| !bounds.contains(&at)));
+        let delete = |(key, entry): &(Key, Item)| (key.clone(), Mutation::Delete(Condition::Version(entry.version)));
+        let deletions: Vec<_> = orphans.map(delete).collect();
+        if !deletions.is_empty() {
+            turn.request(turn.table.log(), Action::WriteMany(deletions)).await?;
+        }
+        self.unswept = (!end).then(|| records.last().map(|(key, _)| key.clone()));
+        let bytes = records.iter().map(|(_, record)| record.value.len()).sum();
+        Ok(Step { bytes, expired: 0, next: Next::Work(Progress { left: turn.items, backlog: 0 }) })
+    }
+
+    async fn copy_page(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
+        let (way, definition) = (Way::Leading(turn.backend, turn.leadership.chosen.ballot), &self.table.definition);
+        let log = LogAccess { way, partition: turn.leadership.partition, table: turn.table };
+        let state = log.subscribe(definition).await?;
+        if let Some(after) = self.unswept.clone().filter(|_| turn.backend.losses() > 0) {
+            return self.sweep(turn, log, after).await;
+        }
+        let unfinished = |consumer| match &state.cursor(consumer)?.copying {
+            Copying::After(after) => Some((consumer, after.clone())),
+            Copying::Ended(_) => None,
+        };
+        let mut unfinished = definition.filling().filter_map(unfinished);
+        let (Some((consumer, after)), others) = (unfinished.next(), unfinished.count() as u64) else {
+            return Ok(Step { next: Next::Rest(DONE_MS), ..Step::default() });
+        };
+        let left = |copied| Progress { left: turn.items.saturating_sub(copied) + others * turn.items, backlog: 0 };
+        if turn.request(turn.table.log(), Action::Count).await.count()?.bytes > LOG_BYTES_MAX {
+            return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
+        }
+        let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size: PAGE }).await.page()?;
+        let bytes = items.iter().map(|(key, item)| key.bytes() + item.value.len()).sum();
+        let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();
+        let copied = self.copied + keys.len() as u64;
+        log.change(LogAction::Copy { consumer, after, keys, end }).await?;
+        self.copied = if end { 0 } else { copied };
+        Ok(Step { bytes, expired: 0, next: Next::Work(left(copied)) })
+    }
+}
+
+impl<S: TableSchema> Task<S> for Fill<S> {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.copy_page(turn))
+    }
+}
+
+/// The leader of the catalog's partition runs it for a table that [needs it](Upkeep::is_needed).
+pub(super) struct Upkeep<S> {
+    table: Arc<Table<S>>,
+    /// The partitions below this one have filled the indexes.
+    filled: u32,
+}
+
+impl<S: TableSchema> Upkeep<S> {
+    pub fn new(table: Arc<Table<S>>) -> Self {
+        Upkeep { table, filled: 0 }
+    }
+
+    pub fn is_needed(definition: &Definition, losses: u64) -> bool {
+        let is_unsettled = definition.global_indexes.iter().any(|its| its.filling.is_some() || its.losses < losses);
+        !definition.deleting && (is_unsettled || !definition.retired.is_empty())
+    }
+
+    async fn advance(&mut self, turn: &Turn<'_, S>) -> Result<Next> {
+        let (table, backend, losses) = (self.table.clone(), turn.backend, turn.backend.losses());
+        let change = async |edit: &(dyn Fn(&mut Definition) + Sync)| {
+            let edit = |definition: &mut Definition| {
+                edit(definition);
+                Ok::<_, DatabaseError>(())
+            };
+            turn.catalog.change(backend, &table.name, &edit).await.map(|_| Next::End)
+        };
+        if table.definition.global_indexes.iter().any(|index| index.losses < losses) {
+            return change(&|definition| rebuild(definition, losses, || backend.random())).await;
+        }
+        if !table.definition.retired.is_empty() {
+            return turn.catalog.finish_retirement(backend, &table).await.map(|()| Next::End);
+        }
+        let (filling, partitions): (Vec<_>, _) = (table.definition.filling().collect(), backend.partitions().get());
+        let read = |its| LogAccess { way: Way::Asking(backend), partition: its as u16, table: table.id }.state();
+        let mut states = stream::iter(self.filled..partitions).map(read).buffered(CONCURRENCY).boxed();
+        while let Some(state) = states.next().await.transpose()? {
+            if !filling.iter().all(|index| state.cursor(*index).is_some_and(Cursor::is_filled)) {
+                return Ok(Next::Wait(Progress { left: (partitions - self.filled).into(), backlog: 0 }, WAIT_MS));
+            }
+            self.filled += 1;
+        }
+        change(&|definition| serve(definition, &filling)).await
+    }
+}
+
+impl<S: TableSchema> Task<S> for Upkeep<S> {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async { Ok(Step { next: self.advance(turn).await?, ..Step::default() }) })
+    }
+}
+
+/// After a loss of disks a log may use a position twice, and an index may have lost what it had confirmed. Only a new
+/// table is safe from both.
+fn rebuild(definition: &mut Definition, losses: u64, random: impl Fn() -> u64) {
+    for index in definition.global_indexes.iter_mut().filter(|index| index.losses < losses) {
+        definition.retired.extend(index.refill(random(), losses));
+    }
+}
+
+/// Lets clients read the tables that are filled.
+fn serve(definition: &mut Definition, filled: &[TableId]) {
+    for index in &mut definition.global_indexes {
+        if let Some(id) = index.filling.take_if(|id| filled.contains(&TableId(*id))) {
+            definition.retired.extend(index.serving.replace(id));
+            index.is_original = false;
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! How a leader changes a log: it appends the entries of clients' writes, and carries out [`LogAction`]s.
+
+use super::{BYTES_MAX, CURSORS, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, decode, entry_key};
+use crate::{Draft, Error, IfDamaged, Item, Key, TableId, codec::Codec};
+
+/// The entries that one write deletes, and about the bytes that it reads for this. Other writes wait meanwhile.
+const TRIM_ENTRIES_MAX: u64 = 512;
+const TRIM_BYTES: u64 = 4 << 20;
+/// A write of copy entries ends with the item that reaches this size.
+const COPY_BYTES: usize = 1 << 20;
+
+/// The end of a log, during one write.
+pub(crate) struct Appender {
+    log: TableId,
+    head: Head,
+}
+
+impl Appender {
+    /// `None` if the table's writes are not logged. For a table without a log that costs one lookup in memory.
+    pub fn open<D: Draft>(draft: &mut D, table: TableId) -> Result<Option<Appender>, D::Failure> {
+        let log = table.log();
+        if !table.may_have_log() || !table.is_born_with_log() && draft.count(log).items == 0 {
+            return Ok(None);
+        }
+        let head = match draft.get(log, &HEAD, IfDamaged::Fail)? {
+            Some(head) => decode(head)?,
+            None => load(draft, table)?.head,
+        };
+        Ok(head.is_on.then_some(Appender { log, head }))
+    }
+
+    /// Appends the entry of a client's write, unless the consumers are too far behind.
+    pub fn append_change<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
+        let size = draft.count(self.log);
+        if size.items == 0 {
+            store(draft, self.log, &CURSORS, &Cursors { is_new: true, ..Cursors::default() })?;
+        }
+        if size.bytes >= BYTES_MAX {
+            return Err(Error::Behind.into());
+        }
+        self.append(draft, entry)
+    }
+
+    fn append<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
+        self.head.last += 1;
+        store(draft, self.log, &entry_key(self.head.last), entry)?;
+        store(draft, self.log, &HEAD, &self.head)
+    }
+}
+
+pub(super) fn store<D: Draft>(draft: &mut D, table: TableId, key: &Key, value: &impl Codec) -> Result<(), D::Failure> {
+    draft.set(table, key, Some(Item { version: draft.stamp(), value: value.encode(), index_keys: Vec::new() }))
+}
+
+fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, D::Failure> {
+    let head = draft.get(table.log(), &HEAD, IfDamaged::Fail)?;
+    Ok(LogState::of(table, head, draft.get(table.log(), &CURSORS, IfDamaged::Fail)?)?)
+}
+
+pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, action: &LogAction) -> Result<LogState, D::Failure> {
+    let before = load(draft, table)?;
+    let (mut state, log) = (before.clone(), table.log());
+    match action {
+        LogAction::Subscribe(consumers) => subscribe(&mut state, consumers, draft.count(table).items > 0),
+        LogAction::Unsubscribe(gone) => {
+            state.cursors.list.retain(|cursor| !gone.contains(&cursor.consumer));
+            state.head.is_on = state.cursors.is_new || !state.cursors.list.is_empty();
+        }
+        LogAction::Advance(positions) => advance(draft, log, &mut state, positions)?,
+        LogAction::Copy { consumer, after, keys, end } => {
+            let expected = Copying::After(after.clone());
+            let mut cursors = state.cursors.list.iter_mut();
+            if let Some(cursor) = cursors.find(|cursor| cursor.consumer == *consumer && cursor.copying == expected) {
+                let mut appender = Appender { log, head: state.head };
+                copy(draft, table, &mut appender, cursor, keys, *end)?;
+                state.head = appender.head;
+            }
+        }
+        LogAction::Repair { consumer, key, suspect } if state.cursor(*consumer).is_some() => {
+            let value = draft.get(table, key, IfDamaged::Fail)?.map(|item| item.value);
+            let entry = Entry::Copied { consumer: *consumer, key: key.clone(), value, suspect: Some(suspect.clone()) };
+            let mut appender = Appender { log, head: state.head };
+            appender.append(draft, &entry)?;
+            state.head = appender.head;
+        }
+        LogAction::Repair { .. } => {}
+    }
+    if state.cursors != before.cursors {
+        store(draft, log, &CURSORS, &state.cursors)?;
+    }
+    if state.head != before.head || state != before && matches!(action, LogAction::Subscribe(_)) {
+        store(draft, log, &HEAD, &state.head)?;
+    }
+    Ok(state)
+}
+
+fn subscribe(state: &mut LogState, consumers: &[(TableId, bool)], has_items: bool) {
+    // After a loss of disks the head may be older than the cursors.
+    let positions = state.cursors.list.iter().map(|cursor| cursor.position);
+    let last = positions.fold(state.head.last.max(state.cursors.trimmed), u64::max);
+    for &(consumer, is_as_old) in consumers {
+        let (position, copying) = match (is_as_old && state.cursors.is_new, has_items) {
+            _ if state.cursor(consumer).is_some() => continue,
+            (true, _) => (0, Copying::Ended(0)),
+            (false, true) => (last, Copying::After(None)),
+            (false, false) => (last, Copying::Ended(last)),
+        };
+        state.cursors.list.push(Cursor { consumer, position, copying });
+    }
+    state.cursors.is_new = false;
+    state.head = Head { last, is_on: !state.cursors.list.is_empty() };
+}
+
+fn advance<D: Draft>(
+    draft: &mut D,
+    log: TableId,
+    state: &mut LogState,
+    positions: &[(TableId, u64)],
+) -> Result<(), D::Failure> {
+    for cursor in &mut state.cursors.list {
+        let reached = positions.iter().find(|(consumer, _)| *consumer == cursor.consumer);
+        cursor.position = cursor.position.max(reached.map_or(0, |(_, position)| state.head.last.min(*position)));
+    }
+    let size = draft.count(log);
+    let entries = (TRIM_BYTES * size.items / size.bytes.max(1)).clamp(1, TRIM_ENTRIES_MAX);
+    for position in state.cursors.trimmed + 1..=state.passed().min(state.cursors.trimmed + entries) {
+        draft.set(log, &entry_key(position), None)?;
+        state.cursors.trimmed = position;
+    }
+    Ok(())
+}
+
+/// The values are read in this write. So a copy entry is never older than an entry before it.
+fn copy<D: Draft>(
+    draft: &mut D,
+    table: TableId,
+    appender: &mut Appender,
+    cursor: &mut Cursor,
+    keys: &[Key],
+    end: bool,
+) -> Result<(), D::Failure> {
+    let mut bytes = 0;
+    for key in keys {
+        if bytes >= COPY_BYTES {
+            return Ok(());
+        }
+        if let Some(Item { value, .. }) = draft.get(table, key, IfDamaged::Fail)? {
+            bytes += key.bytes() + value.len();
+            let (consumer, key) = (cursor.consumer, key.clone());
+            appender.append(draft, &Entry::Copied { consumer, key, value: Some(value), suspect: None })?;
+        }
+        cursor.copying = Copying::After(Some(key.clone()));
+    }
+    if end {
+        cursor.copying = Copying::Ended(appender.head.last);
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! The numbers under which items are stored. The highest bits of a number say what kind of table it is.
+//!
+//! | highest byte | kind |
+//! | --- | --- |
+//! | `1xxxxxxx` | a bucket |
+//! | `x1xxxxxx` | the drop marker of the table with the other bits |
+//! | `001xxxxx` | a DynamoDB table |
+//! | `0001xxxx` | a DynamoDB table that was created with global indexes |
+//! | 3 | a global index |
+//! | 2 | what the index with the same other bytes has received from each log |
+//! | 1 | the log of the table with the same other bytes |
+//! | 0 | the catalog |
+
+use dynamo_ring::Position;
+
+use crate::struct_codec;
+
+/// The number under which a table's items are stored. A table needs no creation at this level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TableId(pub u64);
+
+impl TableId {
+    /// The table that holds the definitions of DynamoDB tables.
+    pub const CATALOG: TableId = TableId(0);
+    const BUCKET: u64 = 1 << 63;
+    const MARKER: u64 = 1 << 62;
+    const CREATED: u64 = 1 << 61;
+    const BORN_WITH_LOG: u64 = 1 << 60;
+    const INDEX: u8 = 3;
+    const POSITIONS: u8 = 2;
+    const LOG: u8 = 1;
+
+    fn kind(self) -> u8 {
+        (self.0 >> 56) as u8
+    }
+
+    fn of_kind(kind: u8, bits: u64) -> TableId {
+        TableId(u64::from(kind) << 56 | bits << 8 >> 8)
+    }
+
+    /// The id of a bucket whose mode is `table`.
+    pub fn of_bucket(name: &str) -> TableId {
+        TableId(Self::BUCKET | (Position::of(name.as_bytes()).0 >> 66) as u64)
+    }
+
+    /// Whether this is the id of a bucket.
+    pub fn is_bucket(self) -> bool {
+        self.0 & Self::BUCKET != 0
+    }
+
+    /// The id of a new DynamoDB table. A table that is created again under the same name gets another id.
+    pub fn from_random(random: u64) -> TableId {
+        TableId(Self::CREATED | random >> 3)
+    }
+
+    /// The id of a new DynamoDB table whose writes are logged from the first one on. So the indexes with which it is
+    /// created need no copy, and no partition has to be told about them.
+    pub fn born_with_log(random: u64) -> TableId {
+        TableId(Self::BORN_WITH_LOG | random >> 4)
+    }
+
+    /// Whether this id is from [`TableId::born_with_log`].
+    pub fn is_born_with_log(self) -> bool {
+        self.0 >> 60 == 1
+    }
+
+    /// The id of a new global index.
+    pub fn of_index(random: u64) -> TableId {
+        Self::of_kind(Self::INDEX, random >> 8)
+    }
+
+    /// Whether this is a DynamoDB table.
+    pub fn may_have_log(self) -> bool {
+        (Self::BORN_WITH_LOG..Self::MARKER).contains(&self.0)
+    }
+
+    /// The table that holds this one's [log](crate::log).
+    #[must_use]
+    pub fn log(self) -> TableId {
+        Self::of_kind(Self::LOG, self.0)
+    }
+
+    /// Whether this is a table's log.
+    pub fn is_log(self) -> bool {
+        self.kind() == Self::LOG
+    }
+
+    /// The table in which this index notes what it has received from each log.
+    #[must_use]
+    pub fn positions(self) -> TableId {
+        Self::of_kind(Self::POSITIONS, self.0)
+    }
+
+    /// The table whose items go with this one's: a table's log, or an index's positions.
+    #[must_use]
+    pub fn companion(self) -> TableId {
+        if self.kind() == Self::INDEX { self.positions() } else { self.log() }
+    }
+
+    /// Whether its items follow from those of another table, so that no client has written them.
+    pub fn is_derived(self) -> bool {
+        matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX)
+    }
+
+    /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail
+    /// there with [`Error::Dropped`](crate::Error::Dropped), except for [`Action::Purge`]. So a node with an outdated
+    /// definition can't acknowledge writes to a deleted table.
+    #[must_use]
+    pub fn drop_marker(self) -> TableId {
+        TableId(self.0 | Self::MARKER)
+    }
+
+    /// If this is a drop marker: the table that it marks.
+    pub fn marks(self) -> Option<TableId> {
+        (self.0 & Self::MARKER != 0).then_some(TableId(self.0 & !Self::MARKER))
+    }
+
+    /// Whether this is the catalog or a drop marker. Both are small, and the deletion of a table writes to them.
+    pub fn is_metadata(self) -> bool {
+        self == Self::CATALOG || self.marks().is_some()
+    }
+}
+
+struct_codec!(TableId { 0 });

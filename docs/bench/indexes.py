@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""Measures what a global index costs on three local nodes: CPU for a write, lag, and the time to fill one.
+
+    cargo build --profile dist -p dynamo-cli
+    docs/bench/indexes.py [--rounds 3] [--seconds 10] [--items 1000000] [--dynamo PROGRAM]
+
+Items have 1 KiB, and the index projects all of it under a random key. Each round writes to a table without an index
+and to one with an index, and counts the nodes' CPU until the logs are trimmed. The lag is the time from a write's
+answer until another node shows it in the index, at half of the highest rate. Last it imports items into a table, and
+adds an index to that. It needs Linux.
+"""
+
+import argparse
+import asyncio
+import itertools
+import json
+import os
+import random
+import signal
+import statistics
+import subprocess
+import tempfile
+import time
+import urllib.request
+from pathlib import Path
+from typing import Any
+
+Json = dict[str, Any]
+PORT, WRITERS, PROBES = 7700, 48, 4
+# A local cluster accepts any signature.
+HEAD = (
+    "POST / HTTP/1.1\r\nhost: bench\r\nx-amz-date: 20260101T000000Z\r\nauthorization: AWS4-HMAC-SHA256 "
+    "SignedHeaders=host, Signature=0, Credential=bench/20260101/local/dynamodb/aws4_request\r\n"
+)
+INDEX = {
+    "IndexName": "by_g",
+    "KeySchema": [{"AttributeName": "g", "KeyType": "HASH"}],
+    "Projection": {"ProjectionType": "ALL"},
+}
+
+
+class Connection:
+    """A client of one node. It is much cheaper than an SDK, because it shares the cores with the nodes."""
+
+    def __init__(self, node: Json) -> None:
+        self.port = int(node["dynamodb"].rpartition(":")[2])
+        self.streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+
+    async def call(self, operation: str, body: str) -> Json:
+        reader, writer = self.streams = self.streams or await asyncio.open_connection("127.0.0.1", self.port)
+        head = f"{HEAD}x-amz-target: DynamoDB_20120810.{operation}\r\ncontent-length: {len(body)}\r\n\r\n"
+        writer.write((head + body).encode())
+        headers = (await reader.readuntil(b"\r\n\r\n")).lower()
+        answer = await reader.readexactly(int(headers.partition(b"content-length:")[2].split()[0]))
+        assert headers.startswith(b"http/1.1 200"), answer
+        if b"connection: close" in headers:
+            self.close()
+        parsed: Json = json.loads(answer)
+        return parsed
+
+    def close(self) -> None:
+        if self.streams:
+            self.streams[1].close()
+        self.streams = None
+
+
+def item(group: str = "") -> str:
+    key, group, value = os.urandom(8).hex(), group or os.urandom(8).hex(), os.urandom(490).hex()
+    return f'"Item":{{"p":{{"S":"{key}"}},"g":{{"S":"{group}"}},"v":{{"S":"{value}"}}}}'
+
+
+def attributes(names: str) -> list[Json]:
+    return [{"AttributeName": name, "AttributeType": "S"} for name in names]
+
+
+class Bench:
+    def __init__(self, chosen: argparse.Namespace, nodes: list[Json]) -> None:
+        self.chosen, self.nodes = chosen, nodes
+
+    async def call(self, operation: str, **parameters: object) -> Json:
+        connection = Connection(self.nodes[0])
+        try:
+            return await connection.call(operation, json.dumps(parameters))
+        finally:
+            connection.close()
+
+    def cpu_seconds(self) -> float:
+        fields = [Path(f"/proc/{node['pid']}/stat").read_text().rpartition(")")[2].split() for node in self.nodes]
+        return sum(int(its[11]) + int(its[12]) for its in fields) / os.sysconf("SC_CLK_TCK")
+
+    def anonymous_mib(self) -> int:
+        """Of the node that has most."""
+        status = [Path(f"/proc/{node['pid']}/status").read_text() for node in self.nodes]
+        return max(int(its.partition("RssAnon:")[2].split()[0]) for its in status) >> 10
+
+    async def settle(self) -> None:
+        """Waits until the logs are delivered and trimmed. The metric is sampled every two seconds."""
+        backlog = 1.0
+        while backlog:
+            await asyncio.sleep(3)
+            pages = [urllib.request.urlopen(f"http://127.0.0.1:{PORT + 2000 + at}/metrics").read() for at in range(3)]
+            lines = [line for page in pages for line in page.decode().splitlines()]
+            backlog = sum(float(line.split()[-1]) for line in lines if line.startswith("dynamo_dynamodb_index_backlog"))
+
+    async def write(self, table: str, rate: float | None = None) -> int:
+        """Puts new items, as fast as possible or at this rate. Returns how many."""
+        began, numbers = time.monotonic(), itertools.count()
+
+        async def writer(node: Json) -> None:
+            connection = Connection(node)
+            while time.monotonic() < began + self.chosen.seconds:
+                number = next(numbers)
+                if rate:
+                    await asyncio.sleep(began + number / rate - time.monotonic())
+                await connection.call("PutItem", f'{{"TableName":"{table}",{item()}}}')
+            connection.close()
+
+        await asyncio.gather(*(writer(self.nodes[at % 3]) for at in range(WRITERS)))
+        return next(numbers)
+
+    async def probe(self, load: "asyncio.Task[int]") -> list[float]:
+        writer, reader, lags = Connection(self.nodes[0]), Connection(self.nodes[1]), []
+        while not load.done():
+            group = os.urandom(8).hex()
+            await writer.call("PutItem", f'{{"TableName":"indexed",{item(group)}}}')
+            written = time.monotonic()
+            query = {"TableName": "indexed", "IndexName": "by_g", "KeyConditionExpression": "g = :g", "Select": "COUNT"}
+            body = json.dumps(query | {"ExpressionAttributeValues": {":g": {"S": group}}})
+            while not (await reader.call("Query", body))["Count"]:
+                await asyncio.sleep(0.01)
+            lags.append(time.monotonic() - written)
+            await asyncio.sleep(random.random() / 10)
+        writer.close()
+        reader.close()
+        return lags
+
+    async def writes(self) -> None:
+        keys = {"KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}], "BillingMode": "PAY_PER_REQUEST"}
+        await self.call("CreateTable", TableName="plain", AttributeDefinitions=attributes("p"), **keys)
+        indexed = {"AttributeDefinitions": attributes("pg"), "GlobalSecondaryIndexes": [INDEX]}
+        await self.call("CreateTable", TableName="indexed", **indexed, **keys)
+        rates, lags = [], []
+        for _ in range(self.chosen.rounds):
+            costs = []
+            for table in ["plain", "indexed"]:
+                before, written = self.cpu_seconds(), await self.write(table)
+                await self.settle()
+                costs.append((self.cpu_seconds() - before) / written)
+                print(f"{table}: {written / self.chosen.seconds:,.0f} a second, {costs[-1] * 1e6:.0f} us each", end="; ")
+            rates.append(written / self.chosen.seconds)
+            print(f"{costs[1] / costs[0]:.2f} times", flush=True)
+        for _ in range(self.chosen.rounds):
+            load = asyncio.create_task(self.write("indexed", statistics.median(rates) / 2))
+            lags += itertools.chain(*await asyncio.gather(*(self.probe(load) for _ in range(PROBES))))
+        cuts = statistics.quantiles(lags, n=100)
+        print(f"lag of {len(lags)} writes: p50 {cuts[49] * 1e3:.0f} ms, p99 {cuts[98] * 1e3:.0f} ms", flush=True)
+
+    async def fill(self, file: Path) -> None:
+        with file.open("w") as lines:
+            lines.writelines(f"{{{item()}}}\n" for _ in range(self.chosen.items))
+        command = [self.chosen.dynamo, "import", str(file), "--table", "full", "--partition-key", "p:S"]
+        began = time.monotonic()
+        subprocess.run([*command, "--endpoint", self.nodes[0]["endpoint"]], check=True, capture_output=True)
+        print(f"import: {time.monotonic() - began:.0f} s, then {self.anonymous_mib()} MiB", flush=True)
+        began, most, index = time.monotonic(), 0, {"IndexStatus": ""}
+        create = {"AttributeDefinitions": attributes("g"), "GlobalSecondaryIndexUpdates": [{"Create": INDEX}]}
+        await self.call("UpdateTable", TableName="full", **create)
+        while index["IndexStatus"] != "ACTIVE":
+            await asyncio.sleep(1)
+            most = max(most, self.anonymous_mib())
+            index = (await self.call("DescribeTable", TableName="full"))["Table"]["GlobalSecondaryIndexes"][0]
+        print(f"fill: {time.monotonic() - began:.0f} s for {index['ItemCount']} items, at most {most} MiB")
+
+
+def main() -> None:
+    arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    arguments.add_argument("--rounds", type=int, default=3)
+    arguments.add_argument("--seconds", type=float, default=10)
+    arguments.add_argument("--items", type=int, default=1_000_000)
+    arguments.add_argument("--dynamo", default=os.environ.get("CARGO_TARGET_DIR", "target") + "/dist/dynamo")
+    chosen = arguments.parse_args()
+    with tempfile.TemporaryDirectory() as work:
+        listing = Path(work, "cluster", "cluster.json")
+        start = [chosen.dynamo, "local", "--nodes", "3", "--dir", str(listing.parent), "--port", str(PORT)]
+        local = subprocess.Popen(start, stdout=subprocess.DEVNULL)
+        try:
+            while not listing.exists():
+                assert local.poll() is None, "the cluster has not started"
+                time.sleep(0.1)
+            bench = Bench(chosen, json.loads(listing.read_text())["nodes"])
+            if chosen.rounds:
+                asyncio.run(bench.writes())
+            if chosen.items:
+                asyncio.run(bench.fill(Path(work, "items.jsonl")))
+        finally:
+            local.send_signal(signal.SIGINT)
+            local.wait()
+
+
+if __name__ == "__main__":
+    main()

@@ -15,6 +15,14 @@ if (!endpoint) {
 const client = new DynamoDB({ endpoint });
 const db = DynamoDBDocument.from(client);
 const TableName = `twitter-${randomUUID()}`;
+const BY_TAG = {
+  IndexName: "by-tag",
+  KeySchema: [
+    { AttributeName: "tag", KeyType: "HASH" },
+    { AttributeName: "tweet_id", KeyType: "RANGE" },
+  ],
+  Projection: { ProjectionType: "INCLUDE", NonKeyAttributes: ["author", "text"] },
+};
 
 /** Returns false if the handle is taken. */
 async function signUp(user, name) {
@@ -46,7 +54,12 @@ async function followers(user) {
   return all;
 }
 
-/** Stores the tweet, and copies it to the timeline of each follower. */
+/**
+ * Stores the tweet, a copy for each of its tags, and a copy in the timeline of each follower.
+ * @param {string} author
+ * @param {string} text
+ * @returns {Promise<void>}
+ */
 async function tweet(author, text) {
   const counted = await db.update({
     TableName,
@@ -58,6 +71,8 @@ async function tweet(author, text) {
   });
   const id = `${Date.now()}#${author}#${String(counted.Attributes.tweets).padStart(10, "0")}`;
   await db.put({ TableName, Item: { PK: `USER#${author}`, SK: `TWEET#${id}`, author, text } });
+  const tags = [...new Set(text.toLowerCase().match(/(?<=#)[\p{L}\p{N}_]+/gu))];
+  await putAll(tags.map((tag) => ({ PK: `USER#${author}`, SK: `TAG#${tag}#${id}`, tag, tweet_id: id, author, text })));
   const readers = await followers(author);
   await putAll(readers.map((reader) => ({ PK: `USER#${reader}`, SK: `TIMELINE#${id}`, author, text })));
 }
@@ -86,6 +101,23 @@ function page(user, prefix, after) {
   });
 }
 
+/**
+ * The 20 newest tweets of all users with this tag. The index is eventually consistent.
+ * @param {string} tag
+ * @returns {Promise<{ author: string, text: string }[]>}
+ */
+async function tagged(tag) {
+  const { Items } = await db.query({
+    TableName,
+    IndexName: BY_TAG.IndexName,
+    KeyConditionExpression: "tag = :tag",
+    ExpressionAttributeValues: { ":tag": tag.toLowerCase() },
+    ScanIndexForward: false,
+    Limit: 20,
+  });
+  return Items;
+}
+
 function show(title, { Items }) {
   console.log(`${title}: ${Items.length} tweets, from '${Items[0].text}' back to '${Items.at(-1).text}'`);
 }
@@ -105,6 +137,12 @@ async function demonstrate() {
   const newest = await page("carol", "TIMELINE#");
   show("@carol reads", newest);
   show("@carol reads on", await page("carol", "TIMELINE#", newest.LastEvaluatedKey));
+
+  await tweet("alice", "#Rust on #Kubernetes");
+  await tweet("bob", "learning #rust");
+  for (const tag of ["rust", "kubernetes"]) {
+    console.log(`#${tag}:`, (await tagged(tag)).map(({ author, text }) => `'${text}' by @${author}`).join(", "));
+  }
 }
 
 await client.createTable({
@@ -113,7 +151,8 @@ await client.createTable({
     { AttributeName: "PK", KeyType: "HASH" },
     { AttributeName: "SK", KeyType: "RANGE" },
   ],
-  AttributeDefinitions: ["PK", "SK"].map((AttributeName) => ({ AttributeName, AttributeType: "S" })),
+  AttributeDefinitions: ["PK", "SK", "tag", "tweet_id"].map((AttributeName) => ({ AttributeName, AttributeType: "S" })),
+  GlobalSecondaryIndexes: [BY_TAG],
   BillingMode: "PAY_PER_REQUEST",
 });
 try {

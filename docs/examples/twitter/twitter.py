@@ -1,12 +1,20 @@
 """A Twitter-like application in one table, with boto3. README.md has the model, and how to run it."""
 
 import os
+import re
 import sys
 import time
 import uuid
+from typing import Any
 
 import boto3
 from boto3.dynamodb.conditions import Attr, Key
+
+BY_TAG = {
+    "IndexName": "by-tag",
+    "KeySchema": [{"AttributeName": "tag", "KeyType": "HASH"}, {"AttributeName": "tweet_id", "KeyType": "RANGE"}],
+    "Projection": {"ProjectionType": "INCLUDE", "NonKeyAttributes": ["author", "text"]},
+}
 
 
 class Twitter:
@@ -36,8 +44,8 @@ class Twitter:
             if not after:
                 return
 
-    def tweet(self, user, text):
-        """Stores the tweet, and copies it to the timeline of each follower."""
+    def tweet(self, user: str, text: str) -> None:
+        """Stores the tweet, a copy for each of its tags, and a copy in the timeline of each follower."""
         counted = self.table.update_item(
             Key={"PK": f"USER#{user}", "SK": "PROFILE"},
             UpdateExpression="ADD tweets :one",
@@ -49,6 +57,9 @@ class Twitter:
         tweet = {"author": user, "text": text}
         self.table.put_item(Item={"PK": f"USER#{user}", "SK": f"TWEET#{tweet_id}", **tweet})
         with self.table.batch_writer() as batch:
+            for tag in set(re.findall(r"#(\w+)", text.lower())):
+                key = {"PK": f"USER#{user}", "SK": f"TAG#{tag}#{tweet_id}"}
+                batch.put_item(Item={**key, "tag": tag, "tweet_id": tweet_id, **tweet})
             for follower in self.followers(user):
                 batch.put_item(Item={"PK": f"USER#{follower}", "SK": f"TIMELINE#{tweet_id}", **tweet})
 
@@ -62,6 +73,16 @@ class Twitter:
             **({"ExclusiveStartKey": after} if after else {}),
         )
         return answer["Items"], answer.get("LastEvaluatedKey")
+
+    def tagged(self, tag: str) -> list[dict[str, Any]]:
+        """The 20 newest tweets of all users with this tag. The index is eventually consistent."""
+        answer = self.table.query(
+            IndexName=BY_TAG["IndexName"],
+            KeyConditionExpression=Key("tag").eq(tag.lower()),
+            ScanIndexForward=False,
+            Limit=20,
+        )
+        return list(answer["Items"])
 
 
 def show(title, tweets):
@@ -84,6 +105,11 @@ def demonstrate(twitter):
     show("@carol reads", newest)
     show("@carol reads on", twitter.page("carol", "TIMELINE#", after)[0])
 
+    twitter.tweet("alice", "#Rust on #Kubernetes")
+    twitter.tweet("bob", "learning #rust")
+    for tag in ["rust", "kubernetes"]:
+        print(f"#{tag}:", ", ".join(f"'{tweet['text']}' by @{tweet['author']}" for tweet in twitter.tagged(tag)))
+
 
 def main():
     # Without an endpoint, boto3 would go to AWS.
@@ -93,7 +119,10 @@ def main():
     table = boto3.resource("dynamodb", endpoint_url=endpoint).create_table(
         TableName=f"twitter-{uuid.uuid4()}",
         KeySchema=[{"AttributeName": "PK", "KeyType": "HASH"}, {"AttributeName": "SK", "KeyType": "RANGE"}],
-        AttributeDefinitions=[{"AttributeName": name, "AttributeType": "S"} for name in ["PK", "SK"]],
+        AttributeDefinitions=[
+            {"AttributeName": name, "AttributeType": "S"} for name in ["PK", "SK", "tag", "tweet_id"]
+        ],
+        GlobalSecondaryIndexes=[BY_TAG],
         BillingMode="PAY_PER_REQUEST",
     )
     try:

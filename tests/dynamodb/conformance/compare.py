@@ -1,6 +1,7 @@
 """compare.py DYNOXIDE SEED...: sends the same random requests to AWS_ENDPOINT_URL and to dynoxide.
 
-The answers must be equal, except for the texts of errors and for orders that DynamoDB leaves open.
+The answers must be equal, except for orders that DynamoDB leaves open and for the texts of errors in texts.py.
+All requests go to one node, one at a time, so a global index shows each write at once.
 """
 
 import collections
@@ -14,9 +15,10 @@ import sys
 import time
 import urllib.parse
 
-from generate import Generator
+from generate import GLOBAL_KEYS, Generator
+from texts import known_difference
 
-REQUESTS_PER_SEED = 500
+REQUESTS_PER_SEED = 600
 # Neither server has keys, so neither checks the signature's value.
 AUTHORIZATION = (
     "AWS4-HMAC-SHA256 Credential=local/20270101/us-east-1/dynamodb/aws4_request, "
@@ -52,13 +54,44 @@ class Server:
         pages = [self.call(operation, request)]
         while start := pages[-1].get("LastEvaluatedKey"):
             pages.append(self.call(operation, {**request, "ExclusiveStartKey": start}))
+        if "__type" in pages[-1]:
+            return pages
+        if operation in ("CreateTable", "UpdateTable"):
+            return [self.global_indexes(request["TableName"])]
         for items in pages[0].get("Responses", {}).values():
             items.sort(key=canonical)
-        if operation == "Scan" and "__type" not in pages[-1]:
-            counts = {name: sum(page[name] for page in pages) for name in ("Count", "ScannedCount")}
-            items = [item for page in pages for item in page.get("Items", [])]
-            return [{**counts, "Items": sorted(items, key=canonical)}]
+        index = request.get("IndexName")
+        if operation == "Scan":
+            return [unordered(pages, with_capacity=index in GLOBAL_KEYS)]
+        if index in GLOBAL_KEYS and index != "inverted":
+            return [unordered(pages, with_capacity=True), *index_order(pages, GLOBAL_KEYS[index][1])]
         return pages
+
+    def global_indexes(self, table):
+        """The definitions of a table's global indexes, once all of them are active."""
+        deadline = time.monotonic() + 120
+        while True:
+            indexes = self.call("DescribeTable", {"TableName": table})["Table"].get("GlobalSecondaryIndexes", [])
+            if all(index["IndexStatus"] == "ACTIVE" for index in indexes):
+                return {index["IndexName"]: [index["KeySchema"], index["Projection"]] for index in indexes}
+            assert time.monotonic() < deadline, indexes
+            time.sleep(0.1)
+
+
+def unordered(pages, with_capacity):
+    """What does not depend on the order of the items. The capacity of several pages does."""
+    counts = {name: sum(page[name] for page in pages) for name in ("Count", "ScannedCount")}
+    items = [item for page in pages for item in page.get("Items", [])]
+    capacity = pages[0].get("ConsumedCapacity") if with_capacity and len(pages) == 1 else None
+    return {**counts, "Items": sorted(items, key=canonical), "ConsumedCapacity": capacity}
+
+
+def index_order(pages, sort_key):
+    """The order of a Query and the ends of its pages, without the order of items whose index keys are equal."""
+    yield [[item.get(name) for name in sort_key] for page in pages for item in page.get("Items", [])]
+    for page in pages:
+        last = page.get("LastEvaluatedKey", {})
+        yield [page["ScannedCount"], sorted(last), [last.get(name) for name in sort_key]]
 
 
 def canonical(value):
@@ -96,7 +129,8 @@ def compare(seed, servers, outcomes):
         ours, theirs = (server.answers(operation, request) for server in servers)
         if "may or may not have happened" in (servers[0].message or ""):
             return False
-        if ours != theirs:
+        texts = [server.message for server in servers]
+        if ours != theirs or (texts[0] != texts[1] and not known_difference(*texts)):
             sys.exit(
                 f"seed {seed}, request {number}: {operation} {canonical(request)}\n"
                 f"ours:     {canonical(ours)} {servers[0].message}\ndynoxide: {canonical(theirs)} {servers[1].message}"

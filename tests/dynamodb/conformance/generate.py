@@ -21,6 +21,33 @@ COMPARISONS = {
     **dict.fromkeys(["EQ", "LT", "LE", "GT", "GE", "BEGINS_WITH", "NE", "CONTAINS"], 1),
     **{"BETWEEN": 2, "IN": 3, "NULL": 0, "NOT_NULL": 0},
 }
+KEY_OPERATORS = {
+    "EQ": "{} = {}",
+    "LT": "{} < {}",
+    "LE": "{} <= {}",
+    "GT": "{} > {}",
+    "GE": "{} >= {}",
+    "BETWEEN": "{} BETWEEN {} AND {}",
+    "BEGINS_WITH": "begins_with({}, {})",
+}
+# The attributes of each global index's partition key and sort key. The table's key is p and s.
+GLOBAL_KEYS = {
+    "by_g": (["g"], []),
+    "by_g_h": (["g"], ["h"]),
+    "inverted": (["s"], ["p"]),
+    "wide": (["g", "p"], ["h", "i"]),
+    "late": (["h"], ["g", "s", "i"]),
+}
+PROJECTIONS = [
+    {"ProjectionType": "ALL"},
+    {"ProjectionType": "KEYS_ONLY"},
+    {"ProjectionType": "INCLUDE", "NonKeyAttributes": list(ATTRIBUTES)},
+]
+
+
+def key_schema(partition, sort):
+    roles = [("HASH", partition), ("RANGE", sort)]
+    return [{"AttributeName": name, "KeyType": role} for role, names in roles for name in names]
 
 
 class Generator:
@@ -28,6 +55,12 @@ class Generator:
         self.random = random.Random(seed)
         self.table = f"random-{seed}"
         self.key_types = {name: "SNB"[(seed + offset) % 3] for offset, name in enumerate("psi")}
+        self.projections = {name: PROJECTIONS[(seed // 2 + offset) % 3] for offset, name in enumerate(GLOBAL_KEYS)}
+        # Each fourth table has no global index. The others get the index "late" when they have items.
+        self.indexes = [name for name in GLOBAL_KEYS if name != "late"] if seed % 4 else []
+        if self.indexes:
+            self.key_types.update(g=self.pick(*SCALARS), h=self.pick(*SCALARS))
+        self.index_keys = {name: kind for name, kind in self.key_types.items() if name not in "ps"}
         self.projection = ["ALL", "INCLUDE"][seed % 2]
         self.names, self.values = {}, {}
 
@@ -43,20 +76,53 @@ class Generator:
     def maybe(self, **choices):
         return {name: self.pick(*values) for name, values in choices.items() if self.chance(0.5)}
 
-    def definition(self):
-        def keys(sort):
-            return [{"AttributeName": "p", "KeyType": "HASH"}, {"AttributeName": sort, "KeyType": "RANGE"}]
+    def attribute_definitions(self, names):
+        return [{"AttributeName": name, "AttributeType": self.key_types.get(name, "S")} for name in names]
 
+    def global_index(self, name):
+        return {"IndexName": name, "KeySchema": key_schema(*GLOBAL_KEYS[name]), "Projection": self.projections[name]}
+
+    def definition(self):
         projection = {"ProjectionType": self.projection}
         if self.projection == "INCLUDE":
             projection["NonKeyAttributes"] = ["n", "m"]
+        local = {"IndexName": "by_i", "KeySchema": key_schema("p", "i"), "Projection": projection}
         return {
             "TableName": self.table,
-            "AttributeDefinitions": [{"AttributeName": n, "AttributeType": t} for n, t in self.key_types.items()],
-            "KeySchema": keys("s"),
-            "LocalSecondaryIndexes": [{"IndexName": "by_i", "KeySchema": keys("i"), "Projection": projection}],
+            "AttributeDefinitions": self.attribute_definitions(self.key_types),
+            "KeySchema": key_schema("p", "s"),
+            "LocalSecondaryIndexes": [local],
+            **({"GlobalSecondaryIndexes": list(map(self.global_index, self.indexes))} if self.indexes else {}),
             "BillingMode": "PAY_PER_REQUEST",
         }
+
+    def index_update(self, action, index):
+        names = [key["AttributeName"] for key in index.get("KeySchema", [])]
+        definitions = {"AttributeDefinitions": self.attribute_definitions(dict.fromkeys(names))} if names else {}
+        return {"TableName": self.table, "GlobalSecondaryIndexUpdates": [{action: index}], **definitions}
+
+    def wrong_definitions(self):
+        """Requests for tables that each have one fault in a global index."""
+        good, table = self.global_index("by_g_h"), {**self.definition(), "TableName": "refused"}
+        keys = [key_schema("g", "g"), key_schema("gh", "g"), key_schema("psigh", ""), key_schema("p", "xsigh")]
+        keys += [key_schema("", "g"), key_schema("g", "h") + key_schema("i", "")]
+        projections = [{}, {"ProjectionType": "ALL", "NonKeyAttributes": ["n"]}]
+        faults = [{"KeySchema": key} for key in keys] + [{"Projection": projection} for projection in projections]
+        for fault in faults:
+            yield "UpdateTable", self.index_update("Create", {**good, "IndexName": "new", **fault})
+        faults += [{"IndexName": name} for name in ("by_i", "by_g", "ab", "a b c")]
+        faults += [{"Projection": {"ProjectionType": kind}} for kind in ("INCLUDE", "SOME")]
+        faults += [{"KeySchema": key} for key in (key_schema(["undefined"], ""), [], None)] + [{"Projection": None}]
+        faults += [{"ProvisionedThroughput": {"ReadCapacityUnits": units, "WriteCapacityUnits": 1}} for units in (0, 1)]
+        lists = [[{**good, "IndexName": "new", **fault}, *table["GlobalSecondaryIndexes"]] for fault in faults]
+        lists += [[], [self.global_index("by_g")], [{**good, "IndexName": f"index{number}"} for number in range(21)]]
+        for indexes in lists:
+            used = [key["AttributeName"] for index in indexes for key in index["KeySchema"] or []]
+            definitions = self.attribute_definitions([*self.key_types, *(["x"] if "x" in used else [])])
+            yield "CreateTable", {**table, "AttributeDefinitions": definitions, "GlobalSecondaryIndexes": indexes}
+        yield "UpdateTable", self.index_update("Create", good)
+        yield "UpdateTable", self.index_update("Delete", {"IndexName": "unknown"})
+        yield "UpdateTable", {"TableName": self.table, "GlobalSecondaryIndexUpdates": [{}]}
 
     def value(self, kind, odd=0.06, nested=False):
         if not nested and self.chance(odd / 30):
@@ -77,9 +143,16 @@ class Generator:
         kind = self.key_types["p"]
         return {"p": {kind: self.pick(*SCALARS[kind][:3])}, "s": self.value(self.key_types["s"], odd=0.01)}
 
+    def key_value(self, name, empty=0.01):
+        """Mostly one of three values, so that items have equal index keys. Seldom empty, or of a wrong type."""
+        kind = self.key_types[name]
+        if kind != "N" and self.chance(empty):
+            return {kind: ""}
+        return self.value(kind, odd=0.1) if self.chance(0.2) else {kind: self.pick(*SCALARS[kind][:3])}
+
     def item(self):
-        kinds = {**ATTRIBUTES, "i": self.key_types["i"]}
-        item = {name: self.value(kind) for name, kind in kinds.items() if self.chance(0.85)}
+        item = {name: self.value(kind) for name, kind in ATTRIBUTES.items() if self.chance(0.85)}
+        item.update({name: self.key_value(name) for name in self.index_keys if self.chance(0.85)})
         return {**item, **self.key(), "filler": {"S": "x" * self.pick(0, self.random.randint(900, 1000), 4000)}}
 
     def literal(self, value):
@@ -127,6 +200,8 @@ class Generator:
             lambda: ("SET", f"{path} = if_not_exists({path}, {self.operand(kind)})"),
             lambda: ("REMOVE", path),
         ]
+        if path in self.index_keys:
+            choices += [lambda: ("SET", f"{path} = {self.literal(self.key_value(path))}")] * 3
         if kind == "N":
             choices.append(lambda: ("SET", f"{path} = {self.operand(kind)} {self.pick(*'+-')} {self.operand(kind)}"))
             choices.append(lambda: ("ADD", f"{path} {self.literal(self.value(kind))}"))
@@ -138,7 +213,7 @@ class Generator:
 
     def update(self, paths):
         sections = {}
-        for path, kind in self.some([*paths.items(), ("i", self.key_types["i"])]):
+        for path, kind in self.some([*paths.items(), *self.index_keys.items()]):
             section, action = self.action(self.spelled(path), kind)
             sections.setdefault(section, []).append(action)
         return " ".join(f"{section} {', '.join(actions)}" for section, actions in sections.items())
@@ -176,6 +251,9 @@ class Generator:
             name: {"Value": self.value(kind), **self.maybe(Action=["PUT", "ADD", "DELETE"])}
             for name, kind in self.some(ATTRIBUTES.items(), 2)
         }
+        if self.chance(0.3):
+            name = self.pick(*self.index_keys)
+            updates[name] = self.pick({"Value": self.key_value(name)}, {"Action": "DELETE"})
         return {**request, "AttributeUpdates": {**updates, **self.maybe(f=[{"Action": "DELETE"}])}}
 
     def read(self, older, parameter):
@@ -201,13 +279,57 @@ class Generator:
         )()
         return {**request, "KeyConditionExpression": f"p = {self.literal(partition)}{rest}"}
 
+    def global_read(self, older, parameter):
+        index = self.pick(*self.indexes)
+        request = {"IndexName": index, **self.maybe(Limit=[1, 3, 5])}
+        if self.chance(0.03):
+            request.update(self.pick({"ConsistentRead": True}, {"IndexName": "unknown"}))
+        keys_only = self.projections[index]["ProjectionType"] == "KEYS_ONLY"
+        if not keys_only or parameter == "ScanFilter":
+            request.update(self.conditional(older, parameter, "FilterExpression"))
+        elif not older and self.chance(0.3):
+            name = self.pick("p", "s", *GLOBAL_KEYS[index][0])
+            request["FilterExpression"] = f"{name} <> {self.literal(self.key_value(name))}"
+        shown = {} if keys_only else self.projected(older)
+        selects = ["COUNT", "ALL_PROJECTED_ATTRIBUTES"] * 2 + ["ALL_ATTRIBUTES"]
+        return index, {**request, **(shown or self.maybe(Select=selects))}
+
+    def global_query(self, older):
+        index, request = self.global_read(older, "QueryFilter")
+        partition, sort = GLOBAL_KEYS[index]
+        names = partition + sort[: self.random.randint(0, len(sort))]
+        values = {name: self.key_value(name, empty=0) for name in names}
+        clauses = {name: {"ComparisonOperator": "EQ", "AttributeValueList": [values[name]]} for name in names}
+        ranged = names[-1:] if names != partition else []
+        if self.chance(0.05):
+            ranged = [self.pick(*names)]
+        for name in ranged:
+            clauses[name] = self.clause(self.key_types[name], [*KEY_OPERATORS])
+        if len(names) > 1 and self.chance(0.05):
+            del clauses[self.pick(*names)]
+        # Where a page starts among equal index keys is left open. Only "inverted" has no equal keys.
+        if self.chance(0.3 if index == "inverted" else 0.03):
+            fits = {name: values[name] for name in "ps" if name in values and self.chance(0.8)}
+            request["ExclusiveStartKey"] = {**self.key(), **fits}
+        request.update(self.maybe(ScanIndexForward=[False]))
+        if older:
+            return {**request, "KeyConditions": clauses}
+        parts = [
+            KEY_OPERATORS[clause["ComparisonOperator"]].format(name, *map(self.literal, clause["AttributeValueList"]))
+            for name, clause in self.random.sample(list(clauses.items()), len(clauses))
+        ]
+        return {**request, "KeyConditionExpression": " AND ".join(parts)}
+
     def batch_write(self):
         return [{"DeleteRequest": {"Key": self.key()}}] + [{"PutRequest": {"Item": self.item()}} for _ in range(3)]
 
     def request(self):
         """An operation and its parameters."""
         self.names, self.values, older = {}, {}, self.chance(0.2)
+        global_reads = [("Query", lambda: self.global_query(older))] * 4
+        global_reads.append(("Scan", lambda: self.global_read(older, "ScanFilter")[1]))
         operation, make = self.pick(
+            *(global_reads if self.indexes else []),
             ("GetItem", lambda: {"Key": self.key(), "ConsistentRead": True, **self.projected(older)}),
             ("PutItem", lambda: {"Item": self.item(), **self.write(older)}),
             ("DeleteItem", lambda: {"Key": self.key(), **self.write(older)}),
@@ -225,13 +347,23 @@ class Generator:
         return operation, {"TableName": self.table, **request, **capacity}
 
     def requests(self, count):
-        """At least this many requests. The last one reads all that the others have left."""
-        for _ in range(count):
+        """At least this many requests. The last ones read all that the others have left."""
+        if self.indexes:
+            yield from self.wrong_definitions()
+        for number in range(count):
+            if self.indexes and number == count // 2:
+                yield "UpdateTable", self.index_update("Create", self.global_index("late"))
+                self.indexes.append("late")
+            if self.indexes and number == count * 3 // 4:
+                deleted = self.indexes.pop(self.pick(0, 1, 2))
+                yield "UpdateTable", self.index_update("Delete", {"IndexName": deleted})
             operation, request = self.request()
             if operation == "UpdateItem" and needs_existing_item(request):
                 yield "UpdateItem", {"TableName": self.table, "Key": request["Key"]}
             yield operation, request
         yield "Scan", {"TableName": self.table, "ConsistentRead": True}
+        for index in self.indexes:
+            yield "Scan", {"TableName": self.table, "IndexName": index}
 
 
 def needs_existing_item(update):

@@ -61,7 +61,7 @@ fn random_requests_get_the_same_answers_as_from_dynoxide() {
         return;
     };
     let (cluster, script) = (cluster(3, &[]), repository("tests/dynamodb/conformance/compare.py"));
-    let seeds = env::var("DYNAMO_TEST_SEEDS").unwrap_or_else(|_| "1 2 3 4 5 6".into());
+    let seeds = env::var("DYNAMO_TEST_SEEDS").unwrap_or_else(|_| "1 2 3 4 5 6 7 8".into());
     let mut compare = client(python, &endpoints(&cluster)[0]);
     print!("{}", ok(compare.arg(script).arg(folder.join("bin/dynoxide")).args(seeds.split_whitespace())));
 }

@@ -15,15 +15,21 @@ from expectations import review
 ENDPOINT = os.environ["AWS_ENDPOINT_URL"]
 
 
+def by_time(partition_key):
+    return [{"AttributeName": partition_key, "KeyType": "HASH"}, {"AttributeName": "Time", "KeyType": "RANGE"}]
+
+
 def create_tables():
-    """The suite uses tables that exist. Its own would have a global secondary index."""
+    """The suite uses tables that exist. Otherwise each of its processes would create and delete them."""
     client = boto3.client("dynamodb", endpoint_url=ENDPOINT)
-    keys = [("UserID", "N", "HASH"), ("Time", "S", "RANGE")]
+    types = {"UserID": "N", "Time": "S", "Msg": "S"}
+    index = {"IndexName": "Msg-Time-index", "KeySchema": by_time("Msg"), "Projection": {"ProjectionType": "ALL"}}
     for table in ("TestDB", "TestDB-Sprockets"):
         client.create_table(
             TableName=table,
-            AttributeDefinitions=[{"AttributeName": name, "AttributeType": kind} for name, kind, _ in keys],
-            KeySchema=[{"AttributeName": name, "KeyType": role} for name, _, role in keys],
+            AttributeDefinitions=[{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()],
+            KeySchema=by_time("UserID"),
+            GlobalSecondaryIndexes=[index],
             BillingMode="PAY_PER_REQUEST",
         )
 

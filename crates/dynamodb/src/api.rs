@@ -87,8 +87,11 @@ impl Api {
             let (catalog, own_writes) = (&self.catalog, &self.own_writes);
             let mut context = Context { backend, catalog, own_writes, call, used: Vec::new(), cached: Vec::new() };
             let mut result = context.run().await;
-            // Neither error has written anything.
-            if let Err(ApiError { kind: kind @ (ErrorKind::Validation | ErrorKind::NotFound), .. }) = result {
+            // None of these errors has written anything.
+            if let Err(ApiError {
+                kind: kind @ (ErrorKind::Validation | ErrorKind::Unfit | ErrorKind::NotFound), ..
+            }) = result
+            {
                 match context.refresh().boxed().await {
                     Ok(true) => result = context.run().await,
                     // The table may have been created again, so "not found" could be wrong.
@@ -122,6 +125,8 @@ impl Context<'_> {
             Operation::Scan => items::scan(self).boxed(),
             Operation::BatchGetItem => items::batch_get(self).boxed(),
             Operation::BatchWriteItem => items::batch_write(self).boxed(),
+            Operation::TransactGetItems => items::transact_get(self).boxed(),
+            Operation::TransactWriteItems => items::transact_write(self).boxed(),
             _ => tables::run(self).boxed(),
         }
     }
@@ -132,7 +137,9 @@ impl Context<'_> {
         self.call.rights.check(access, name)?;
         let table = match self.catalog.cached(name, self.backend.now_ms()) {
             Some(table) => {
-                self.cached.push(table.clone());
+                if !self.used.contains(&table.name) {
+                    self.cached.push(table.clone());
+                }
                 table
             }
             None => {
@@ -140,7 +147,9 @@ impl Context<'_> {
                 table.filter(|table| !table.definition.deleting).ok_or_else(ApiError::not_found)?
             }
         };
-        self.used.push(table.name.clone());
+        if !self.used.contains(&table.name) {
+            self.used.push(table.name.clone());
+        }
         Ok(table)
     }
 

@@ -40,8 +40,16 @@ pub(crate) const INVALID: &str = "One or more parameter values were invalid:";
 pub struct ApiError {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
+    pub(crate) extra: Option<Box<Extra>>,
+}
+
+/// What some errors show besides their message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Extra {
     /// The item for which a condition failed, if the client has asked for it.
-    pub(crate) item: Option<Box<Document>>,
+    Item(Document),
+    /// For each item of a cancelled transaction: a code, and the error that a plain write would have got.
+    Reasons(Vec<(&'static str, Option<ApiError>)>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +65,10 @@ pub(crate) enum ErrorKind {
     AccessDenied,
     Forbidden,
     ConditionFailed,
+    Cancelled,
+    /// A transaction is cancelled before it has asked a partition, perhaps because of an outdated definition.
+    Unfit,
+    OtherRequest,
     NotFound,
     TableNotFound,
     InUse,
@@ -70,7 +82,7 @@ impl ApiError {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let mut message = message.into();
         message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
-        Self { kind, message, item: None }
+        Self { kind, message, extra: None }
     }
 
     /// The request is wrong, and repeating it will not help.
@@ -119,7 +131,20 @@ impl ApiError {
     }
 
     pub(crate) fn condition_failed(item: Option<Document>) -> Self {
-        Self { item: item.map(Box::new), ..Self::new(ErrorKind::ConditionFailed, "The conditional request failed") }
+        let extra = item.map(|item| Box::new(Extra::Item(item)));
+        Self { extra, ..Self::new(ErrorKind::ConditionFailed, "The conditional request failed") }
+    }
+
+    pub(crate) fn cancelled(reasons: Vec<(&'static str, Option<ApiError>)>) -> Self {
+        let codes = Vec::from_iter(reasons.iter().map(|(code, _)| *code)).join(", ");
+        let message =
+            format!("Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]");
+        Self { kind: ErrorKind::Cancelled, message, extra: Some(Box::new(Extra::Reasons(reasons))) }
+    }
+
+    /// The item for which a condition failed, if the client has asked for it.
+    pub(crate) fn item(&self) -> Option<&Document> {
+        if let Extra::Item(item) = self.extra.as_deref()? { Some(item) } else { None }
     }
 
     pub(crate) fn strange_response() -> Self {
@@ -182,6 +207,8 @@ impl ApiError {
             ErrorKind::UnknownKey => (SERVICE, "UnrecognizedClientException"),
             ErrorKind::AccessDenied | ErrorKind::Forbidden => (DYNAMODB, "AccessDeniedException"),
             ErrorKind::ConditionFailed => (DYNAMODB, "ConditionalCheckFailedException"),
+            ErrorKind::Cancelled | ErrorKind::Unfit => (DYNAMODB, "TransactionCanceledException"),
+            ErrorKind::OtherRequest => (DYNAMODB, "IdempotentParameterMismatchException"),
             ErrorKind::NotFound => (DYNAMODB, "ResourceNotFoundException"),
             ErrorKind::TableNotFound => (DYNAMODB, "TableNotFoundException"),
             ErrorKind::InUse => (DYNAMODB, "ResourceInUseException"),
@@ -197,12 +224,29 @@ impl ApiError {
         let (namespace, name) = self.namespace_and_name();
         let mut json = JsonWriter::object();
         json.key("__type").string(format!("{namespace}#{name}").as_bytes());
-        let key = if self.kind == ErrorKind::Serialization { "Message" } else { "message" };
-        json.key(key).string(self.message.as_bytes());
-        if let Some(item) = &self.item {
-            json.key("Item").document(item);
-        }
+        let is_capital = matches!(
+            self.kind,
+            ErrorKind::Serialization | ErrorKind::Cancelled | ErrorKind::Unfit | ErrorKind::OtherRequest
+        );
+        self.write_members(if is_capital { "Message" } else { "message" }, &mut json);
         json.finish()
+    }
+
+    fn write_members(&self, message_key: &'static str, json: &mut JsonWriter) {
+        json.key(message_key).string(self.message.as_bytes());
+        match self.extra.as_deref() {
+            None => {}
+            Some(Extra::Item(item)) => _ = json.key("Item").document(item),
+            Some(Extra::Reasons(reasons)) => {
+                json.key("CancellationReasons").open(b'[');
+                for (code, error) in reasons {
+                    json.open(b'{').key("Code").string(code.as_bytes());
+                    error.iter().for_each(|error| error.write_members("Message", json));
+                    json.close(b'}');
+                }
+                json.close(b']');
+            }
+        }
     }
 }
 
@@ -230,7 +274,7 @@ impl From<DatabaseError> for ApiError {
             }
             DatabaseError::Inactive { is_final: true, .. } => ErrorKind::Validation,
             DatabaseError::Inactive { .. } => ErrorKind::Unavailable,
-            DatabaseError::StrangeResponse => ErrorKind::Internal,
+            DatabaseError::StrangeResponse | DatabaseError::TooOld => ErrorKind::Internal,
             DatabaseError::TooManyTables => ErrorKind::LimitExceeded,
             DatabaseError::Contended => ErrorKind::Throttling,
         };

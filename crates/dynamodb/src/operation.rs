@@ -27,7 +27,7 @@ macro_rules! operations {
 }
 
 operations! {
-    GetItem PutItem UpdateItem DeleteItem Query Scan BatchGetItem BatchWriteItem
+    GetItem PutItem UpdateItem DeleteItem Query Scan BatchGetItem BatchWriteItem TransactGetItems TransactWriteItems
     CreateTable DescribeTable UpdateTable DeleteTable ListTables
     UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
     DescribeContinuousBackups UpdateContinuousBackups DescribeLimits DescribeEndpoints
@@ -42,8 +42,8 @@ impl Operation {
         let name = target.strip_prefix("DynamoDB_20120810.");
         Self::ALL.iter().copied().find(|operation| Some(operation.name()) == name).ok_or_else(|| {
             let message = format!(
-                "the operation \"{}\" is not supported: nothing was read or written; this store has no transactions, \
-                 streams or PartiQL, and the command `dynamo` makes its backups and exports, see \
+                "the operation \"{}\" is not supported: nothing was read or written; this store has no streams \
+                 or PartiQL, and the command `dynamo` makes its backups and exports, see \
                  docs/using/DYNAMODB-SUPPORT.md",
                 name.unwrap_or(target)
             );
@@ -58,6 +58,7 @@ impl Operation {
             Self::Query | Self::Scan => 6 * MIB,
             // A key takes at least 16 bytes of the body.
             Self::BatchGetItem => (body_len / 16).clamp(1, 24) * MIB,
+            Self::TransactGetItems => (body_len / 48).clamp(1, 12) * MIB,
             Self::BatchWriteItem => 0,
             _ => MIB,
         };

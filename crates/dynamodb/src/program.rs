@@ -37,6 +37,8 @@ pub(crate) enum Change {
         index_keys: Vec<IndexKey>,
     },
     Delete,
+    /// Only the condition counts. It is part of a transaction.
+    Check,
     Update {
         /// The document with which a new item begins.
         key: Bytes,
@@ -91,7 +93,7 @@ pub(crate) type Touch = (u8, u64);
 struct_codec!(Program { condition, wanted, indexes, change });
 struct_codec!(Wanted { values, item_on_failure, units });
 struct_codec!(Written { attributes, units });
-enum_codec!(Change { 1 => Put { value, index_keys }, 2 => Delete, 3 => Update { key, sort_key, update } });
+enum_codec!(Change { 1 => Put { value, index_keys }, 2 => Delete, 3 => Update { key, sort_key, update }, 4 => Check });
 enum_codec!(ReturnValues { 1 => None, 2 => AllOld, 3 => UpdatedOld, 4 => AllNew, 5 => UpdatedNew });
 enum_codec!(Answer {
     1 => Written(written),
@@ -105,14 +107,14 @@ enum_codec!(Answer {
 pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
     match decode(program).map(|(program, globals)| program.run(&globals, item)) {
         Some(Ok(evaluated)) => evaluated,
-        Some(Err(error)) if error.kind == ErrorKind::Validation => keep(&Answer::Invalid(error.message.into())),
-        Some(Err(_)) | None => keep(&Answer::Unreadable),
+        Some(Err(error)) if error.kind == ErrorKind::Validation => refusal(&Answer::Invalid(error.message.into())),
+        Some(Err(_)) | None => refusal(&Answer::Unreadable),
     }
 }
 
-/// Whether a [`Mutation::Program`] is that of a `DeleteItem` or of a deletion in a batch.
+/// Whether a [`Mutation::Program`] only deletes or checks its item.
 pub fn is_deletion(program: &Bytes) -> bool {
-    decode(program).is_some_and(|(program, _)| matches!(program.change, Change::Delete))
+    decode(program).is_some_and(|(program, _)| matches!(program.change, Change::Delete | Change::Check))
 }
 
 fn decode(program: &Bytes) -> Option<(Program, Vec<GlobalIndex>)> {
@@ -123,8 +125,8 @@ fn decode(program: &Bytes) -> Option<(Program, Vec<GlobalIndex>)> {
     }
 }
 
-fn keep(answer: &Answer) -> Evaluated {
-    Evaluated { decision: Decision::Keep, answer: answer.encode() }
+fn refusal(answer: &Answer) -> Evaluated {
+    Evaluated { decision: Decision::Refuse, answer: answer.encode() }
 }
 
 impl Program {
@@ -155,7 +157,7 @@ impl Program {
         let old = item.filter(|_| !is_blind).map(|item| Document::open(item.value.clone())).transpose()?;
         if !self.condition.holds(old.as_ref().unwrap_or(&Document::EMPTY)) {
             let shown = old.filter(|_| self.wanted.item_on_failure);
-            return Ok(keep(&Answer::ConditionFailed(shown.map(|old| old.bytes().clone()))));
+            return Ok(refusal(&Answer::ConditionFailed(shown.map(|old| old.bytes().clone()))));
         }
         let decision = self.decide(globals, old.as_ref())?;
         let answer = if is_silent { Bytes::new() } else { self.report(globals, old, &decision)?.encode() };
@@ -166,6 +168,7 @@ impl Program {
         Ok(match &self.change {
             Change::Put { value, index_keys } => Decision::Put { value: value.clone(), index_keys: index_keys.clone() },
             Change::Delete => Decision::Delete,
+            Change::Check => Decision::Keep,
             Change::Update { update, .. } if old.is_none() && update.only_removes() => Decision::Keep,
             Change::Update { key, sort_key, update } => {
                 let new = update.apply(&old.cloned().map_or_else(|| Document::open(key.clone()), Ok)?)?;
@@ -180,7 +183,8 @@ impl Program {
     fn report(&self, globals: &[GlobalIndex], old: Option<Document>, decision: &Decision) -> Result<Answer> {
         let new = match decision {
             Decision::Put { value, .. } => Some(Document::open(value.clone())?),
-            Decision::Keep | Decision::Delete => None,
+            Decision::Keep | Decision::Refuse => old.clone(),
+            Decision::Delete => None,
         };
         let (mut units, both) = (Vec::new(), [old.as_ref(), new.as_ref()]);
         if self.wanted.units {
@@ -229,6 +233,10 @@ impl Written {
     /// Reads the leader's response to a program.
     pub fn from_response(response: Result<Response, Error>) -> Result<(Written, Vec<Touch>)> {
         let Response::Written { answer, .. } = response? else { return Err(ApiError::strange_response()) };
+        Self::from_answer(answer)
+    }
+
+    pub fn from_answer(answer: Bytes) -> Result<(Written, Vec<Touch>)> {
         if answer.is_empty() {
             return Ok(Default::default());
         }

@@ -240,6 +240,7 @@ impl Core {
             self.live.hinted.get_or(partition, AtomicU64::default).fetch_add(1, Ordering::AcqRel);
         }
         committed.map_err(|error| Uncommitted { error, asked: true })?;
+        self.live.tables.on_committed();
         self.live.trees.settle(&leaves);
         self.notes.settle(&leaves);
         fences.into_iter().for_each(|(partition, epoch)| self.live.fences.raise(partition, epoch));

@@ -97,6 +97,11 @@ fn a_global_index_is_built_again_after_the_loss_of_most_disks() {
 }
 
 #[test]
+fn transfers_keep_their_sum_and_count_once_while_nodes_are_killed() {
+    check("transactions.bank", 3, &[], no_files);
+}
+
+#[test]
 fn no_call_fails_in_a_rolling_restart_behind_a_service_that_lags() {
     check("restarts.rolling", 3, &["--set=dynamodb.quiet_ms=3000"], no_files);
 }

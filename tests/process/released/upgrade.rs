@@ -59,6 +59,9 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     sample::export(&release);
     let refusal = api.try_call(0, "CreateTable", &indexed_table()).unwrap_err();
     assert!(refusal.contains("ValidationException") && refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
+    let delete = json!({ "Delete": { "TableName": "Music", "Key": { "Artist": { "S": "a" }, "Song": { "S": "b" } } } });
+    let refusal = api.try_call(0, "TransactWriteItems", &json!({ "TransactItems": [delete] })).unwrap_err();
+    assert!(refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
     // The way back stays open when all nodes were new, because the cluster has used nothing that the release lacks.
     take(&[("node-2", new), ("node-4", new), ("node-1", old)]);
     sample::check(&release, &api);

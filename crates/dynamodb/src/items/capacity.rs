@@ -48,6 +48,12 @@ impl Consumed {
         self.0.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * units);
     }
 
+    /// Adds what a plain request would have used. A transaction reads or writes the table twice, and its indexes once.
+    pub fn add_transacted(&mut self, plain: &Consumed) {
+        self.0.iter_mut().zip(plain.0).for_each(|(halves, plain)| *halves += plain);
+        self.0[0] += plain.0[0];
+    }
+
     /// Ends the answer of a call about one table.
     pub fn finish(&self, table: &Table, detail: Detail, mut json: JsonWriter) -> Bytes {
         if detail != Detail::None {
@@ -57,30 +63,56 @@ impl Consumed {
     }
 
     pub fn write(&self, table: &Table, detail: Detail, json: &mut JsonWriter) {
-        open_with_units(self.0.iter().sum(), json).key("TableName").string(table.name.as_bytes());
+        self.write_as(table, detail, None, json);
+    }
+
+    /// With a `kind`, the sums stand under that name too.
+    pub fn write_as(&self, table: &Table, detail: Detail, kind: Kind, json: &mut JsonWriter) {
+        open_with_units(self.0.iter().sum(), kind, json).key("TableName").string(table.name.as_bytes());
         if detail == Detail::Indexes {
-            open_with_units(self.0[0], json.key("Table")).close(b'}');
+            open_with_units(self.0[0], kind, json.key("Table")).close(b'}');
             let (local, global) = self.0[1..].split_at(table.schema.indexes.len());
-            write_indexes("LocalSecondaryIndexes", table.schema.indexes.iter().map(|its| &its.name).zip(local), json);
-            write_indexes("GlobalSecondaryIndexes", table.schema.globals.iter().map(|its| &its.name).zip(global), json);
+            write_indexes(
+                "LocalSecondaryIndexes",
+                table.schema.indexes.iter().map(|its| &its.name).zip(local),
+                kind,
+                json,
+            );
+            write_indexes(
+                "GlobalSecondaryIndexes",
+                table.schema.globals.iter().map(|its| &its.name).zip(global),
+                kind,
+                json,
+            );
         }
         json.close(b'}');
     }
 }
 
-fn write_indexes<'a>(key: &'static str, all: impl Iterator<Item = (&'a Bytes, &'a u32)>, json: &mut JsonWriter) {
+fn write_indexes<'a>(
+    key: &'static str,
+    all: impl Iterator<Item = (&'a Bytes, &'a u32)>,
+    kind: Kind,
+    json: &mut JsonWriter,
+) {
     let mut used = all.filter(|(_, halves)| **halves > 0).peekable();
     if used.peek().is_some() {
         json.key(key).open(b'{');
         for (name, halves) in used {
-            open_with_units(*halves, json.name(name)).close(b'}');
+            open_with_units(*halves, kind, json.name(name)).close(b'}');
         }
         json.close(b'}');
     }
 }
 
-fn open_with_units(halves: u32, json: &mut JsonWriter) -> &mut JsonWriter {
-    json.open(b'{').key("CapacityUnits").plain(&format_args!("{}.{}", halves / 2, halves % 2 * 5))
+/// `ReadCapacityUnits` or `WriteCapacityUnits`.
+type Kind = Option<&'static str>;
+
+fn open_with_units(halves: u32, kind: Kind, json: &mut JsonWriter) -> &mut JsonWriter {
+    let add = |json: &mut JsonWriter, key| _ = json.key(key).plain(&format_args!("{}.{}", halves / 2, halves % 2 * 5));
+    add(json.open(b'{'), "CapacityUnits");
+    kind.into_iter().for_each(|kind| add(json, kind));
+    json
 }
 
 /// The size of the items with one partition key. It is at most that of the table in their partition.

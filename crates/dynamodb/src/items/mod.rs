@@ -8,10 +8,12 @@ mod page;
 mod query;
 mod scan;
 mod single;
+mod transact;
 
 pub(crate) use self::{
     batch::{batch_get, batch_write},
     query::query,
     scan::scan,
     single::{get, write},
+    transact::{transact_get, transact_write},
 };

@@ -1,7 +1,7 @@
 //! `Query`: a key condition is one range of bytes in one partition.
 
 use bytes::Bytes;
-use dynamo_database::backend::ResponseExt;
+use dynamo_database::{backend::ResponseExt, transactions::request_past_locks};
 use dynamo_item::{Action, Item, Key, Query, Request, partition_of};
 
 use super::{
@@ -45,7 +45,7 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     while !page.is_full() && range.until.as_ref().is_none_or(|until| range.from < until) {
         let action = Action::Query(Query { size: page.room(), ..range.clone() });
         let request = Request { partition, table: page.source(), consistent: input.is_consistent(), action };
-        let (items, end) = context.backend.request(request).await.page()?;
+        let (items, end) = request_past_locks(context.backend, request).await.page()?;
         let last = items.last().filter(|_| !end).map(|(key, item)| order_of(key, item, range.index)).transpose()?;
         page.extend(items)?;
         let Some(last) = last else { break };

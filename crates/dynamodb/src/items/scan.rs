@@ -6,7 +6,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use dynamo_database::backend::{CONCURRENCY, ResponseExt};
+use dynamo_database::{
+    backend::{CONCURRENCY, ResponseExt},
+    transactions::request_past_locks,
+};
 use dynamo_item::{Action, Error, Item, Key, PageSize, Request, Response, TableId, partition_of};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesOrdered};
 
@@ -83,7 +86,8 @@ struct Progress {
 
 impl Scanner<'_> {
     fn ask(&self, partition: u16, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
-        self.backend.request(Request { partition, table: self.table, consistent: self.consistent, action })
+        let request = Request { partition, table: self.table, consistent: self.consistent, action };
+        Box::pin(request_past_locks(self.backend, request))
     }
 
     async fn walk(&self, mut partitions: Range<u32>, page: &mut Page<'_>) -> Result<()> {

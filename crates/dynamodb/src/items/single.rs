@@ -1,7 +1,10 @@
 //! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`.
 
 use bytes::Bytes;
-use dynamo_database::backend::{ResponseExt, get_request, write_request};
+use dynamo_database::{
+    backend::{ResponseExt, get_request, write_request},
+    transactions::request_past_locks,
+};
 use dynamo_item::{Key, Mutation};
 
 use super::{
@@ -28,7 +31,11 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     let projection = input.only_projection()?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
-    let item = context.backend.request(request).await.item()?.map(|item| Document::open(item.value)).transpose()?;
+    let item = request_past_locks(context.backend, request)
+        .await
+        .item()?
+        .map(|item| Document::open(item.value))
+        .transpose()?;
 
     let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
     consumed.add_read(None, item.as_ref().map_or(0, Document::size), input.is_consistent());
@@ -52,7 +59,7 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     let (key, mutation) = write.compile(&table.schema)?;
     let request = write_request(backend, table.id, key, mutation);
     let partition = request.partition;
-    let (written, touches) = Written::from_response(backend.request(request).await)?;
+    let (written, touches) = Written::from_response(request_past_locks(backend, request).await)?;
     context.note_touches(&table, partition, touches);
 
     let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
@@ -109,11 +116,12 @@ pub(super) struct Write<'a> {
 pub(super) enum WriteKind {
     Put,
     Delete,
+    Check,
     Update(Update),
 }
 
 impl<'a> Write<'a> {
-    fn parse(operation: Operation, input: &'a Input, detail: Detail) -> Result<Self> {
+    pub fn parse(operation: Operation, input: &'a Input, detail: Detail) -> Result<Self> {
         let subject = subject(operation, input)?;
         let (wanted, mut placeholders) = (wanted(operation, input, detail)?, input.placeholders()?);
         let kind = match (operation, &input.update_expression) {
@@ -130,6 +138,11 @@ impl<'a> Write<'a> {
     }
 
     pub fn compile(self, schema: &Schema) -> Result<(Key, Mutation)> {
+        let (key, program) = self.into_program(schema)?;
+        Ok((key, program.to_mutation(&schema.globals)?))
+    }
+
+    pub fn into_program(self, schema: &Schema) -> Result<(Key, Program)> {
         let Write { subject, kind, condition, wanted } = self;
         let key = if matches!(kind, WriteKind::Put) { schema.key_of_item(subject)? } else { schema.key(subject)? };
         let needs_indexes = wanted.units || matches!(kind, WriteKind::Update(_));
@@ -141,6 +154,7 @@ impl<'a> Write<'a> {
                 Change::Put { value: subject.bytes().clone(), index_keys }
             }
             WriteKind::Delete => Change::Delete,
+            WriteKind::Check => Change::Check,
             WriteKind::Update(update) => {
                 if let Some(part) = schema.key_attributes().find(|part| update.changes(&part.name)) {
                     let name = text(&part.name);
@@ -150,7 +164,7 @@ impl<'a> Write<'a> {
             }
         };
         let indexes = if needs_indexes { schema.indexes.clone() } else { Vec::new() };
-        Ok((key, Program { condition, wanted, indexes, change }.to_mutation(&schema.globals)?))
+        Ok((key, Program { condition, wanted, indexes, change }))
     }
 }
 

@@ -9,7 +9,7 @@ use dynamo_item::{Error, IndexKey, Key, Mutation, Response};
 use serde::Deserialize;
 
 use crate::{
-    error::{ApiError, ErrorKind, Result, ensure},
+    error::{ApiError, Result, ensure},
     expression::{Condition, Operand, Operator, Path, Step},
     parameters::parse,
     program::{Change, Program, Wanted, Written},
@@ -70,8 +70,8 @@ impl ItemFormat {
     /// Whether a [`put`](ItemFormat::put) of `value` has left a different item in place.
     pub fn is_kept(response: Response, value: &Bytes) -> Result<bool> {
         match Written::from_response(Ok(response)) {
-            Err(ApiError { kind: ErrorKind::ConditionFailed, item: Some(item), .. }) => Ok(item.bytes() != value),
-            written => written.map(|_| false),
+            Ok(_) => Ok(false),
+            Err(error) => error.item().map(|item| item.bytes() != value).ok_or(error),
         }
     }
 

@@ -84,7 +84,8 @@ pub(crate) fn write(definition: &Definition) -> String {
 
 fn index(table: &Definition, index: &IndexDefinition) -> Json {
     let keys = describe::key_schema(table, Some(&index.sort_key));
-    json!({ "IndexName": index.name, "KeySchema": keys, "Projection": describe::projection(index.projected.as_deref()) })
+    let projection = describe::projection(index.projected.as_deref());
+    json!({ "IndexName": index.name, "KeySchema": keys, "Projection": projection })
 }
 
 /// A copy holds no entries. Its index is filled as its items are written.

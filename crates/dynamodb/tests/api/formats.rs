@@ -83,7 +83,7 @@ fn a_definition_has_these_fields_and_a_node_refuses_others() {
         "billing": {"provisioned": null, "on_demand": [null, null], "warm": [null, null], "class": null}}"#,
     );
     assert_eq!(serde_json::from_slice::<Json>(&entry.value).unwrap(), expected);
-    entry.value = with(expected, json!({"global_indexes": []})).to_string().into();
+    entry.value = with(expected, json!({"novelty": []})).to_string().into();
     node.state().items.insert(place, entries);
     node.peer().refuses("PutItem", json!({"Item": key("a", 1)}), "upgrade all nodes");
 }
@@ -115,6 +115,19 @@ fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
     node.ok("UpdateItem", json!({"Key": key("a", 1)}));
     for program in [last_program(&node).1, [&[2], &plain[1..]].concat().into(), Bytes::new()] {
         let evaluated = evaluate(&program, Some(&newer));
-        assert_eq!((evaluated.decision, evaluated.answer), (Decision::Keep, bytes("04")));
+        assert_eq!((evaluated.decision, evaluated.answer), (Decision::Refuse, bytes("04")));
     }
+}
+
+#[test]
+fn an_entry_of_a_global_index_has_this_key() {
+    use crate::global_indexes::{attributes, index};
+    let node = Node::empty();
+    let (keys, indexes) = (index("", "p", "q", "ALL")["KeySchema"].take(), [index("by_g", "a b", "c", "ALL")]);
+    let table = json!({"KeySchema": keys, "GlobalSecondaryIndexes": indexes, "BillingMode": "PAY_PER_REQUEST"});
+    node.ok("CreateTable", with(table, json!({"AttributeDefinitions": attributes("p q a b c")})));
+    node.put(json!({"p": {"S": "P"}, "q": {"S": "Q"}, "a": {"S": "A\u{0}"}, "b": {"S": "B"}, "c": {"S": "C"}}));
+    node.ok("Scan", json!({"IndexName": "by_g"}));
+    let key = Key { partition_key: bytes("41 00ff 0000 42 0000"), sort_key: bytes("43 0000 50 0000 51 0000") };
+    assert!(node.state().items.values().any(|items| items.contains_key(&key)));
 }

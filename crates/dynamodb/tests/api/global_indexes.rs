@@ -44,7 +44,7 @@ fn query(condition: &str, values: Json) -> Json {
     json!({"IndexName": "by_g", "KeyConditionExpression": condition, "ExpressionAttributeValues": values})
 }
 
-fn group(name: &str) -> Json {
+pub fn group(name: &str) -> Json {
     query("g = :g", json!({":g": {"S": name}}))
 }
 

@@ -4,7 +4,7 @@ use dynamo_database::tasks::TaskKind;
 use dynamo_item::{Error, Item, Stamp, TableId, log};
 
 use crate::{
-    global_indexes::{attributes, index, indexed, item, table},
+    global_indexes::{attributes, group, index, indexed, item, table},
     support::*,
 };
 
@@ -92,8 +92,7 @@ fn a_target_that_is_down_delays_only_its_own_entries_until_writers_are_throttled
     let in_one = |number, group| with(item(number, group), key("one", number));
     (1..10).for_each(|number| node.put(in_one(number, ["down", "up"][number % 2])));
     node.keep_indexes(5000);
-    let up = json!({"IndexName": "by_g", "KeyConditionExpression": "g = :g", "ExpressionAttributeValues": {":g": {"S": "up"}}});
-    assert_eq!(node.peer().ok("Query", up)["Count"], 5);
+    assert_eq!(node.peer().ok("Query", group("up"))["Count"], 5);
     let report = node.tasks().into_iter().find(|report| report.kind == TaskKind::Delivery).unwrap();
     assert_eq!((report.progress.unwrap().left, report.problem), (9, Some(Error::NoMajority.into())));
     assert!(report.lag_ms > 4000);

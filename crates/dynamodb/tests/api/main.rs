@@ -14,3 +14,4 @@ mod signatures;
 mod support;
 mod tables;
 mod tasks;
+mod transactions;

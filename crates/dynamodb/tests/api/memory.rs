@@ -9,12 +9,15 @@ use dynamo_item::{
     Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, PageSize, Query, Request, Response, Stamp,
     TableId,
     log::{self, Logged},
+    transaction::Locked,
 };
 use dynamo_ring::PartitionCount;
 use parking_lot::Mutex;
 
 pub const PARTITIONS: u16 = 64;
 pub const START_SECONDS: u64 = 1_800_000_000;
+
+pub type Sabotage = (fn(&Request) -> bool, Error, bool);
 
 #[derive(Default)]
 pub struct Memory(pub Mutex<State>);
@@ -30,6 +33,8 @@ pub struct State {
     /// Whether a node is of a release without logs.
     pub has_old_node: bool,
     pub losses: u64,
+    /// A request for which this is true fails with this error. With the flag, it is served all the same.
+    pub sabotage: Option<Sabotage>,
     /// How long shipments travel.
     pub delivery_ms: u64,
     /// The logs that have grown since a test last looked.
@@ -38,6 +43,8 @@ pub struct State {
     /// Whether all disks are at their reserve.
     pub is_full: bool,
     pub now_ms: u64,
+    /// Whether a future waits for a later time.
+    pub is_awaited: bool,
     /// The ballot under which the node leads all partitions.
     pub ballot: Ballot,
     /// Counts the writes.
@@ -74,7 +81,19 @@ impl Draft for MemoryDraft<'_> {
 }
 
 impl State {
-    fn serve(&mut self, request: Request) -> Result<Response, Error> {
+    pub fn serve(&mut self, request: Request) -> Result<Response, Error> {
+        match self.sabotage.filter(|(is_hit, ..)| is_hit(&request)) {
+            Some((_, error, is_served)) => {
+                if is_served {
+                    self.serve_faithfully(request)?;
+                }
+                Err(error)
+            }
+            None => self.serve_faithfully(request),
+        }
+    }
+
+    fn serve_faithfully(&mut self, request: Request) -> Result<Response, Error> {
         assert!(self.active.is_some() && request.is_valid());
         if let Some(racing) = self.racing.take_if(|_| request.is_write()) {
             self.serve(racing).unwrap();
@@ -84,7 +103,7 @@ impl State {
             return Err(Error::DiskFull);
         }
         self.counter += u64::from(request.is_write());
-        let Request { partition, table, action, .. } = request;
+        let Request { partition, table, action, consistent } = request;
         if let Some(error) = self.failing.get(&partition) {
             return Err(*error);
         }
@@ -92,6 +111,17 @@ impl State {
         if is_marked && action != Action::Purge {
             return Err(Error::Dropped);
         }
+        if let Some(search) = action.for_locks().filter(|_| consistent && table.is_dynamodb())
+            && let Some(locks) = self.items.get_mut(&(partition, table.locks()))
+            && let Response::Page { items, end } = act(search, locks)
+        {
+            let found = items.into_iter().map(|(key, record)| Locked::of(key, record).unwrap());
+            let locks: Vec<_> = found.filter_map(|(lock, changes)| changes.then_some(lock)).collect();
+            if !locks.is_empty() {
+                return Ok(Response::Blocked { locks, is_all: end });
+            }
+        }
+        let action = action.without_wrapper().clone();
         if matches!(action, Action::Count | Action::CountAll) {
             let tables = self.items.range((partition, TableId(0))..(partition + 1, TableId(0)));
             let tables = tables.filter(|((_, id), _)| action == Action::CountAll || *id == table);
@@ -194,6 +224,7 @@ impl Backend for Memory {
                 return Poll::Ready(());
             }
             context.waker().wake_by_ref();
+            self.0.lock().is_awaited = true;
             Poll::Pending
         }))
     }
@@ -212,6 +243,10 @@ impl Backend for Memory {
 
     fn wall_ms(&self) -> u64 {
         START_SECONDS * 1000 + self.now_ms()
+    }
+
+    fn cluster_ms(&self) -> Option<u64> {
+        Some(self.wall_ms())
     }
 
     fn random(&self) -> u64 {

@@ -63,7 +63,7 @@ fn the_leader_survives_any_wrong_byte_in_a_program_or_an_item() {
     for byte in (0..16).chain(b'l'..=b't').chain([0x7f, 0x80, 0xff]) {
         for at in 0..program.len() {
             evaluate(&changed(&program, at, byte), Some(&item));
-            assert_eq!(evaluate(&program.slice(..at), Some(&item)).decision, Decision::Keep);
+            assert_eq!(evaluate(&program.slice(..at), Some(&item)).decision, Decision::Refuse);
         }
         for at in 0..item.value.len() {
             evaluate(&program, Some(&Item { value: changed(&item.value, at, byte), ..item.clone() }));

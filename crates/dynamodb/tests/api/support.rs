@@ -22,11 +22,14 @@ pub struct Node {
     pub api: Api,
 }
 
-fn finish<T>(mut future: BoxFuture<'_, T>) -> T {
+/// Time passes while the future waits.
+fn finish<T>(memory: &Memory, mut future: BoxFuture<'_, T>) -> T {
     loop {
         if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return result;
         }
+        let mut state = memory.0.lock();
+        state.now_ms += u64::from(std::mem::take(&mut state.is_awaited));
     }
 }
 
@@ -90,7 +93,9 @@ impl Node {
             host: "node:1",
             volumes_encrypted: self.volumes_encrypted,
         };
-        finish(self.api.call(&*self.memory, call)).result.map(|answer| serde_json::from_slice(&answer).unwrap())
+        finish(&self.memory, self.api.call(&*self.memory, call))
+            .result
+            .map(|answer| serde_json::from_slice(&answer).unwrap())
     }
 
     pub fn call(&self, operation: &str, parameters: Json) -> Result<Json, ApiError> {
@@ -133,19 +138,19 @@ impl Node {
 
     /// One step of the background tasks, and the pause after it.
     pub fn work(&self) -> Worked {
-        let worked = finish(self.api.work(&*self.memory));
+        let worked = finish(&self.memory, self.api.work(&*self.memory));
         self.state().now_ms += worked.pause_ms;
         worked
     }
 
-    /// Lets time pass like [`Node::sweep`], while the node also keeps the indexes. Its loops begin anew with each call.
+    /// Lets time pass like [`Node::sweep`], while the node also keeps the indexes. Each call starts new loops.
     pub fn keep_indexes(&self, duration_ms: u64) {
         let (mut indexes, until_ms) = (self.api.keep_indexes(&*self.memory), self.memory.now_ms() + duration_ms);
         let mut work_ms = 0;
         for now_ms in (self.memory.now_ms()..until_ms).step_by(10) {
             self.state().now_ms = now_ms;
             while now_ms >= work_ms {
-                work_ms = now_ms + finish(self.api.work(&*self.memory)).pause_ms;
+                work_ms = now_ms + finish(&self.memory, self.api.work(&*self.memory)).pause_ms;
             }
             let logged = std::mem::take(&mut self.state().logged);
             logged.into_iter().for_each(|logged| self.api.on_logged(logged, now_ms));

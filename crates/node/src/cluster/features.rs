@@ -26,7 +26,7 @@ use crate::{
 pub enum Feature {
     /// Tables of both kinds.
     Tables,
-    /// Tables with logs, which global indexes need.
+    /// Tables with logs, which global indexes and transactions need.
     Logs,
     /// Deleting buckets.
     BucketDeletion,
@@ -57,7 +57,7 @@ impl Feature {
     pub fn check_members(self, config: &RingConfig, gossip: &Gossip, me: NodeId) -> Result<(), Refused> {
         let (protocol, lack) = match self {
             Self::Tables => (PEER_PROTOCOL_TABLES, "without tables: nothing was created"),
-            Self::Logs => (PEER_PROTOCOL_LOGS, "without global indexes: nothing was created"),
+            Self::Logs => (PEER_PROTOCOL_LOGS, "without global indexes and transactions: nothing was written"),
             Self::BucketDeletion => (PEER_PROTOCOL_SCANS, "that can't delete buckets: nothing was deleted"),
         };
         let others = |which: &dyn Fn(&Member) -> bool| names(members(config).filter(|its| its.id != me && which(its)));
@@ -86,7 +86,7 @@ impl Feature {
     fn occasion(self) -> &'static str {
         match self {
             Self::Tables => "a cluster's first table",
-            Self::Logs => "a cluster's first global index",
+            Self::Logs => "a cluster's first global index or transaction",
             Self::BucketDeletion => "deleting a bucket",
         }
     }

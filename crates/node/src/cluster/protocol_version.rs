@@ -106,7 +106,12 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
 
 /// As [`mismatch`], for a cluster that has global indexes.
 pub fn mismatch_with_logs(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
-    mismatch_below(PEER_PROTOCOL_LOGS, "without global indexes, and this cluster has had one", newcomer, member)
+    mismatch_below(
+        PEER_PROTOCOL_LOGS,
+        "without global indexes and transactions, and this cluster uses them",
+        newcomer,
+        member,
+    )
 }
 
 /// As [`mismatch`], for a cluster that has deleted a bucket. An older node would bring it back.

@@ -6,6 +6,7 @@ use dynamo_database::{
     Backend, DatabaseError,
     backend::Feature,
     tasks::{TaskBackend, TaskReport},
+    transactions::request_past_locks,
 };
 use dynamo_dynamodb::{Api, Call, Outcome};
 use dynamo_item::{Ballot, Error, Leadership, Request, Response};
@@ -48,6 +49,11 @@ impl NodeApi {
     /// The API, for calls that don't come over HTTP.
     pub fn api(&self) -> &Api {
         &self.node.tables.api
+    }
+
+    /// Makes a request of a backup or an export, which waits for transactions like a client's.
+    pub async fn request_in_background(&self, request: Request) -> Result<Response, Error> {
+        request_past_locks(&Background(self), request).await
     }
 
     /// The node's background tasks.
@@ -143,6 +149,10 @@ impl Backend for NodeApi {
         Clock::wall_ms()
     }
 
+    fn cluster_ms(&self) -> Option<u64> {
+        self.node.tables.look(|tables| tables.cluster_ms(self.node.clock.now_us()))
+    }
+
     fn random(&self) -> u64 {
         rand::random()
     }
@@ -179,6 +189,10 @@ impl Backend for Background<'_> {
 
     fn wall_ms(&self) -> u64 {
         self.0.wall_ms()
+    }
+
+    fn cluster_ms(&self) -> Option<u64> {
+        self.0.cluster_ms()
     }
 
     fn random(&self) -> u64 {

@@ -11,10 +11,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::{NodeRecords, datasets::unknown_kind, overloaded};
-use crate::{
-    requests::{NodeHost, table_refusal},
-    tables,
-};
+use crate::requests::{NodeHost, table_refusal};
 
 /// How long a page waits for one of the node's places.
 const QUEUE_TIME: Duration = Duration::from_secs(30);
@@ -87,7 +84,7 @@ impl NodeRecords {
     async fn page_of_table(&self, request: ScanRequest, table: TableId) -> Result<ScanResponse, Refused> {
         let mut scan = TableScan::new(request, table, Limits::default(), &NodeHost::new(&self.node))?;
         loop {
-            let result = tables::request_for_task(&self.node, scan.request(), None).await;
+            let result = self.dynamodb.request_in_background(scan.request()).await;
             if let Some(page) = scan.on_result(result) {
                 self.count_read(scan.bytes_read());
                 return page.map_err(table_refusal);

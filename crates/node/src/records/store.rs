@@ -2,6 +2,7 @@
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
+use dynamo_database::transactions::request_past_locks;
 use dynamo_dynamodb::portable::ItemFormat;
 use dynamo_item::{Action, Condition, Key, Mutation, Request, Response, TableId, partition_of};
 use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
@@ -30,7 +31,6 @@ use crate::{
         reply::{ReplyTo, failure},
         table_refusal,
     },
-    tables,
 };
 
 /// The most records in a call.
@@ -155,7 +155,7 @@ impl NodeRecords {
         };
         let partition = partition_of(self.node.cluster.view().ring().partitions(), &key.partition_key);
         let request = Request { partition, table, consistent: true, action: Action::Write { key, mutation } };
-        let response = tables::request(&self.node, request).await.map_err(table_refusal)?;
+        let response = request_past_locks(&*self.dynamodb, request).await.map_err(table_refusal)?;
         let kept = match &value {
             Some(value) => ItemFormat::is_kept(response, value).map_err(api_refusal)?,
             None => matches!(response, Response::Written { version: Some(_), .. }),

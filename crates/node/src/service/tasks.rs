@@ -67,6 +67,8 @@ fn of_leader(report: TaskReport) -> Task {
         TaskKind::Delivery => ("index-delivery", "entries"),
         TaskKind::Fill => ("index-fill", "items"),
         TaskKind::Upkeep => ("index-upkeep", "partitions"),
+        TaskKind::Resolve => ("resolve-locks", "items"),
+        TaskKind::Forget => ("forget-transactions", "items"),
         TaskKind::Check => ("index-check", "partitions"),
     };
     let progress = report.progress.map(|progress| (0, progress.left));

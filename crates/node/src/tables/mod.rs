@@ -39,7 +39,7 @@ use self::{
     driver::{Caller, Driver, Reply, drive},
     observe::TableMetrics,
 };
-use crate::local_node::LocalNode;
+use crate::{local_node::LocalNode, system::clock::Clock};
 
 /// This node's tables.
 pub struct NodeTables {
@@ -163,7 +163,10 @@ pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary
     let serving = node.tables.serving.load(Ordering::Relaxed);
     let counters = node.store.counters();
     let fitness = Fitness { serving, writable: counters.disk() == DiskState::Ok, exhausted: counters.is_exhausted() };
-    step(node, |machine, now| machine.exchange(maintenance, fitness, now));
+    step(node, |machine, now| {
+        machine.set_wall_clock(Clock::wall_ms(), now);
+        machine.exchange(maintenance, fitness, now);
+    });
     let summary = node.tables.summary();
     node.tables.metrics.sample(&summary);
     summary

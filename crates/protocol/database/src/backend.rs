@@ -8,7 +8,10 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 
-use crate::error::{DatabaseError, Result};
+use crate::{
+    error::{DatabaseError, Result},
+    transactions::request_past_locks,
+};
 
 /// The requests with small responses that one call has in flight.
 pub const CONCURRENCY: usize = 32;
@@ -18,7 +21,7 @@ pub const CONCURRENCY: usize = 32;
 pub enum Feature {
     /// Tables.
     Tables,
-    /// Tables with logs.
+    /// Tables with logs and locks.
     Logs,
 }
 
@@ -40,6 +43,12 @@ pub trait Backend: Send + Sync {
     fn now_ms(&self) -> u64;
     /// The time since 1970.
     fn wall_ms(&self) -> u64;
+    /// The same by most nodes' clocks. `None` while the node has not heard enough of them.
+    fn cluster_ms(&self) -> Option<u64>;
+    /// How long a client may repeat a transaction with the same token. Only the simulator shortens it.
+    fn token_ms(&self) -> u64 {
+        10 * 60 * 1000
+    }
     /// A random number.
     fn random(&self) -> u64;
 }
@@ -61,13 +70,14 @@ pub fn eventual(partition: u16, table: TableId, action: Action) -> Request {
     Request { partition, table, consistent: false, action }
 }
 
-/// Sends the requests, some at a time. The results come as they arrive, each with its request's position.
+/// Sends the requests, some at a time, and lets each wait for transactions. The results come as they arrive,
+/// each with its request's position.
 pub fn send_all(
     backend: &dyn Backend,
     requests: Vec<Request>,
     concurrency: usize,
 ) -> BoxStream<'_, (usize, Result<Response, Error>)> {
-    let send = move |(position, request)| async move { (position, backend.request(request).await) };
+    let send = move |(position, request)| async move { (position, request_past_locks(backend, request).await) };
     stream::iter(requests.into_iter().enumerate()).map(send).buffer_unordered(concurrency).boxed()
 }
 

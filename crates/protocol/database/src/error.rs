@@ -30,4 +30,7 @@ pub enum DatabaseError {
     /// Other changes of the definition came between, again and again.
     #[error("many calls are changing this table at once: this one has changed nothing; try again")]
     Contended,
+    /// The partition of a transaction's decision may have forgotten it.
+    #[error("the transaction has taken minutes: it may or may not have happened; read its items to find out")]
+    TooOld,
 }

@@ -9,6 +9,7 @@
 //! | [`definition`] | what is stored about a table |
 //! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
 //! | [`indexes`] | sends the entries of logs to global indexes, and checks the indexes |
+//! | [`transactions`] | coordinates transactions, and lets other requests wait for them |
 //! | [`tasks`] | the background tasks of a partition's leader |
 //!
 //! This crate does not know how partitions are replicated, or what a value means. It asks a [`TableSchema`] for that.
@@ -21,6 +22,7 @@ pub mod definition;
 mod error;
 pub mod indexes;
 pub mod tasks;
+pub mod transactions;
 
 pub use backend::Backend;
 pub use definition::TableSchema;

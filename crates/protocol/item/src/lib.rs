@@ -13,12 +13,13 @@ mod record;
 mod request;
 mod stamp;
 mod table_id;
+pub mod transaction;
 mod write;
 
 pub use error::Error;
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
-pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, partition_of};
+pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Read, Request, Response, partition_of};
 pub use stamp::{Ballot, Leadership, Stamp};
 pub use table_id::TableId;
 pub use write::{Draft, IfDamaged, write};

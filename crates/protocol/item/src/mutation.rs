@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{IndexKey, Item, Stamp, enum_codec};
+use crate::{Error, IndexKey, Item, Key, Stamp, enum_codec};
 
 /// A change that may depend on the item's present state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,8 +56,10 @@ pub struct Evaluated {
 /// What happens to an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
-    /// It stays as it is.
+    /// It stays as it is, and the mutation is content with that.
     Keep,
+    /// It stays as it is, because a condition does not hold or the change is impossible. This cancels a transaction.
+    Refuse,
     /// It gets a new value.
     Put {
         /// The value.
@@ -76,10 +78,10 @@ impl Mutation {
         let decision = match self {
             Mutation::Put { condition, value } if condition.holds(item) => put(value),
             Mutation::Delete(condition) if condition.holds(item) => Decision::Delete,
-            Mutation::Put { .. } | Mutation::Delete(_) => Decision::Keep,
+            Mutation::Put { .. } | Mutation::Delete(_) => Decision::Refuse,
             Mutation::Add(amount) => match add(item, *amount) {
                 Some(answer) => return Evaluated { decision: put(&answer), answer },
-                None => Decision::Keep,
+                None => Decision::Refuse,
             },
             Mutation::Program(program) => return evaluate(program, item),
         };
@@ -91,6 +93,18 @@ impl Mutation {
         match self {
             Mutation::Put { value: bytes, .. } | Mutation::Program(bytes) => bytes.len(),
             Mutation::Delete(_) | Mutation::Add(_) => 0,
+        }
+    }
+}
+
+impl Decision {
+    /// The bytes of the new value. Fails if an index key is too long.
+    pub(crate) fn checked_bytes(&self) -> Result<usize, Error> {
+        let Decision::Put { value, index_keys } = self else { return Ok(0) };
+        if index_keys.iter().all(|key| key.order.len() <= Key::BYTES_MAX) {
+            Ok(value.len())
+        } else {
+            Err(Error::Invalid)
         }
     }
 }

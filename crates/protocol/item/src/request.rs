@@ -4,9 +4,12 @@ use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
 use crate::{
-    Condition, IsDeletion, Item, Mutation, Stamp, TableId, enum_codec,
+    Condition, IsDeletion, Item, Mutation, Stamp, TableId,
+    codec::Codec,
+    enum_codec,
     log::{LogAction, LogState, Shipment},
     struct_codec,
+    transaction::{Decided, Finding, Intent, Locked, Step},
 };
 
 /// A page ends at this size, whatever its request allows.
@@ -85,11 +88,45 @@ pub enum Action {
     Log(Box<LogAction>),
     /// Changes global indexes, whatever the request's table is: [`Response::Delivered`].
     Deliver {
-        /// For each index and log, they must continue what the partition has, in order and without a gap.
+        /// For each index and log, they must continue what the partition has, in order and without a gap. Those of
+        /// one position come together.
         shipments: Vec<Shipment>,
         /// Whether they may use a disk's reserve. A partition with full disks frees space only by trimming its logs.
         uses_reserve: bool,
     },
+    /// A step of a transaction.
+    Transact(Box<Step>),
+    /// A read that takes no notice of locks, because it has waited for those that it found at first.
+    PastLocks(Box<Read>),
+}
+
+/// An action that reads, and that locks can block.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Read(Action);
+
+impl Read {
+    /// `None` for other actions.
+    pub fn new(action: Action) -> Option<Read> {
+        matches!(action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count)
+            .then_some(Read(action))
+    }
+
+    /// The action.
+    pub fn action(&self) -> &Action {
+        &self.0
+    }
+}
+
+impl Codec for Read {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        // The tag is checked first, so that no input can nest these without end.
+        input.first().filter(|tag| **tag <= 5)?;
+        Read::new(Action::take(input)?)
+    }
 }
 
 /// A range of the items of one partition key.
@@ -162,6 +199,31 @@ pub enum Response {
     Log(Box<LogState>),
     /// The partition has all shipments, except those for deleted indexes.
     Delivered,
+    /// A write or a consistent read has met locks, and has done nothing. [`Action::WriteMany`] skips locked items.
+    Blocked {
+        /// The locks.
+        locks: Vec<Locked>,
+        /// Whether the read's range has no others.
+        is_all: bool,
+    },
+    /// The response to [`Step::Lock`].
+    Locked {
+        /// The locks' number, if all findings are fine.
+        number: Option<Stamp>,
+        /// One for each item.
+        findings: Vec<Finding>,
+    },
+    /// The transaction's decision. `None` if it has none, and the attempt is too old for one.
+    Decided(Option<Box<Decided>>),
+    /// The response to [`Step::Unlock`].
+    Unlocked {
+        /// How many items the write has dealt with.
+        passed: u32,
+        /// How many of these still had their lock.
+        ended: u32,
+    },
+    /// The response to [`Step::Forget`].
+    Forgotten,
 }
 
 struct_codec!(Key { partition_key, sort_key });
@@ -180,6 +242,8 @@ enum_codec!(Action {
     8 => WriteMany(writes),
     9 => Log(action),
     10 => Deliver { shipments, uses_reserve },
+    11 => Transact(step),
+    12 => PastLocks(read),
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -190,6 +254,11 @@ enum_codec!(Response {
     6 => WrittenMany(applied),
     7 => Log(state),
     8 => Delivered,
+    9 => Blocked { locks, is_all },
+    10 => Locked { number, findings },
+    11 => Decided(decided),
+    12 => Unlocked { passed, ended },
+    13 => Forgotten,
 });
 
 impl Action {
@@ -203,15 +272,47 @@ impl Action {
         one.into_iter().chain(many.iter().map(|(key, mutation)| (key, mutation)))
     }
 
+    /// The read in [`Action::PastLocks`], or else the action itself.
+    pub fn without_wrapper(&self) -> &Action {
+        if let Action::PastLocks(read) = self { read.action() } else { self }
+    }
+
+    /// The read of a table's locks that finds those in the way of this read. `None` if locks do not block the action.
+    pub fn for_locks(&self) -> Option<Action> {
+        let size = PageSize { items: u32::MAX, bytes: PAGE_BYTES_MAX };
+        Some(match self {
+            Action::Get(key) => {
+                let (from, until) = (key.sort_key.clone(), Some([&key.sort_key[..], &[0]].concat().into()));
+                let partition_key = key.partition_key.clone();
+                Action::Query(Query { partition_key, index: None, from, until, backward: false, size })
+            }
+            Action::Query(query @ Query { index: None, .. }) => Action::Query(Query { size, ..query.clone() }),
+            // Any item of the partition key may be about to enter the index's range.
+            Action::Query(query) => {
+                Action::Query(Query { index: None, from: Bytes::new(), until: None, size, ..query.clone() })
+            }
+            Action::Scan { after, .. } => Action::Scan { after: after.clone(), size },
+            Action::Count => Action::Scan { after: None, size },
+            _ => return None,
+        })
+    }
+
     /// Whether it may change items.
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::Write { .. } | Self::WriteMany(_) | Self::Purge | Self::Log(_) | Self::Deliver { .. })
+        !matches!(
+            self,
+            Self::Get(_) | Self::Query(_) | Self::Scan { .. } | Self::Count | Self::CountAll | Self::PastLocks(_)
+        )
     }
 
     /// The bytes of the keys and values that it brings.
     pub fn bytes(&self) -> usize {
         match self {
             Action::Deliver { shipments, .. } => shipments.iter().map(Shipment::bytes).sum(),
+            Action::Transact(step) => match &**step {
+                Step::Lock { intents, .. } => intents.iter().map(Intent::bytes).sum(),
+                _ => 0,
+            },
             _ => self.mutations().map(|(key, mutation)| key.bytes() + mutation.bytes()).sum(),
         }
     }
@@ -236,6 +337,13 @@ impl Request {
         match &self.action {
             Action::Log(action) => !matches!(**action, LogAction::Copy { .. } | LogAction::Repair { .. }),
             Action::Deliver { uses_reserve, .. } => *uses_reserve,
+            // A lock that stays blocks reads, so all that ends one gets through.
+            Action::Transact(step) => match &**step {
+                Step::Lock { intents, .. } => {
+                    intents.iter().filter_map(|intent| Some((&intent.key, intent.mutation.as_ref()?))).all(may)
+                }
+                _ => true,
+            },
             action => action.is_write() && action.mutations().all(may),
         }
     }
@@ -251,12 +359,19 @@ impl Request {
             (1..=Key::BYTES_MAX).contains(&partition_key.len()) && rest <= Key::BYTES_MAX
         };
         let is_key = |key: &Key| fits(&key.partition_key, key.sort_key.len());
-        match &self.action {
+        match self.action.without_wrapper() {
+            Action::Transact(step) => match &**step {
+                Step::Lock { intents, .. } => intents.iter().all(|its| its.table.is_dynamodb() && is_key(&its.key)),
+                Step::Decide(wish) => is_key(&wish.attempt.decision_key()),
+                Step::Unlock { items, .. } => items.iter().all(|(table, key)| table.is_dynamodb() && is_key(key)),
+                Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),
+            },
+            Action::PastLocks(_) => false,
             Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => is_key(key),
             Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
             Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),
             Action::Log(action) => match &**action {
-                _ if !self.table.may_have_log() => false,
+                _ if !self.table.is_dynamodb() => false,
                 LogAction::Copy { keys, .. } => keys.iter().all(is_key),
                 LogAction::Repair { key, suspect, .. } => is_key(key) && is_key(suspect),
                 LogAction::Subscribe(_) | LogAction::Unsubscribe(_) | LogAction::Advance(_) => true,

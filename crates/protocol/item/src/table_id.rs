@@ -6,10 +6,11 @@
 //! | `x1xxxxxx` | the drop marker of the table with the other bits |
 //! | `001xxxxx` | a DynamoDB table |
 //! | `0001xxxx` | a DynamoDB table that was created with global indexes |
+//! | 4 | the locks on the items of the table with the same other bytes |
 //! | 3 | a global index |
 //! | 2 | what the index with the same other bytes has received from each log |
 //! | 1 | the log of the table with the same other bytes |
-//! | 0 | the catalog |
+//! | 0 | the catalog, and the decisions of transactions |
 
 use dynamo_ring::Position;
 
@@ -22,10 +23,15 @@ pub struct TableId(pub u64);
 impl TableId {
     /// The table that holds the definitions of DynamoDB tables.
     pub const CATALOG: TableId = TableId(0);
+    /// The table that holds the decisions of transactions.
+    pub const DECISIONS: TableId = TableId(1);
+    /// Its only item in a partition says which attempts are too old for a decision.
+    pub const HORIZONS: TableId = TableId(2);
     const BUCKET: u64 = 1 << 63;
     const MARKER: u64 = 1 << 62;
     const CREATED: u64 = 1 << 61;
     const BORN_WITH_LOG: u64 = 1 << 60;
+    const LOCKS: u8 = 4;
     const INDEX: u8 = 3;
     const POSITIONS: u8 = 2;
     const LOG: u8 = 1;
@@ -70,7 +76,7 @@ impl TableId {
     }
 
     /// Whether this is a DynamoDB table.
-    pub fn may_have_log(self) -> bool {
+    pub fn is_dynamodb(self) -> bool {
         (Self::BORN_WITH_LOG..Self::MARKER).contains(&self.0)
     }
 
@@ -85,6 +91,17 @@ impl TableId {
         self.kind() == Self::LOG
     }
 
+    /// The table that holds the [locks](crate::transaction) on this one's items.
+    #[must_use]
+    pub fn locks(self) -> TableId {
+        Self::of_kind(Self::LOCKS, self.0)
+    }
+
+    /// Whether this holds a table's locks.
+    pub fn is_locks(self) -> bool {
+        self.kind() == Self::LOCKS
+    }
+
     /// The table in which this index notes what it has received from each log.
     #[must_use]
     pub fn positions(self) -> TableId {
@@ -97,9 +114,10 @@ impl TableId {
         if self.kind() == Self::INDEX { self.positions() } else { self.log() }
     }
 
-    /// Whether its items follow from those of another table, so that no client has written them.
+    /// Whether it serves indexes or transactions, so that no client has written its items.
     pub fn is_derived(self) -> bool {
-        matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX)
+        matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX | Self::LOCKS)
+            || matches!(self, Self::DECISIONS | Self::HORIZONS)
     }
 
     /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail

@@ -5,6 +5,7 @@ use crate::{
     Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Response,
     Stamp, TableId,
     log::{self, Entry, write::Appender},
+    transaction::{self, write::lock_on},
 };
 
 /// A write that the leader is making: its newest records, with the changes so far. After a failure the leader drops
@@ -63,6 +64,7 @@ pub fn write<D: Draft>(
         }
         Action::Log(action) => Ok(Response::Log(Box::new(log::write::act(draft, table, action)?))),
         Action::Deliver { shipments, .. } => log::deliver::deliver(draft, shipments).map(|()| Response::Delivered),
+        Action::Transact(step) => transaction::write::act(draft, step, evaluate),
         _ => Err(Error::Invalid.into()),
     }
 }
@@ -76,6 +78,9 @@ fn mutate<D: Draft>(
     mutation: &Mutation,
     evaluate: Evaluate,
 ) -> Result<(Response, usize), D::Failure> {
+    if let Some(lock) = lock_on(draft, table, key)? {
+        return Ok((Response::Blocked { locks: vec![lock], is_all: true }, 0));
+    }
     let if_damaged = match mutation {
         // An index would keep the entry of the old value.
         _ if log.is_some() => IfDamaged::Fail,
@@ -85,22 +90,21 @@ fn mutate<D: Draft>(
     };
     let old = draft.get(table, key, if_damaged)?;
     let Evaluated { decision, answer } = mutation.evaluate(old.as_ref(), evaluate);
+    let mut bytes = decision.checked_bytes()?;
     let new = match decision {
-        Decision::Keep => {
+        Decision::Keep | Decision::Refuse => {
             return Ok((Response::Written { applied: false, version: old.map(|item| item.version), answer }, 0));
         }
         Decision::Delete => None,
-        Decision::Put { index_keys, .. } if index_keys.iter().any(|key| key.order.len() > Key::BYTES_MAX) => {
-            return Err(Error::Invalid.into());
-        }
         Decision::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys }),
     };
-    let (version, mut bytes) = new.as_ref().map_or((None, 0), |item| (Some(item.version), item.value.len()));
+    let version = new.as_ref().map(|item| item.version);
     if let Some(log) = log {
         let (old, new) = (old.map(|item| item.value), new.as_ref().map(|item| item.value.clone()));
         if old != new {
             bytes = 2 * bytes + old.as_ref().map_or(0, |old| old.len());
-            log.append_change(draft, &Entry::Changed { key: key.clone(), old, new })?;
+            log.check_room(draft)?;
+            log.append(draft, &Entry::Changed { key: key.clone(), old, new })?;
         }
     }
     draft.set(table, key, new)?;

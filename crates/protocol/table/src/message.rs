@@ -11,6 +11,8 @@ use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply,
 pub enum Question {
     /// Whether the peer runs: [`Answer::Pong`].
     Ping,
+    /// The same, in a cluster with logs: [`Answer::WallPong`].
+    WallPing,
     /// A client's request, for the partition's leader: [`Answer::Served`].
     Forward {
         /// The request.
@@ -110,6 +112,15 @@ pub enum Answer {
         /// What it can do.
         health: Health,
     },
+    /// The peer runs.
+    WallPong {
+        /// Its clock.
+        clock: Moment,
+        /// What it can do.
+        health: Health,
+        /// Its time since 1970, if it has been told that.
+        wall_ms: Option<u64>,
+    },
     /// What became of a forwarded request.
     Served(Served),
     /// The replica's state, after it has durably done what it could.
@@ -196,6 +207,7 @@ enum_codec!(Question {
     1 => Ping,
     2 => Forward { request, at_least, before, promised },
     3 => Replica { partition, ask },
+    4 => WallPing,
 });
 enum_codec!(Ask {
     1 => Poll { epoch },
@@ -216,6 +228,7 @@ enum_codec!(Answer {
     4 => Leaves { leaves, at },
     5 => Difference { difference, at },
     6 => Refused,
+    7 => WallPong { clock, health, wall_ms },
 });
 enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
 enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });

@@ -158,6 +158,10 @@ pub(crate) struct Node {
     pub settings: Settings,
     pub now: u64,
     pub started_at: u64,
+    /// The wall clock minus `now`.
+    pub wall_offset_ms: Option<u64>,
+    /// Whether the cluster has logs, so that all peers know [`Question::WallPing`].
+    pub has_logs: bool,
     pub fitness: Fitness,
     /// Whether rollback detection has found that the disk is no old copy.
     pub verified: bool,
@@ -190,6 +194,8 @@ impl Node {
             settings,
             now,
             started_at: now,
+            wall_offset_ms: None,
+            has_logs: false,
             fitness,
             verified,
             sealing,

@@ -20,6 +20,8 @@ struct Peer {
     health: Health,
     /// Its clock, and this node's when that reading arrived.
     clock: Option<(Moment, u64)>,
+    /// Its wall clock minus this node's monotonic one.
+    wall_offset_ms: Option<u64>,
     /// While a ping is open: since when the peer has answered nothing.
     silent_since: Option<u64>,
     ping_at: u64,
@@ -62,8 +64,8 @@ impl Peers {
     }
 
     pub fn on_asked(&mut self, node: NodeId, bytes: usize, now: u64) {
-        let health = Health::Ready;
-        let new = Peer { down: false, health, clock: None, silent_since: None, ping_at: now, used_at: now, backlog: 0 };
+        let (health, (down, clock, wall_offset_ms, silent_since, backlog)) = (Health::Ready, Default::default());
+        let new = Peer { down, health, clock, wall_offset_ms, silent_since, ping_at: now, used_at: now, backlog };
         let peer = self.peers.entry(node).or_insert(new);
         (peer.used_at, peer.backlog) = (now, peer.backlog + bytes);
     }
@@ -83,6 +85,19 @@ impl Peers {
 
     pub fn on_clock(&mut self, node: NodeId, clock: Moment, now: u64) {
         self.update(node, |peer| peer.clock = Some((clock, now)));
+    }
+
+    pub fn on_wall_clock(&mut self, node: NodeId, wall_ms: Option<u64>, now: u64) {
+        self.update(node, |peer| peer.wall_offset_ms = wall_ms.map(|wall_ms| wall_ms.wrapping_sub(now / 1000)));
+    }
+
+    /// Of an even number of clocks it takes the earlier median, because a time in the future does more harm.
+    pub fn median_wall_ms(&self, own_offset_ms: u64, now: u64) -> Option<u64> {
+        let offsets = self.neighbours.iter().filter_map(|node| self.peers.get(node)?.wall_offset_ms);
+        let mut clocks: Vec<u64> =
+            offsets.chain([own_offset_ms]).map(|offset| offset.wrapping_add(now / 1000)).collect();
+        clocks.sort_unstable();
+        (2 * clocks.len() > self.neighbours.len() + 1).then(|| clocks[(clocks.len() - 1) / 2])
     }
 
     pub fn on_ping_ended(&mut self, node: NodeId, health: Health) {

@@ -99,6 +99,7 @@ impl Tables {
         (node.fitness, node.sealing) = (fitness, sealing);
         std::mem::take(&mut node.disconnected).into_iter().for_each(|peer| maintenance.doubt(peer));
         (node.doubted, node.loss) = (maintenance.doubted().collect(), maintenance.possible_loss().cloned());
+        node.has_logs = config.has_logs();
         node.had_loss = maintenance.accepted_losses() > 0;
         node.copies.pace(maintenance, node.now);
         self.scrubber.pace(maintenance, node.now);
@@ -130,6 +131,10 @@ impl Tables {
                 replica.adopt(homes, &mut self.node);
             }
         }
+        // A node without partitions still coordinates transactions, and must not go by its own clock alone.
+        if neighbours.is_empty() && config.has_logs() {
+            neighbours.extend(config.ring().preference_list(Partition(0)).into_iter().filter(|node| *node != me));
+        }
         self.node.peers.set_neighbours(neighbours, self.node.now);
         true
     }
@@ -160,6 +165,10 @@ impl Tables {
         node.peers.on_question(from, node.now);
         let answer = match question {
             Question::Ping => Answer::Pong { clock: node.clock(), health: node.health(node.me()) },
+            Question::WallPing => {
+                let wall_ms = node.wall_offset_ms.map(|offset| offset.wrapping_add(node.now / 1000));
+                Answer::WallPong { clock: node.clock(), health: node.health(node.me()), wall_ms }
+            }
             Question::Forward { request, at_least, before, promised } => {
                 let witness = promised.map(|promised| (from, promised));
                 let in_time = before.is_some_and(|before| before.nonce == node.settings.nonce && node.now < before.us);
@@ -235,6 +244,11 @@ impl Tables {
                 node.peers.on_clock(call.to, clock, node.now);
                 node.peers.on_ping_ended(call.to, health);
             }
+            (Asked::Ping, Some(Answer::WallPong { clock, health, wall_ms })) => {
+                node.peers.on_clock(call.to, clock, node.now);
+                node.peers.on_wall_clock(call.to, wall_ms, node.now);
+                node.peers.on_ping_ended(call.to, health);
+            }
             (Asked::Ping, _) => node.peers.on_ping_ended(call.to, Health::Absent),
             (Asked::Forward { request }, Some(Answer::Served(served))) => {
                 if let (Some(replica), Served::Done { chosen, .. }) = (replica, &served) {
@@ -297,7 +311,8 @@ impl Tables {
         let patience = CALL_US.max(self.node.settings.deadline_us);
         self.end_calls(|call| now >= call.since + patience, true);
         for peer in self.node.peers.due(now) {
-            self.node.call(peer, 0, Question::Ping, Asked::Ping);
+            let ping = if self.node.has_logs { Question::WallPing } else { Question::Ping };
+            self.node.call(peer, 0, ping, Asked::Ping);
         }
         self.node.watch_disk();
         self.visit_replicas();
@@ -338,6 +353,17 @@ impl Tables {
     /// Those of them that take only deletions, because most of their homes' disks are full.
     pub fn full_partitions(&self) -> Vec<u16> {
         self.replicas.iter().filter(|(_, replica)| replica.leads_full_homes(&self.node)).map(|(its, _)| *its).collect()
+    }
+
+    /// Tells the machine the time since 1970. Only [`Tables::cluster_ms`] depends on it.
+    pub fn set_wall_clock(&mut self, wall_ms: u64, now: u64) {
+        self.node.wall_offset_ms = Some(wall_ms.wrapping_sub(now / 1000));
+    }
+
+    /// The time since 1970 by the median of the clocks of this node and its neighbours. So one wrong clock has no
+    /// effect. `None` until most have told theirs, which they do only in a cluster with logs.
+    pub fn cluster_ms(&self, now: u64) -> Option<u64> {
+        self.node.peers.median_wall_ms(self.node.wall_offset_ms?, now)
     }
 
     /// While the scrubber is in a pass: the partitions that it has read, and all that it has to read.

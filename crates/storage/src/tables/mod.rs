@@ -17,7 +17,10 @@ pub(crate) mod undo;
 
 pub use aside::SetAside;
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Error, Evaluate, Item, Request, Response, Stamp, TableId, log, struct_codec};
+use dynamo_item::{
+    Action, Ballot, Error, Evaluate, Item, Request, Response, Stamp, TableId, log, struct_codec,
+    transaction::{Lock, Pending},
+};
 pub use layout::{cursor_of, key_at};
 pub use state::ReplicaState;
 
@@ -241,6 +244,16 @@ impl Change {
         Some((table, Item::from_record(record).and_then(log::decode::<log::Head>).ok()?.last))
     }
 
+    fn is_of_lock(&self) -> bool {
+        layout::table_of(&self.slot).is_some_and(TableId::is_locks)
+    }
+
+    fn locks_a_value(&self) -> bool {
+        let record = self.record.as_ref().filter(|_| self.is_of_lock());
+        let lock = record.and_then(|(record, _)| Item::from_record(record.clone()).and_then(log::decode).ok());
+        matches!(lock, Some(Lock { pending: Pending::Put { .. }, .. }))
+    }
+
     /// Whether it stores a record, in a table that is not exempt.
     fn adds_data(&self, is_exempt: fn(TableId) -> bool) -> bool {
         self.record.is_some() && !layout::table_of(&self.slot).is_some_and(is_exempt)
@@ -264,7 +277,13 @@ impl TableOp {
             TableOp::Write { .. } => Room::Everything,
             // A deletion from a table with global indexes adds to its log, and then to the indexes' positions.
             TableOp::Append { changes, .. } if adds(changes, TableId::is_metadata) => {
-                if adds(changes, TableId::is_derived) { Room::Everything } else { Room::Deletions }
+                // An unlock stores only what its lock had.
+                let unlocks = changes.iter().any(|change| change.is_of_lock() && change.record.is_none());
+                if adds(changes, TableId::is_derived) && !unlocks || changes.iter().any(Change::locks_a_value) {
+                    Room::Everything
+                } else {
+                    Room::Deletions
+                }
             }
             TableOp::Copy { changes, urgent, .. } if adds(changes, TableId::is_metadata) => {
                 if *urgent {
@@ -334,7 +353,7 @@ pub(crate) fn answer(
 ) -> Result<TableOutcome, StoreError> {
     let reader = compare::Reader { engine, live, partition };
     let result = match read {
-        TableRead::Serve(request) => served(live, request, query::serve(engine, live, request)),
+        TableRead::Serve(request) => served(live, request, query::serve_unless_locked(engine, live, request)),
         TableRead::Leaves => Ok(reader.leaves()),
         TableRead::List { leaves, after } => reader.list(leaves, after.clone()),
         TableRead::Compare(chunk) => reader.compare(chunk).map(Detail::Difference),
@@ -347,6 +366,7 @@ pub(crate) fn answer(
 pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<Result<TableOutcome, StoreError>> {
     let TableRead::Serve(request) = read else { return None };
     let response = match &request.action {
+        _ if live.tables.may_block(request) => return None,
         Action::Get(key) => {
             let slot = layout::slot(partition, request.table, key);
             let record = Record::decode_checked(&slot, live.engine.at_hand(Space::Data, &slot)?).ok()?;

@@ -1,7 +1,7 @@
 //! Reads items for clients: one item, a range of a partition key or of a local index, or a page of a table.
 
 use bytes::Bytes;
-use dynamo_item::{Action, Error, Item, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response};
+use dynamo_item::{Action, Error, Item, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, transaction::Locked};
 
 use super::{Failure, checked, layout};
 use crate::{
@@ -14,7 +14,7 @@ const INDEX_PAGE: usize = 128;
 
 pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
     let Request { partition, table, .. } = *request;
-    match &request.action {
+    match request.action.without_wrapper() {
         Action::Get(key) => get(engine, &layout::slot(partition, table, key)).map(Response::Item),
         Action::Query(query) => {
             let collection = layout::in_collection(partition, table, &query.partition_key, &[]);
@@ -38,10 +38,27 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
             Ok(Response::Counts(count.map(|count| (table, count)).into_iter().collect()))
         }
         Action::CountAll => Ok(Response::Counts(live.tables.lock(partition).counts.clone().into_iter().collect())),
-        Action::Write { .. } | Action::WriteMany(_) | Action::Purge | Action::Log(_) | Action::Deliver { .. } => {
-            Err(Error::Invalid.into())
+        _ => Err(Error::Invalid.into()),
+    }
+}
+
+/// As [`serve`], but a consistent read looks for locks first. It is blocked by those that may change an item.
+pub(super) fn serve_unless_locked(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
+    let Some(action) = live.tables.may_block(request).then(|| request.action.for_locks()).flatten() else {
+        return serve(engine, live, request);
+    };
+    // The cache of records may still have an item whose lock has just left the engine.
+    let view = &*live.engine.snapshot()?;
+    if let Response::Page { items, end } =
+        serve(view, live, &Request { table: request.table.locks(), action, ..*request })?
+    {
+        let found = items.into_iter().map(|(key, record)| Locked::of(key, record)).collect::<Result<Vec<_>, _>>()?;
+        let locks: Vec<_> = found.into_iter().filter_map(|(lock, changes)| changes.then_some(lock)).collect();
+        if !locks.is_empty() || !end {
+            return Ok(Response::Blocked { locks, is_all: end });
         }
     }
+    serve(view, live, request)
 }
 
 fn bounds(size: PageSize) -> (usize, usize) {

@@ -3,10 +3,13 @@
 //! The planner changes it in memory *before* its batch is committed. So a reader that looks at it after reading items
 //! learns a stamp that covers them all. If the commit fails, the engine is reopened, and the state is loaded again.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Count, Error, Stamp, TableId, codec::Codec};
+use dynamo_item::{Ballot, Count, Error, Request, Stamp, TableId, codec::Codec};
 use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64;
@@ -58,13 +61,33 @@ pub(crate) struct PartitionTables {
     pub state: ReplicaState,
     /// Only tables with items.
     pub counts: BTreeMap<TableId, Count>,
+    /// The last [batch](TableStates::batch) that has ended all locks of a table.
+    pub unlocked_in: Option<u64>,
 }
 
-pub(crate) struct TableStates(PerPartition<Mutex<PartitionTables>>);
+pub(crate) struct TableStates(PerPartition<Mutex<PartitionTables>>, AtomicU64);
 
 impl TableStates {
     pub fn new() -> TableStates {
-        TableStates(PerPartition::new())
+        TableStates(PerPartition::new(), AtomicU64::new(0))
+    }
+
+    /// The number of the batch that readers can't see yet.
+    pub fn batch(&self) -> u64 {
+        self.1.load(Ordering::Acquire)
+    }
+
+    pub fn on_committed(&self) {
+        self.1.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Whether a read has to look for locks. The counts lose a lock before a reader can see the unlocked item.
+    pub fn may_block(&self, request: &Request) -> bool {
+        if !request.consistent || !request.table.is_dynamodb() {
+            return false;
+        }
+        let tables = self.lock(request.partition);
+        tables.counts.contains_key(&request.table.locks()) || tables.unlocked_in == Some(self.batch())
     }
 
     /// Never hold the lock during I/O.

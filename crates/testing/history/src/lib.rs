@@ -14,6 +14,7 @@ mod check;
 mod history;
 pub mod tables;
 mod terms;
+pub mod transactions;
 
 pub use check::{Ending, Evidence, Violation, check, lost, violations, void_promises};
 pub use history::{

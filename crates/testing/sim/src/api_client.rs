@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::{
     api_plan::{ApiCall, CallKind},
+    bank_client::BankClients,
     chance::{Chance, For},
     index_client,
     table_client::DEADLINE_US,
@@ -41,6 +42,7 @@ pub struct ApiClients {
     pub calls: Vec<Called>,
     /// The items that the nodes' checkers of indexes have had repaired.
     pub repairs: u64,
+    pub bank: BankClients,
     /// The number that each item of `numbers` had in its last answer.
     seen: BTreeMap<u16, Value>,
     chance: Chance,
@@ -48,11 +50,18 @@ pub struct ApiClients {
 
 impl ApiClients {
     pub fn new(seed: u64) -> Self {
-        Self { calls: Vec::new(), repairs: 0, seen: BTreeMap::new(), chance: Chance::new(seed, For::Api, 1) }
+        Self {
+            calls: Vec::new(),
+            repairs: 0,
+            bank: BankClients::default(),
+            seen: BTreeMap::new(),
+            chance: Chance::new(seed, For::Api, 1),
+        }
     }
 
-    fn compose(&mut self, call: ApiCall, now_seconds: u64) -> (Operation, Json, Option<Command>) {
+    fn compose(&mut self, call: ApiCall, now_us: u64) -> (Operation, Json, Option<Command>) {
         use CallKind::*;
+        let now_seconds = (EPOCH_MS + now_us / 1000) / 1000;
         let (key, number) = (json!({ "S": format!("item-{}", call.item) }), self.chance.below(1 << 48) as i64);
         let n = |number: i64| json!({ "N": number.to_string() });
         let put = json!({ "Item": { "k": key, "n": n(number) } });
@@ -107,6 +116,10 @@ impl ApiClients {
             DeleteScratch => (Operation::DeleteTable, json!({}), None),
             DescribeScratch => (Operation::DescribeTable, json!({}), None),
             PutScratch => (Operation::PutItem, json!({ "Item": { "k": key, "n": n(0) } }), None),
+            CreateBank | Transfer | Repeat | Note | Balance | Audit => {
+                let (operation, body) = self.bank.compose(self.calls.len(), call, &mut self.chance, now_us);
+                (operation, body, None)
+            }
             CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
                 let (operation, body) = index_client::compose(call, &mut self.chance);
                 (operation, body, None)
@@ -135,7 +148,7 @@ impl Kernel {
     /// Records the beginning of a call, and returns its number and body. Until it is answered, its outcome is unknown.
     pub fn api_call(&mut self, call: ApiCall) -> Option<(usize, Operation, Bytes)> {
         let (clients, now) = (&mut self.api_clients, self.now);
-        let (operation, mut body, command) = clients.compose(call, (EPOCH_MS + now / 1000) / 1000);
+        let (operation, mut body, command) = clients.compose(call, now);
         if command.is_some_and(Command::is_write) && clients.is_crowded(call.item, now) {
             return None;
         }
@@ -162,6 +175,7 @@ impl Kernel {
     /// Records a call's answer.
     pub fn api_answer(&mut self, number: usize, result: &Result<Bytes, ApiError>) {
         say!(self, "call {number} is answered: {result:?}");
+        self.api_clients.bank.answer(number, result, self.now);
         let called = &mut self.api_clients.calls[number];
         called.ended_us = self.now;
         called.outcome = match result {

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 /// The table with global indexes.
 pub const TAGGED: &str = "tagged";
 
+/// The table with transactions.
+pub const BANK: &str = "bank";
+
 /// A planned call. None waits for another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -20,7 +23,7 @@ pub struct ApiCall {
 }
 
 /// What a client does. The table `numbers` is never deleted, the items of `sessions` expire, and `scratch` is created
-/// and deleted over and over. The table `tagged` has global indexes.
+/// and deleted over and over. The table `tagged` has global indexes, and `bank` has transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CallKind {
@@ -76,6 +79,18 @@ pub enum CallKind {
     ScanTagged,
     /// Describes the table.
     DescribeTagged,
+    /// Creates `bank`. The call's item is the number of its accounts.
+    CreateBank,
+    /// Moves money from the item to another account, in a transaction that may check a third one.
+    Transfer,
+    /// Repeats a recent transfer with its token.
+    Repeat,
+    /// Changes an account by a plain write.
+    Note,
+    /// Reads one consistently.
+    Balance,
+    /// Reads all in a transaction.
+    Audit,
 }
 
 impl CallKind {
@@ -86,6 +101,7 @@ impl CallKind {
             CreateNumbers | Get | EventualGet | Put | PutIf | Add | Delete => "numbers",
             CreateSessions | EnableExpiry | OpenSession | Prolong | GetSession => "sessions",
             CreateScratch | DeleteScratch | DescribeScratch | PutScratch | GetScratch => "scratch",
+            CreateBank | Transfer | Repeat | Note | Balance | Audit => BANK,
             CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
                 TAGGED
             }

@@ -22,7 +22,8 @@ fn keys(name: &str) -> Json {
 }
 
 fn index(name: &str, projection: &str) -> Json {
-    json!({ "IndexName": format!("by_{name}"), "KeySchema": keys(name), "Projection": { "ProjectionType": projection } })
+    let projection = json!({ "ProjectionType": projection });
+    json!({ "IndexName": format!("by_{name}"), "KeySchema": keys(name), "Projection": projection })
 }
 
 pub fn compose(call: ApiCall, chance: &mut Chance) -> (Operation, Json) {

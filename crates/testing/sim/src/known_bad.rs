@@ -123,16 +123,24 @@ pub enum BadTable {
     IndexSkipsFailed,
     /// A cursor moves on before all targets have its entries.
     IndexCursorAhead,
-    /// A copy entry has the value that a scan has found before the entry was appended.
+    /// A copy delivers the value that a scan has found before the copy entry was appended.
     IndexStaleCopy,
     /// Indexes go on as they are after a possible loss.
     IndexNotRebuilt,
+    /// A consistent read does not look for locks.
+    ReadsIgnoreLocks,
+    /// An atomic read does not notice that an item has changed between its two readings.
+    OneReading,
+    /// A request that meets a lock removes it, whatever the decision is.
+    ResolverDecidesAlone,
+    /// A coordinator acts on its own wish, whatever the decision is.
+    CoordinatorDecidesAlone,
 }
 
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 52] = [
+    pub const ALL: [(Self, &'static str); 56] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -174,6 +182,10 @@ impl KnownBad {
         (Self::Table(BadTable::IndexCursorAhead), "index-cursor-ahead"),
         (Self::Table(BadTable::IndexStaleCopy), "index-stale-copy"),
         (Self::Table(BadTable::IndexNotRebuilt), "index-not-rebuilt"),
+        (Self::Table(BadTable::ReadsIgnoreLocks), "transaction-reads-ignore-locks"),
+        (Self::Table(BadTable::OneReading), "transaction-one-reading"),
+        (Self::Table(BadTable::ResolverDecidesAlone), "transaction-resolver-alone"),
+        (Self::Table(BadTable::CoordinatorDecidesAlone), "transaction-coordinator-alone"),
         (Self::Table(BadTable::NotSetAside), "loss-not-set-aside"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),

@@ -15,6 +15,7 @@
 mod api_client;
 pub mod api_plan;
 pub mod backup_plan;
+mod bank_client;
 mod campaign;
 mod chance;
 mod check;

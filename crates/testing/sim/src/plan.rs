@@ -146,9 +146,9 @@ pub enum OpKind {
 }
 
 impl Plan {
-    /// Whether its calls are about global indexes.
-    pub fn has_indexes(&self) -> bool {
-        self.calls.iter().any(|call| call.what.table() == crate::api_plan::TAGGED)
+    /// Whether it has calls about this DynamoDB table.
+    pub fn calls_table(&self, table: &str) -> bool {
+        self.calls.iter().any(|call| call.what.table() == table)
     }
 
     /// When all faults end and clients stop, microseconds.

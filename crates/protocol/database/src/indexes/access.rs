@@ -6,9 +6,15 @@ use dynamo_item::{
     codec::Codec,
     log::{self, CURSORS, Entry, GROUP, HEAD, LogAction, LogState},
 };
-use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, future::BoxFuture, stream};
 
-use crate::{Backend, backend::ResponseExt, definition::Definition, error::Result, tasks::TaskBackend};
+use crate::{
+    Backend,
+    backend::{CONCURRENCY, ResponseExt},
+    definition::Definition,
+    error::Result,
+    tasks::TaskBackend,
+};
 
 /// A page ends with the group of entries that reaches either of these.
 const PAGE_ENTRIES: usize = 2048;
@@ -74,25 +80,53 @@ impl<'a> LogAccess<'a> {
         self.change(LogAction::Subscribe(consumers)).await
     }
 
-    /// The first entries behind a position, up to a chosen one.
+    /// The first entries behind a position, up to a chosen one. With `only`, it may leave out those for other
+    /// consumers.
     ///
     /// An entry is missing if it is trimmed, and then all targets have it. Otherwise disks were lost, and the indexes
     /// are built again. So the reader passes over a gap.
-    pub(super) async fn entries(self, after: u64, last: u64) -> Result<Entries> {
+    pub(super) async fn entries(self, after: u64, last: u64, only: Option<TableId>) -> Result<Entries> {
         let mut entries = Entries { end: after, ..Entries::default() };
-        while entries.end < last && entries.list.len() < PAGE_ENTRIES && entries.bytes < PAGE_BYTES {
+        while entries.end < last && !entries.is_full() {
             let first = entries.end + 1;
             let upto = last.min(first - first % GROUP + GROUP - 1);
             let (records, is_all) = self.query(log::entry_key(first), Some((upto + 1).encode()), GROUP).await.page()?;
             for (key, record) in records {
                 entries.end = u64::decode(key.sort_key).ok_or(Error::NewerFormat)?;
                 entries.bytes += record.value.len();
-                entries.list.push((entries.end, log::decode(record)?));
+                match log::decode(record)? {
+                    Entry::Listed { consumer, .. } if only.is_some_and(|only| only != consumer) => {}
+                    Entry::Listed { consumer, keys } => {
+                        self.add_copies(consumer, keys, &mut entries).await?;
+                        if entries.is_full() {
+                            return Ok(entries);
+                        }
+                    }
+                    entry => entries.list.push((entries.end, entry)),
+                }
             }
             if is_all {
                 entries.end = upto;
             }
         }
         Ok(entries)
+    }
+
+    /// Reads the values for an [`Entry::Listed`]. They are at least as new as the entry, because that is chosen.
+    async fn add_copies(self, consumer: TableId, keys: Vec<Key>, entries: &mut Entries) -> Result<()> {
+        let read = |key: Key| async move { (self.request(self.table, Action::Get(key.clone())).await, key) };
+        let mut responses = stream::iter(keys).map(read).buffer_unordered(CONCURRENCY).boxed();
+        while let Some((response, key)) = responses.next().await {
+            let value = response.item()?.map(|item| item.value);
+            entries.bytes += value.as_ref().map_or(0, Bytes::len);
+            entries.list.push((entries.end, Entry::Copied { consumer, key, value, suspect: None }));
+        }
+        Ok(())
+    }
+}
+
+impl Entries {
+    fn is_full(&self) -> bool {
+        self.list.len() >= PAGE_ENTRIES || self.bytes >= PAGE_BYTES
     }
 }

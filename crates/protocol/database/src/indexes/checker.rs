@@ -20,6 +20,7 @@ use crate::{
     definition::{Consumer, Table},
     error::Result,
     tasks::{Progress, TaskBackend, TaskKind, TaskReport},
+    transactions::request_past_locks,
 };
 
 /// The lookups for one page, which are all in flight at once.
@@ -146,7 +147,7 @@ impl<S: TableSchema> Check<'_, S> {
     }
 
     async fn get(&self, table: TableId, key: &Key, consistent: bool) -> Result<Option<Item>> {
-        self.backend.request(get_request(self.backend, table, key.clone(), consistent)).await.item()
+        request_past_locks(self.backend, get_request(self.backend, table, key.clone(), consistent)).await.item()
     }
 
     async fn check_item(&self, consumer: Consumer, key: &Key, item: &Item) -> Result<()> {

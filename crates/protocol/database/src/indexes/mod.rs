@@ -130,6 +130,13 @@ impl<S: TableSchema> Indexes<S> {
         reports.into_values().chain(self.checker.report()).collect()
     }
 
+    /// How long the oldest entry of a table's logs has waited.
+    pub(crate) fn lag_ms(&self, table: TableId, now_ms: u64) -> u64 {
+        let state = self.state.lock();
+        let feeds = state.feeds.iter().filter(|((_, log), _)| *log == table.log());
+        feeds.map(|(_, feed)| feed.backlog(now_ms).1).max().unwrap_or(0)
+    }
+
     /// For each table, the items that the checker has had repaired since the last call.
     pub fn take_repairs(&self) -> BTreeMap<Arc<str>, u64> {
         self.checker.take_repairs()

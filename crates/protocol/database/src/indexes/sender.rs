@@ -207,7 +207,7 @@ impl<S: TableSchema> Work<'_, S> {
         round_bytes: &AtomicUsize,
     ) -> Result<Turn<S>> {
         let access = LogAccess { way: Way::Leading(self.backend, ballot), partition, table: sending.table.id };
-        let mut page = access.entries(sending.start(down), last).await?;
+        let mut page = access.entries(sending.start(down), last, None).await?;
         // The reads that were under way when the round got full. Packing may multiply their size.
         if round_bytes.load(Ordering::Relaxed) >= ROUND_BYTES {
             page = Entries { end: sending.start(down), ..Entries::default() };

@@ -17,7 +17,7 @@ use crate::{
     error::Result,
 };
 
-/// A write to a target ends with the shipment that reaches either of these.
+/// A write to a target ends with the position that reaches either of these.
 const WRITE_SHIPMENTS: usize = 1024;
 const WRITE_BYTES: usize = 1 << 20;
 
@@ -33,7 +33,7 @@ pub(super) struct Packer<'a, S> {
 }
 
 impl<S: TableSchema> Packer<'_, S> {
-    /// What an entry changes in the index, with the target of each shipment. A target gets at most one.
+    /// What an entry changes in the index, with the target of each shipment.
     pub fn pack(&self, position: u64, entry: &Entry) -> impl Iterator<Item = (u16, Shipment)> + use<S> {
         let in_index = |value: &Option<_>| self.schema.index_entry(self.consumer.index, value.as_ref()?);
         let (old_key, put) = match entry {
@@ -42,6 +42,7 @@ impl<S: TableSchema> Packer<'_, S> {
                 (old, new) => (old.map(|(key, _)| key), new),
             },
             Entry::Copied { consumer, .. } if *consumer != self.consumer.id => (None, None),
+            Entry::Listed { .. } => unreachable!("the reader makes a copy entry for each item"),
             Entry::Copied { value, suspect, .. } => (suspect.clone(), in_index(value)),
         };
         let delete = old_key.filter(|old| put.as_ref().is_none_or(|(new, _)| old != new));
@@ -61,11 +62,14 @@ impl<S: TableSchema> Packer<'_, S> {
 /// Sends a write only when the one before has succeeded, because a target skips what is older than its position.
 /// Without shipments it finds out whether the target takes writes.
 pub(super) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>, uses_reserve: bool) -> Result<()> {
-    let mut rest = all.into_iter();
+    let mut rest = all.into_iter().peekable();
     loop {
         let (mut shipments, mut bytes) = (Vec::with_capacity(rest.len().min(WRITE_SHIPMENTS)), 0);
-        while shipments.len() < WRITE_SHIPMENTS && bytes < WRITE_BYTES {
-            let Some(shipment) = rest.next() else { break };
+        while let Some(shipment) = rest.next_if(|next| {
+            let continues =
+                |last: &Shipment| (last.index, last.from, last.position) == (next.index, next.from, next.position);
+            shipments.len() < WRITE_SHIPMENTS && bytes < WRITE_BYTES || shipments.last().is_some_and(continues)
+        }) {
             bytes += shipment.bytes();
             shipments.push(shipment);
         }
@@ -92,7 +96,7 @@ pub(super) async fn load_missing<S: TableSchema>(
     let Some(position) = position.or((state.cursors.is_new && consumer.is_original).then_some(0)) else {
         return Ok((Vec::new(), false));
     };
-    let entries = log.entries(position, state.head.last).await?;
+    let entries = log.entries(position, state.head.last, Some(consumer.id)).await?;
     let packer = Packer { schema: &table.schema, partitions: backend.partitions(), consumer, from };
     let shipments = entries.list.iter().flat_map(|(position, entry)| packer.pack(*position, entry)).collect();
     Ok((shipments, entries.end >= state.head.last))

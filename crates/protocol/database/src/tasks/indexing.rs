@@ -19,9 +19,9 @@ use crate::{
     indexes::access::{LogAccess, Way},
 };
 
-const PAGE: PageSize = PageSize { items: 1024, bytes: 1 << 20 };
-/// The copy pauses while the log is this large, so that it never gets writers throttled.
-const LOG_BYTES_MAX: u64 = 8 << 20;
+const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
+/// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
+const LAG_MAX_MS: u64 = 500;
 /// How soon a task looks again whether others have got on.
 const WAIT_MS: u64 = 200;
 /// The rest of a task that is done. A survey ends it when the index is filled in all partitions.
@@ -74,7 +74,7 @@ impl<S: TableSchema> Fill<S> {
             return Ok(Step { next: Next::Rest(DONE_MS), ..Step::default() });
         };
         let left = |copied| Progress { left: turn.items.saturating_sub(copied) + others * turn.items, backlog: 0 };
-        if turn.request(turn.table.log(), Action::Count).await.count()?.bytes > LOG_BYTES_MAX {
+        if turn.indexes.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
         let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size: PAGE }).await.page()?;

@@ -11,6 +11,7 @@ mod expiry;
 mod indexing;
 mod survey;
 mod task;
+mod transactions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -85,7 +86,7 @@ pub struct Worked {
 pub struct TaskReport {
     /// Their kind.
     pub kind: TaskKind,
-    /// The table's name, or its id if the node never knew the name. Empty for markers: one report has all of them.
+    /// The table's name, or its id if the node never knew the name. Empty for markers and decisions.
     pub table: Arc<str>,
     /// How many tasks there are.
     pub tasks: u64,
@@ -135,7 +136,7 @@ impl<S: TableSchema> Tasks<S> {
             if surveyed {
                 self.survey(catalog, indexes, backend).await;
             } else {
-                let next = self.0.lock().next_turn(catalog, backend);
+                let next = self.0.lock().next_turn(catalog, indexes, backend);
                 if let Some((id, mut task, turn)) = next {
                     let result = task.step(&turn).await;
                     worked = self.0.lock().end_turn(id, task, result, backend.now_ms());
@@ -174,7 +175,10 @@ impl<S: TableSchema> Tasks<S> {
     pub fn reports(&self) -> Vec<TaskReport> {
         let mut reports = BTreeMap::new();
         for (id, slot) in &self.0.lock().slots {
-            let (kind, table) = (id.kind, if id.kind == TaskKind::Marker { Arc::default() } else { slot.name.clone() });
+            let (kind, table) = (
+                id.kind,
+                if matches!(id.kind, TaskKind::Marker | TaskKind::Forget) { Arc::default() } else { slot.name.clone() },
+            );
             let report = reports.entry((kind, table.clone())).or_insert_with(|| TaskReport::new(kind, table));
             report.add(slot.progress, slot.problem.as_ref());
         }
@@ -184,7 +188,7 @@ impl<S: TableSchema> Tasks<S> {
 
 /// All ids under which a table has items, each with the table's name.
 fn names_of<S>(table: &Table<S>) -> impl Iterator<Item = (TableId, Arc<str>)> {
-    table.definition.ids().flat_map(|id| [id, id.companion()]).map(|id| (id, table.name.clone()))
+    table.definition.ids().flat_map(|id| [id, id.companion(), id.locks()]).map(|id| (id, table.name.clone()))
 }
 
 impl<S: TableSchema> Schedule<S> {
@@ -216,7 +220,12 @@ impl<S: TableSchema> Schedule<S> {
     }
 
     /// The task whose turn it is. Tasks whose ballot has ended go.
-    fn next_turn<'a>(&mut self, catalog: &'a Catalog<S>, backend: &'a dyn TaskBackend) -> Option<Begun<'a, S>> {
+    fn next_turn<'a>(
+        &mut self,
+        catalog: &'a Catalog<S>,
+        indexes: &'a Indexes<S>,
+        backend: &'a dyn TaskBackend,
+    ) -> Option<Begun<'a, S>> {
         loop {
             self.due.first().filter(|(at_ms, ..)| *at_ms <= backend.now_ms())?;
             let (.., id) = self.due.pop_first()?;
@@ -227,7 +236,7 @@ impl<S: TableSchema> Schedule<S> {
             let slot = self.slots.get_mut(&id)?;
             let (table, items, knows_catalog) = (id.table, slot.items, self.knows_catalog);
             let units_on_node = self.units.get(&table).copied().unwrap_or(0);
-            let turn = Turn { catalog, backend, leadership, table, items, units_on_node, knows_catalog };
+            let turn = Turn { catalog, indexes, backend, leadership, table, items, units_on_node, knows_catalog };
             return Some((id, slot.task.take()?, turn));
         }
     }

@@ -14,6 +14,7 @@ use super::{
     expiry::Expiry,
     indexing::{Fill, Upkeep},
     task::{Task, TaskBackend, TaskKind},
+    transactions::{Forget, Resolve},
 };
 use crate::{TableSchema, backend::eventual, catalog, definition::Table};
 
@@ -84,6 +85,8 @@ pub(super) fn wanted<S: TableSchema>(
                 (None, Some(attribute)) => {
                     want(TaskKind::Expiry, *id, Some(attribute.clone()), Box::new(Expiry::new(attribute.clone())));
                 }
+                _ if id.is_locks() => want(TaskKind::Resolve, *id, None, Box::<Resolve>::default()),
+                _ if *id == TableId::DECISIONS => want(TaskKind::Forget, *id, None, Box::<Forget>::default()),
                 _ => {}
             }
         }

@@ -3,7 +3,7 @@
 use dynamo_item::{Action, Ballot, Error, Leadership, Request, Response, TableId};
 use futures_util::future::BoxFuture;
 
-use crate::{Backend, catalog::Catalog, error::Result};
+use crate::{Backend, catalog::Catalog, error::Result, indexes::Indexes};
 
 /// What the deletion of an item counts for in the rate of background work.
 pub(super) const DELETION_BYTES: usize = 1024;
@@ -42,6 +42,10 @@ pub enum TaskKind {
     Upkeep,
     /// Compares a table with its indexes.
     Check,
+    /// Ends the locks of dead coordinators.
+    Resolve,
+    /// Deletes the decisions of old transactions.
+    Forget,
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
@@ -64,6 +68,7 @@ pub(super) trait Task<S>: Send {
 /// What a task knows during a step.
 pub(super) struct Turn<'a, S> {
     pub catalog: &'a Catalog<S>,
+    pub indexes: &'a Indexes<S>,
     pub backend: &'a dyn TaskBackend,
     pub leadership: Leadership,
     pub table: TableId,

@@ -18,7 +18,7 @@ pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result
         let before: u64 = draft.get(index.positions(), &source, IfDamaged::Fail)?.map_or(Ok(0), decode)?;
         let mut reached = before;
         for Shipment { position, delete, put, .. } in run {
-            if *position <= reached {
+            if *position <= before {
                 continue;
             }
             reached = *position;

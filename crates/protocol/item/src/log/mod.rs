@@ -99,6 +99,14 @@ pub enum Entry {
         /// A key under which the consumer may have the item wrongly.
         suspect: Option<Key>,
     },
+    /// A copy entry for several items, without their values. The sender reads these when it delivers the entry. A
+    /// newer value does no harm, because the entries of its write and of all later ones follow.
+    Listed {
+        /// The consumer.
+        consumer: TableId,
+        /// The items.
+        keys: Vec<Key>,
+    },
 }
 
 /// A log without its entries.
@@ -120,7 +128,7 @@ pub enum LogAction {
     Unsubscribe(Vec<TableId>),
     /// Moves cursors forward, and deletes some of the entries that all have passed.
     Advance(Vec<(TableId, u64)>),
-    /// Appends copy entries for the first of these items, as many as fit into a write.
+    /// Appends copy entries for these items.
     Copy {
         /// The consumer.
         consumer: TableId,
@@ -142,7 +150,7 @@ pub enum LogAction {
     },
 }
 
-/// What one entry changes in one partition of an index.
+/// What an entry changes for one item in one partition of an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shipment {
     /// The index.
@@ -176,7 +184,11 @@ struct_codec!(Cursor { consumer, position, copying });
 struct_codec!(LogState { head, cursors });
 struct_codec!(Shipment { index, from, position, delete, put });
 enum_codec!(Copying { 1 => After(key), 2 => Ended(position) });
-enum_codec!(Entry { 1 => Changed { key, old, new }, 2 => Copied { consumer, key, value, suspect } });
+enum_codec!(Entry {
+    1 => Changed { key, old, new },
+    2 => Copied { consumer, key, value, suspect },
+    3 => Listed { consumer, keys },
+});
 enum_codec!(LogAction {
     1 => Subscribe(consumers),
     2 => Unsubscribe(consumers),

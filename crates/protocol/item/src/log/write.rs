@@ -6,8 +6,8 @@ use crate::{Draft, Error, IfDamaged, Item, Key, TableId, codec::Codec};
 /// The entries that one write deletes, and about the bytes that it reads for this. Other writes wait meanwhile.
 const TRIM_ENTRIES_MAX: u64 = 512;
 const TRIM_BYTES: u64 = 4 << 20;
-/// A write of copy entries ends with the item that reaches this size.
-const COPY_BYTES: usize = 1 << 20;
+/// The keys in one copy entry. A target takes their items in one write, however large these have become.
+const LISTED_MAX: usize = 32;
 
 /// The end of a log, during one write.
 pub(crate) struct Appender {
@@ -19,7 +19,7 @@ impl Appender {
     /// `None` if the table's writes are not logged. For a table without a log that costs one lookup in memory.
     pub fn open<D: Draft>(draft: &mut D, table: TableId) -> Result<Option<Appender>, D::Failure> {
         let log = table.log();
-        if !table.may_have_log() || !table.is_born_with_log() && draft.count(log).items == 0 {
+        if !table.is_dynamodb() || !table.is_born_with_log() && draft.count(log).items == 0 {
             return Ok(None);
         }
         let head = match draft.get(log, &HEAD, IfDamaged::Fail)? {
@@ -29,26 +29,22 @@ impl Appender {
         Ok(head.is_on.then_some(Appender { log, head }))
     }
 
-    /// Appends the entry of a client's write, unless the consumers are too far behind.
-    pub fn append_change<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
-        let size = draft.count(self.log);
-        if size.items == 0 {
-            store(draft, self.log, &CURSORS, &Cursors { is_new: true, ..Cursors::default() })?;
-        }
-        if size.bytes >= BYTES_MAX {
-            return Err(Error::Behind.into());
-        }
-        self.append(draft, entry)
+    /// Refuses a client's write while the consumers are too far behind.
+    pub fn check_room(&self, draft: &impl Draft) -> Result<(), Error> {
+        if draft.count(self.log).bytes < BYTES_MAX { Ok(()) } else { Err(Error::Behind) }
     }
 
-    fn append<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
+    pub fn append<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
+        if draft.count(self.log).items == 0 {
+            store(draft, self.log, &CURSORS, &Cursors { is_new: true, ..Cursors::default() })?;
+        }
         self.head.last += 1;
         store(draft, self.log, &entry_key(self.head.last), entry)?;
         store(draft, self.log, &HEAD, &self.head)
     }
 }
 
-pub(super) fn store<D: Draft>(draft: &mut D, table: TableId, key: &Key, value: &impl Codec) -> Result<(), D::Failure> {
+pub(crate) fn store<D: Draft>(draft: &mut D, table: TableId, key: &Key, value: &impl Codec) -> Result<(), D::Failure> {
     draft.set(table, key, Some(Item { version: draft.stamp(), value: value.encode(), index_keys: Vec::new() }))
 }
 
@@ -72,7 +68,13 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, action: &LogAction) -
             let mut cursors = state.cursors.list.iter_mut();
             if let Some(cursor) = cursors.find(|cursor| cursor.consumer == *consumer && cursor.copying == expected) {
                 let mut appender = Appender { log, head: state.head };
-                copy(draft, table, &mut appender, cursor, keys, *end)?;
+                for keys in keys.chunks(LISTED_MAX) {
+                    appender.append(draft, &Entry::Listed { consumer: *consumer, keys: keys.to_vec() })?;
+                    cursor.copying = Copying::After(keys.last().cloned());
+                }
+                if *end {
+                    cursor.copying = Copying::Ended(appender.head.last);
+                }
                 state.head = appender.head;
             }
         }
@@ -126,33 +128,6 @@ fn advance<D: Draft>(
     for position in state.cursors.trimmed + 1..=state.passed().min(state.cursors.trimmed + entries) {
         draft.set(log, &entry_key(position), None)?;
         state.cursors.trimmed = position;
-    }
-    Ok(())
-}
-
-/// The values are read in this write. So a copy entry is never older than an entry before it.
-fn copy<D: Draft>(
-    draft: &mut D,
-    table: TableId,
-    appender: &mut Appender,
-    cursor: &mut Cursor,
-    keys: &[Key],
-    end: bool,
-) -> Result<(), D::Failure> {
-    let mut bytes = 0;
-    for key in keys {
-        if bytes >= COPY_BYTES {
-            return Ok(());
-        }
-        if let Some(Item { value, .. }) = draft.get(table, key, IfDamaged::Fail)? {
-            bytes += key.bytes() + value.len();
-            let (consumer, key) = (cursor.consumer, key.clone());
-            appender.append(draft, &Entry::Copied { consumer, key, value: Some(value), suspect: None })?;
-        }
-        cursor.copying = Copying::After(Some(key.clone()));
-    }
-    if end {
-        cursor.copying = Copying::Ended(appender.head.last);
     }
     Ok(())
 }

@@ -143,10 +143,8 @@ impl Leader {
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
-            action @ (Action::Write { .. } | Action::WriteMany(_) | Action::Log(_) | Action::Deliver { .. }) => {
-                TableOp::Write { ballot, table, action, evaluate, uses_reserve }
-            }
             Action::Purge => TableOp::Purge { ballot, table },
+            action if action.is_write() => TableOp::Write { ballot, table, action, evaluate, uses_reserve },
             _ if request.consistent => {
                 let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);
                 let confirmed = self.has_majority(|other| Some(other.node) == witness);

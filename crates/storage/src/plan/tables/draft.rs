@@ -26,6 +26,12 @@ struct Opened {
     changed_to: Option<Option<Item>>,
 }
 
+impl Opened {
+    fn is_changed(&self) -> bool {
+        self.changed_to.as_ref().is_some_and(|item| item.is_some() || self.stored.is_some())
+    }
+}
+
 impl<'a, 'b> StoreDraft<'a, 'b> {
     pub fn new(planner: &'a mut Planner<'b>, partition: u16, stamp: Stamp) -> Self {
         StoreDraft { planner, partition, stamp, opened: BTreeMap::new() }
@@ -41,12 +47,15 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
         })
     }
 
+    pub fn has_changes(&self) -> bool {
+        self.opened.values().any(Opened::is_changed)
+    }
+
     /// Adds the changes to the batch, and returns them in key order.
     pub fn commit(self) -> Vec<Change> {
         let mut changes = Vec::with_capacity(self.opened.len());
-        for (slot, Opened { stored, changed_to }) in self.opened {
-            let Some(item) = changed_to.filter(|item| item.is_some() || stored.is_some()) else { continue };
-            let record = item.map(|item| item.to_record());
+        for (slot, Opened { stored, changed_to }) in self.opened.into_iter().filter(|(_, its)| its.is_changed()) {
+            let record = changed_to.flatten().map(|item| item.to_record());
             let change = Change { slot, record: record.map(|record| (record.clone(), SiblingSet::digest(&record))) };
             self.planner.replace(self.partition, stored, &change);
             changes.push(change);

@@ -72,13 +72,15 @@ impl Planner<'_> {
             TableOp::Write { ballot, table, action, evaluate, .. } => {
                 require(state.leading && state.promised == ballot)?;
                 self.live.tables.check_not_dropped(partition, table)?;
+                let live = self.live;
                 let mut draft = StoreDraft::new(self, partition, state.applied.next());
                 let result = Ok(dynamo_item::write(&mut draft, table, &action, evaluate)?);
-                let changes = draft.commit();
-                if !changes.is_empty() {
+                if draft.has_changes() {
                     advance(state);
+                    // Before the counts change: a reader of these must learn a stamp that covers them.
+                    live.tables.lock(partition).state = *state;
                 }
-                return Ok(Detail::Served { result, changes });
+                return Ok(Detail::Served { result, changes: draft.commit() });
             }
             TableOp::Purge { ballot, table } => {
                 require(state.leading && state.promised == ballot)?;
@@ -237,6 +239,9 @@ impl Planner<'_> {
         let (key, value) = state::count_entry(partition, table, *count);
         if value.is_none() {
             tables.counts.remove(&table);
+            if table.is_locks() {
+                tables.unlocked_in = Some(self.live.tables.batch());
+            }
         }
         self.overlay.insert((Space::Meta, key), value);
     }

@@ -3,10 +3,12 @@
 use super::{
     losses,
     tables::{any_faults, any_node},
+    workload::add,
 };
 use crate::{
     api_plan::{ApiCall, CallKind, CallKind::*},
     chance::{Chance, For},
+    fault::Fault,
     plan::Plan,
 };
 
@@ -67,6 +69,27 @@ fn with_indexes(plan: Plan, seed: u64) -> Plan {
         let what = *chance.pick(&[Tag, Tag, Tag, Retag, Retag, Retag, Untag, QueryTagged, QueryTagged]);
         calls.push((at_ms, what, chance.below(items) as u16));
         at_ms += chance.below(pause_ms);
+    }
+    with_calls(plan, calls, &mut chance)
+}
+
+pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, mut chance) = (any_faults(seed, shape), Chance::new(seed, For::Api, 0));
+    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    if chance.permille(300) {
+        let clock = Fault::Clock { node: any_node(&plan, &mut chance), by_ms: 86_400_000 };
+        add(&mut plan, chance.below(10_000), 15_000, clock);
+    }
+    let (accounts, pause_ms) = *chance.pick(&[(3, 200), (6, 100), (16, 60)]);
+    let mut calls = Vec::from_iter((2_000..20_000).step_by(1_500).map(|at_ms| (at_ms, CreateBank, accounts)));
+    let mut at_ms = 2_200;
+    while at_ms < plan.run_ms.into() {
+        let what =
+            *chance.pick(&[Transfer, Transfer, Transfer, Transfer, Repeat, Note, Balance, Balance, Balance, Audit]);
+        calls.push((at_ms, what, chance.below(accounts.into()) as u16));
+        // Calls come in bursts, so that they meet.
+        let longest_ms = *chance.pick(&[5, 2 * pause_ms]);
+        at_ms += chance.below(longest_ms);
     }
     with_calls(plan, calls, &mut chance)
 }

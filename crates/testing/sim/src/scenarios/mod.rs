@@ -237,6 +237,11 @@ pub const ALL: &[Scenario] = &[
         plan: api::indexes_and_losses,
     },
     Scenario {
+        name: "transaction-faults",
+        about: "bank transfers, audits, plain writes and reads, among the faults of tables and a wrong clock",
+        plan: api::transactions,
+    },
+    Scenario {
         name: "table-network",
         about: "a table: cuts, also one way; paused leaders, stuck messages, and tombstone barriers",
         plan: tables::network,

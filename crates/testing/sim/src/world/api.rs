@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_history::tables::{self, Operation, Outcome};
+use dynamo_history::{
+    tables::{self, Operation, Outcome},
+    transactions,
+};
 use dynamo_item::{TableId, log};
 use dynamo_ring::Partition;
 
 use super::{Event, World};
 use crate::{
     api_client::Called,
-    api_plan::{ApiCall, CallKind},
+    api_plan::{ApiCall, BANK, CallKind, TAGGED},
     check::{check_catalog, check_expiry, check_indexes},
     history::Violation,
 };
@@ -40,7 +43,10 @@ impl World {
         self.kernel.shape.plan.calls.first()?;
         // Calls under way end first.
         self.run_until(self.kernel.now + TASKS_US);
-        if self.kernel.shape.plan.has_indexes() {
+        if self.kernel.shape.plan.calls_table(BANK) {
+            return is_settled.then(|| self.check_bank()).flatten();
+        }
+        if self.kernel.shape.plan.calls_table(TAGGED) {
             return is_settled.then(|| self.check_tagged()).flatten();
         }
         self.last_calls([(CreateNumbers, 0), (CreateSessions, 0)]);
@@ -72,6 +78,25 @@ impl World {
         let via = self.kernel.newest().walk(Partition(0))[0];
         calls.into_iter().for_each(|(what, item)| self.api_call(ApiCall { at_ms: 0, what, item, via }));
         self.run_until(self.kernel.now + CALL_US);
+    }
+
+    /// No request has met the last locks, so the leaders must have ended them by themselves.
+    fn check_bank(&mut self) -> Option<Violation> {
+        self.run_until(self.kernel.now + TASKS_US);
+        let is_left = |table: &TableId| table.is_locks() || *table == TableId::DECISIONS;
+        let left = self.tables_by_partition().find(|(_, tables)| tables.keys().any(is_left));
+        let left = left.map(|(partition, _)| format!("p{partition} keeps locks or decisions"));
+        let accounts = self.kernel.shape.plan.calls.iter().map(|call| call.item + 1).max().unwrap_or(0);
+        self.last_calls([(CallKind::CreateBank, accounts)]);
+        self.last_calls([(CallKind::Audit, 0)]);
+        let bank = &self.kernel.api_clients.bank;
+        if !matches!(bank.history.last()?.outcome, transactions::Outcome::Done(_)) {
+            return Some(Violation::new("availability", None, "an audit fails in a settled cluster".into()));
+        }
+        let sum = bank.sums.iter().find(|sum| **sum != 0).map(|sum| format!("an audit finds the sum {sum}"));
+        let broken =
+            sum.map(|what| Violation::new("atomic", None, what)).or_else(|| transactions::check(&bank.history));
+        broken.or(left.map(|what| Violation::new("settle", None, what)))
     }
 
     /// A loss may have taken the table or its index, and a plan may end without either.

@@ -14,13 +14,14 @@ use dynamo_item::{Ballot, Error, Leadership, Request, Response};
 use dynamo_ring::PartitionCount;
 use parking_lot::Mutex;
 
-use crate::chance::Chance;
+use crate::{bank_client::TOKEN_MS, chance::Chance};
 
 pub(super) struct Mailbox {
     /// What the node knows. It renews this before each poll.
     pub now_ms: u64,
     pub wall_ms: u64,
     pub leaderships: Vec<Leadership>,
+    pub cluster_ms: Option<u64>,
     pub losses: u64,
     pub full: Vec<u16>,
     /// The requests of the last poll, each with its number.
@@ -43,9 +44,21 @@ pub(super) struct SimBackend(pub Arc<Mutex<Mailbox>>);
 
 impl SimBackend {
     pub fn new(partitions: PartitionCount, chance: Chance) -> Self {
-        let (now_ms, wall_ms, leaderships, losses, full, sent, timers, open, requests) = Default::default();
-        let mailbox =
-            Mailbox { now_ms, wall_ms, leaderships, losses, full, sent, timers, chance, partitions, open, requests };
+        let (now_ms, wall_ms, leaderships, cluster_ms, losses, full, sent, timers, open, requests) = Default::default();
+        let mailbox = Mailbox {
+            now_ms,
+            wall_ms,
+            leaderships,
+            cluster_ms,
+            losses,
+            full,
+            sent,
+            timers,
+            chance,
+            partitions,
+            open,
+            requests,
+        };
         Self(Arc::new(Mutex::new(mailbox)))
     }
 
@@ -114,6 +127,14 @@ impl Backend for SimBackend {
 
     fn wall_ms(&self) -> u64 {
         self.0.lock().wall_ms
+    }
+
+    fn cluster_ms(&self) -> Option<u64> {
+        self.0.lock().cluster_ms
+    }
+
+    fn token_ms(&self) -> u64 {
+        TOKEN_MS
     }
 
     fn random(&self) -> u64 {

@@ -17,13 +17,14 @@ use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights};
 use dynamo_item::{
     Action, Error, Response,
     log::{LogAction, Logged},
+    transaction::{Decided, Step, Verdict},
 };
 use parking_lot::Mutex;
 
 use self::{backend::SimBackend, tamper::Tamper};
 use super::Node;
 use crate::{
-    api_plan::ApiCall,
+    api_plan::{ApiCall, TAGGED},
     chance::{Chance, For},
     coverage::cover,
     known_bad::{BadTable, KnownBad},
@@ -104,7 +105,7 @@ impl Node {
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
         self.api.futures.insert(Owner::Tasks, Box::pin(async move { Output::Tasks(api.work(&backend).await) }));
         self.poll_api(Owner::Tasks, kernel);
-        if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.has_indexes() {
+        if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.calls_table(TAGGED) {
             let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
             let future = async move {
                 api.keep_indexes(&backend).await;
@@ -146,6 +147,7 @@ impl Node {
         mailbox.leaderships = self.tables.machine.leaderships();
         let heeds_losses = kernel.known_bad != Some(KnownBad::Table(BadTable::IndexNotRebuilt));
         mailbox.losses = if heeds_losses { self.maintenance.machine.extent_of_losses() } else { 0 };
+        mailbox.cluster_ms = self.tables.machine.cluster_ms(kernel.clock_us());
         mailbox.full = self.tables.machine.full_partitions();
         drop(mailbox);
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));
@@ -159,7 +161,10 @@ impl Node {
             if let Owner::Call(call) = owner {
                 kernel.api_goes_on(call);
             }
-            if matches!(request.action, Action::Log(_) | Action::Deliver { .. }) {
+            if matches!(
+                request.action,
+                Action::Log(_) | Action::Deliver { .. } | Action::Transact(_) | Action::PastLocks(_)
+            ) {
                 say!(kernel, "node-{} in p{}: request {number}: {:?}", self.me, request.partition, request.action);
                 count(&request.action);
             }
@@ -202,6 +207,15 @@ fn count(action: &Action) {
         Action::Deliver { .. } => cover!("index.delivered"),
         Action::Log(action) if matches!(**action, LogAction::Copy { .. }) => cover!("index.copied"),
         Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)) => cover!("index.unsubscribed"),
+        Action::PastLocks(_) => cover!("transaction.read_waited"),
+        Action::Transact(step) => match &**step {
+            Step::Decide(Decided { verdict: Verdict::Commit(_), .. }) => cover!("transaction.committed"),
+            Step::Decide(Decided { verdict: Verdict::Abort(reasons), .. }) if reasons.is_empty() => {
+                cover!("transaction.resolved")
+            }
+            Step::Forget { .. } => cover!("transaction.forgotten"),
+            _ => {}
+        },
         _ => {}
     }
 }

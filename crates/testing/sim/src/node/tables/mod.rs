@@ -21,6 +21,7 @@ use dynamo_wire::v1::TableMessage;
 use self::tamper::Tamper;
 use super::{Done, Node, api::API_CALLER, store::Store};
 use crate::{
+    api_plan::{BANK, TAGGED},
     check::atomic,
     coverage::cover,
     message::{About, PeerRequest, Place},
@@ -71,8 +72,11 @@ fn table_outcome(outcome: Outcome) -> TableOutcome {
 
 impl Node {
     pub fn switch_tables_on(&mut self, kernel: &mut Kernel) {
+        let needs_logs = [TAGGED, BANK].into_iter().any(|table| self.shape.plan.calls_table(table));
         self.drive_maintenance(kernel, |maintenance, at, effects| {
-            let next = maintenance.ring_config().with_tables().expect("a run has few partitions");
+            let config = maintenance.ring_config();
+            let next =
+                if needs_logs { config.with_logs() } else { config.with_tables() }.expect("a run has few partitions");
             maintenance.change(SWITCH_REQUEST, maintenance.version(), next, at, effects);
         });
     }
@@ -95,6 +99,7 @@ impl Node {
     pub(super) fn exchange_with_tables(&mut self, kernel: &mut Kernel) {
         let (writable, exhausted) = (self.store.disk_state() == DiskState::Ok, self.store.is_exhausted());
         let fitness = Fitness { serving: !self.stopping, writable, exhausted };
+        self.tables.machine.set_wall_clock(kernel.wall_ms(self.me), kernel.clock_us());
         self.tables.machine.exchange(&mut self.maintenance.machine, fitness, kernel.clock_us());
         self.tables.tamper.report(&mut self.maintenance.machine);
         self.drive_tables(kernel, |_, _| {});
@@ -117,7 +122,7 @@ impl Node {
     pub(super) fn tables_answered(&mut self, peer: u8, message: TableMessage, kernel: &mut Kernel) {
         let mut answer = Answer::decode(message.body).expect("a node has encoded it");
         self.tables.tamper.answer(message.call, &mut answer);
-        if !matches!(answer, Answer::Pong { .. }) {
+        if !matches!(answer, Answer::Pong { .. } | Answer::WallPong { .. }) {
             say!(kernel, "node-{} hears from node-{peer} in call {}: {answer:?}", self.me, message.call);
         }
         self.drive_tables(kernel, |tables, now| tables.on_answer(message.call, Some(answer), now));
@@ -219,7 +224,7 @@ impl Node {
     fn ask_for_tables(&mut self, peer: u8, call: u64, question: &Question, kernel: &mut Kernel) {
         let me = self.me;
         match question {
-            Question::Ping => {}
+            Question::Ping | Question::WallPing => {}
             Question::Forward { request, .. } => {
                 say!(kernel, "node-{me} in p{}: forwards to node-{peer} in call {call}", request.partition);
             }

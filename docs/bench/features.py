@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Measures what a global index costs on three local nodes: CPU for a write, lag, and the time to fill one.
+"""Measures what global indexes and transactions cost on three local nodes.
 
     cargo build --profile dist -p dynamo-cli
-    docs/bench/indexes.py [--rounds 3] [--seconds 10] [--items 1000000] [--dynamo PROGRAM]
+    docs/bench/features.py [--rounds 3] [--seconds 10] [--items 1000000] [--dynamo PROGRAM]
 
-Items have 1 KiB, and the index projects all of it under a random key. Each round writes to a table without an index
-and to one with an index, and counts the nodes' CPU until the logs are trimmed. The lag is the time from a write's
-answer until another node shows it in the index, at half of the highest rate. Last it imports items into a table, and
-adds an index to that. It needs Linux.
+Items have 1 KiB, and the index projects all of it under a random key. Each round makes plain writes, transactions of 2
+and of 10 items, and writes to a table with an index. It counts the nodes' CPU for each item, until the logs are
+trimmed. The lag is the time from a write's answer until another node shows it in the index, at half of the highest
+rate. Last it imports items into a table, and adds an index to that. It needs Linux.
 """
 
 import argparse
@@ -73,6 +73,12 @@ def attributes(names: str) -> list[Json]:
     return [{"AttributeName": name, "AttributeType": "S"} for name in names]
 
 
+def backlog() -> float:
+    pages = [urllib.request.urlopen(f"http://127.0.0.1:{PORT + 2000 + at}/metrics").read() for at in range(3)]
+    lines = [line for page in pages for line in page.decode().splitlines()]
+    return sum(float(line.split()[-1]) for line in lines if line.startswith("dynamo_dynamodb_index_backlog"))
+
+
 class Bench:
     def __init__(self, chosen: argparse.Namespace, nodes: list[Json]) -> None:
         self.chosen, self.nodes = chosen, nodes
@@ -95,15 +101,12 @@ class Bench:
 
     async def settle(self) -> None:
         """Waits until the logs are delivered and trimmed. The metric is sampled every two seconds."""
-        backlog = 1.0
-        while backlog:
+        await asyncio.sleep(3)
+        while backlog():
             await asyncio.sleep(3)
-            pages = [urllib.request.urlopen(f"http://127.0.0.1:{PORT + 2000 + at}/metrics").read() for at in range(3)]
-            lines = [line for page in pages for line in page.decode().splitlines()]
-            backlog = sum(float(line.split()[-1]) for line in lines if line.startswith("dynamo_dynamodb_index_backlog"))
 
-    async def write(self, table: str, rate: float | None = None) -> int:
-        """Puts new items, as fast as possible or at this rate. Returns how many."""
+    async def write(self, table: str, together: int = 1, rate: float | None = None) -> int:
+        """Puts new items, alone or in transactions, as fast as possible or at this rate. Returns how many."""
         began, numbers = time.monotonic(), itertools.count()
 
         async def writer(node: Json) -> None:
@@ -112,11 +115,17 @@ class Bench:
                 number = next(numbers)
                 if rate:
                     await asyncio.sleep(began + number / rate - time.monotonic())
-                await connection.call("PutItem", f'{{"TableName":"{table}",{item()}}}')
+                puts = [f'{{"TableName":"{table}",{item()}}}' for _ in range(together)]
+                if together == 1:
+                    await connection.call("PutItem", puts[0])
+                else:
+                    items, token = ",".join(f'{{"Put":{put}}}' for put in puts), os.urandom(16).hex()
+                    body = f'{{"TransactItems":[{items}],"ClientRequestToken":"{token}"}}'
+                    await connection.call("TransactWriteItems", body)
             connection.close()
 
         await asyncio.gather(*(writer(self.nodes[at % 3]) for at in range(WRITERS)))
-        return next(numbers)
+        return next(numbers) * together
 
     async def probe(self, load: "asyncio.Task[int]") -> list[float]:
         writer, reader, lags = Connection(self.nodes[0]), Connection(self.nodes[1]), []
@@ -139,18 +148,19 @@ class Bench:
         await self.call("CreateTable", TableName="plain", AttributeDefinitions=attributes("p"), **keys)
         indexed = {"AttributeDefinitions": attributes("pg"), "GlobalSecondaryIndexes": [INDEX]}
         await self.call("CreateTable", TableName="indexed", **indexed, **keys)
-        rates, lags = [], []
+        rates: list[float] = []
+        lags: list[float] = []
         for _ in range(self.chosen.rounds):
             costs = []
-            for table in ["plain", "indexed"]:
-                before, written = self.cpu_seconds(), await self.write(table)
+            for table, together in [("plain", 1), ("plain", 2), ("plain", 10), ("indexed", 1)]:
+                before, written = self.cpu_seconds(), await self.write(table, together)
                 await self.settle()
                 costs.append((self.cpu_seconds() - before) / written)
-                print(f"{table}: {written / self.chosen.seconds:,.0f} a second, {costs[-1] * 1e6:.0f} us each", end="; ")
-            rates.append(written / self.chosen.seconds)
-            print(f"{costs[1] / costs[0]:.2f} times", flush=True)
+                rate, cost = written / self.chosen.seconds, f"{costs[-1] * 1e6:.0f} us each"
+                print(f"{table} by {together}: {rate:,.0f} items a second, {cost}, {costs[-1] / costs[0]:.2f} times")
+            rates.append(rate)
         for _ in range(self.chosen.rounds):
-            load = asyncio.create_task(self.write("indexed", statistics.median(rates) / 2))
+            load = asyncio.create_task(self.write("indexed", rate=statistics.median(rates) / 2))
             lags += itertools.chain(*await asyncio.gather(*(self.probe(load) for _ in range(PROBES))))
         cuts = statistics.quantiles(lags, n=100)
         print(f"lag of {len(lags)} writes: p50 {cuts[49] * 1e3:.0f} ms, p99 {cuts[98] * 1e3:.0f} ms", flush=True)
@@ -160,7 +170,8 @@ class Bench:
             lines.writelines(f"{{{item()}}}\n" for _ in range(self.chosen.items))
         command = [self.chosen.dynamo, "import", str(file), "--table", "full", "--partition-key", "p:S"]
         began = time.monotonic()
-        subprocess.run([*command, "--endpoint", self.nodes[0]["endpoint"]], check=True, capture_output=True)
+        command += ["--endpoint", self.nodes[0]["endpoint"]]
+        await asyncio.to_thread(subprocess.run, command, check=True, capture_output=True)
         print(f"import: {time.monotonic() - began:.0f} s, then {self.anonymous_mib()} MiB", flush=True)
         began, most, index = time.monotonic(), 0, {"IndexStatus": ""}
         create = {"AttributeDefinitions": attributes("g"), "GlobalSecondaryIndexUpdates": [{"Create": INDEX}]}

@@ -1,0 +1,222 @@
+//! Transactions: what clients see, and what becomes of one whose coordinator fails.
+
+use dynamo_dynamodb::Rights;
+use dynamo_item::{Action, Error, Request, Response, TableId, transaction::Step};
+
+use crate::{
+    global_indexes::{indexed, item},
+    support::*,
+};
+
+const WRITE: &str = "TransactWriteItems";
+
+fn add(partition: &str, amount: i32) -> Json {
+    let values = json!({":n": {"N": amount.to_string()}});
+    let update = json!({"UpdateExpression": "ADD balance :n", "ExpressionAttributeValues": values});
+    json!({"Update": with(update, json!({"TableName": "things", "Key": key(partition, 0)}))})
+}
+
+fn check(partition: &str, condition: &str) -> Json {
+    let check = json!({"TableName": "things", "Key": key(partition, 0), "ConditionExpression": condition});
+    json!({"ConditionCheck": with(check, json!({"ReturnValuesOnConditionCheckFailure": "ALL_OLD"}))})
+}
+
+fn transfer(token: &str) -> Json {
+    let items = [add("a", -1), add("b", 1), check("c", "attribute_not_exists(p)")];
+    json!({"TransactItems": items, "ClientRequestToken": token})
+}
+
+fn balances(node: &Node) -> Vec<i32> {
+    let get = |name| json!({"Get": {"TableName": "things", "Key": key(name, 0), "ProjectionExpression": "balance"}});
+    let answer = node.ok("TransactGetItems", json!({"TransactItems": [get("a"), get("b")]}));
+    let balance = |found: &Json| found["Item"]["balance"]["N"].as_str().map_or(0, |text| text.parse().unwrap());
+    answer["Responses"].as_array().unwrap().iter().map(balance).collect()
+}
+
+fn count(node: &Node, is_meant: fn(TableId) -> bool) -> usize {
+    node.state().items.iter().filter(|((_, id), _)| is_meant(*id)).map(|(_, items)| items.len()).sum()
+}
+
+fn step_of(request: &Request) -> Option<&Step> {
+    if let Action::Transact(step) = &request.action { Some(step) } else { None }
+}
+
+/// Leaves the locks of a transfer behind. Its coordinator has died just before or just after its commit.
+fn abandoned(is_committed: bool) -> Node {
+    let node = Node::with_table("N");
+    let is_decision = |request: &Request| matches!(step_of(request), Some(Step::Decide(_)));
+    node.state().sabotage = Some((is_decision, Error::MayBeWritten, is_committed));
+    assert_eq!(node.call(WRITE, transfer("dead")).unwrap_err().status(), 500);
+    node.state().sabotage = None;
+    assert_eq!(count(&node, TableId::is_locks), 3);
+    node
+}
+
+#[test]
+fn a_transaction_changes_all_items_or_none_and_gives_its_reasons_in_order() {
+    let node = Node::with_table("N");
+    node.put(with(key("text", 0), json!({"balance": {"S": "none"}})));
+    let items = json!([add("a", 1), check("text", "attribute_not_exists(p)"), check("b", "attribute_not_exists(p)")]);
+    let error = node.refuses(WRITE, json!({"TransactItems": items}), "reasons [None, ConditionalCheckFailed, None]");
+    let reasons = parsed(str::from_utf8(&error.to_json()).unwrap())["CancellationReasons"].take();
+    let failed = json!({"Code": "ConditionalCheckFailed", "Message": "The conditional request failed"});
+    assert_eq!(
+        reasons,
+        json!([{"Code": "None"}, with(failed, json!({"Item": node.get(key("text", 0))})), {"Code": "None"}])
+    );
+    node.refuses(WRITE, json!({"TransactItems": [add("a", 1), add("text", 1)]}), "[None, ValidationError]");
+    assert_eq!((balances(&node), count(&node, TableId::is_locks)), (vec![0, 0], 0));
+
+    let answer = node.ok(WRITE, with(transfer("first"), json!({"ReturnConsumedCapacity": "TOTAL"})));
+    assert_eq!(
+        answer["ConsumedCapacity"],
+        json!([{"CapacityUnits": 6.0, "WriteCapacityUnits": 6.0, "TableName": "things"}])
+    );
+    assert_eq!((balances(&node), count(&node, TableId::is_locks)), (vec![-1, 1], 0));
+    assert_eq!(node.get(key("c", 0)), Json::Null);
+}
+
+#[test]
+fn a_wrong_transaction_writes_nothing() {
+    let node = Node::with_table("N");
+    let value = || json!({"v": {"S": "x".repeat(400_000)}});
+    let large = |name: usize| json!({"Put": {"TableName": "things", "Item": with(key("x", name), value())}});
+    let elsewhere = json!({"Delete": {"TableName": "other", "Key": key("a", 0)}});
+    for (items, text) in [
+        (json!([]), "length greater than or equal to 1"),
+        (Json::from_iter((0..101).map(|at| add(&at.to_string(), 1))), "length less than or equal to 100"),
+        (json!([add("a", 1), check("a", "attribute_exists(p)")]), "multiple operations on one item"),
+        (json!([add("a", 1), {}]), "should contain Delete or Put or Update"),
+        (json!([with(add("a", 1), check("b", "attribute_exists(p)"))]), "can only contain one of"),
+        (
+            json!([{"Update": {"TableName": "things", "Key": key("a", 0)}}]),
+            "transactItems.1.member.update.updateExpression",
+        ),
+        (json!([add("a", 1), elsewhere]), "ResourceNotFoundException"),
+        (Json::from_iter((0..11).map(large)), "exceeding the 4MB limit"),
+    ] {
+        node.refuses(WRITE, json!({"TransactItems": items}), text);
+    }
+    node.refuses(WRITE, transfer(&"x".repeat(37)), "clientRequestToken");
+    node.state().has_old_node = true;
+    node.refuses(WRITE, transfer("old"), "ValidationException: upgrade first");
+    assert_eq!(count(&node, |table| table != TableId::CATALOG), 0);
+    node.state().has_old_node = false;
+    node.ok(WRITE, json!({"TransactItems": Json::from_iter((0..10).map(large))}));
+    assert_eq!(node.pages("Scan", json!({})).concat().len(), 10);
+}
+
+#[test]
+fn each_item_needs_its_right() {
+    let mut node = Node::with_table("N");
+    node.rights = Rights { write: vec!["things".into()], ..Rights::default() };
+    node.ok(WRITE, json!({"TransactItems": [add("a", 1)]}));
+    node.refuses(WRITE, transfer("checks"), "not authorized to read");
+    let get = json!({"Get": {"TableName": "things", "Key": key("a", 0)}});
+    node.refuses("TransactGetItems", json!({"TransactItems": [get]}), "not authorized to read");
+    node.rights = Rights { read: vec!["things".into()], ..Rights::default() };
+    node.refuses(WRITE, transfer("writes"), "not authorized to write");
+}
+
+#[test]
+fn a_token_counts_once_for_ten_minutes_and_is_forgotten_later() {
+    let node = Node::with_table("N");
+    node.ok(WRITE, transfer("once"));
+    node.sweep(9 * MINUTE_MS);
+    node.put(key("c", 0));
+    node.peer().ok(WRITE, transfer("once"));
+    node.refuses(
+        WRITE,
+        json!({"TransactItems": [add("a", 5)], "ClientRequestToken": "once"}),
+        "IdempotentParameterMismatch",
+    );
+    assert_eq!((balances(&node), count(&node, TableId::is_locks)), (vec![-1, 1], 0));
+    node.sweep(21 * MINUTE_MS);
+    assert_eq!(count(&node, |table| table == TableId::DECISIONS), 0);
+}
+
+#[test]
+fn a_consistent_read_ends_the_locks_of_a_dead_coordinator_as_its_decision_says() {
+    for (is_committed, expected) in [(false, 0), (true, 1)] {
+        let in_b = json!({"KeyConditionExpression": "p = :p", "ExpressionAttributeValues": {":p": {"S": "b"}}});
+        for (operation, read) in [("GetItem", json!({"Key": key("b", 0)})), ("Query", in_b), ("Scan", json!({}))] {
+            let node = abandoned(is_committed);
+            assert!(!node.ok(operation, read.clone()).to_string().contains("balance"));
+            let answer = node.ok(operation, with(read, json!({"ConsistentRead": true})));
+            assert_eq!(answer.to_string().contains("balance"), is_committed, "{answer}");
+            assert!(node.state().now_ms >= 1000);
+            assert_eq!(balances(&node), [-expected, expected]);
+        }
+    }
+}
+
+#[test]
+fn a_plain_write_waits_also_for_an_item_that_is_only_checked() {
+    let node = abandoned(true);
+    node.ok("GetItem", json!({"Key": key("c", 0), "ConsistentRead": true}));
+    assert_eq!(node.state().now_ms, 0);
+    node.put(key("c", 0));
+    assert!(node.state().now_ms >= 1000);
+    node.ok("UpdateItem", add("a", 10)["Update"].take());
+    assert_eq!(balances(&node), [9, 1]);
+}
+
+#[test]
+fn a_repeated_call_hears_what_became_of_its_first_attempt() {
+    let node = abandoned(true);
+    node.ok(WRITE, transfer("dead"));
+    assert_eq!(balances(&node), [-1, 1]);
+    let node = abandoned(false);
+    node.refuses(WRITE, transfer("dead"), "TransactionConflict");
+    node.ok(WRITE, transfer("next"));
+    assert_eq!(balances(&node), [-1, 1]);
+}
+
+#[test]
+fn a_decision_stays_while_its_locks_do_and_a_late_step_finds_the_horizon() {
+    let node = abandoned(true);
+    let late: Vec<Request> = node.state().requests.iter().filter(|its| step_of(its).is_some()).cloned().collect();
+    node.state().sabotage =
+        Some((|request| matches!(step_of(request), Some(Step::Unlock { .. })), Error::NoMajority, false));
+    node.sweep(30 * MINUTE_MS);
+    assert_eq!(count(&node, |table| table == TableId::DECISIONS), 1);
+    node.state().sabotage = None;
+    node.sweep(10 * MINUTE_MS);
+    assert_eq!(count(&node, |table| table.is_locks() || table == TableId::DECISIONS), 0);
+
+    let responses: Vec<_> = late.into_iter().map(|request| node.state().serve(request)).collect();
+    assert_eq!(responses.last(), Some(&Ok(Response::Decided(None))));
+    assert_eq!(balances(&node), [-1, 1]);
+}
+
+#[test]
+fn a_partition_that_is_down_fails_the_call_and_leaves_its_token_unused() {
+    let node = Node::with_table("N");
+    node.fail("b", Error::NoMajority);
+    assert_eq!(node.call(WRITE, transfer("again")).unwrap_err().status(), 503);
+    assert_eq!(count(&node, TableId::is_locks), 0);
+    node.state().failing.clear();
+    node.ok(WRITE, transfer("again"));
+    assert_eq!(balances(&node), [-1, 1]);
+    node.fail("b", Error::NoMajority);
+    node.ok(WRITE, transfer("again"));
+}
+
+#[test]
+fn the_locks_in_a_deleted_table_go_without_effect() {
+    let node = abandoned(true);
+    node.ok("DeleteTable", json!({}));
+    node.sweep(MINUTE_MS);
+    assert_eq!(count(&node, |table| table.is_locks() || table.is_dynamodb()), 0);
+}
+
+#[test]
+fn a_transaction_reaches_the_global_indexes() {
+    let node = indexed();
+    let put = |number| json!({"Put": {"TableName": "things", "Item": item(number, "a")}});
+    node.ok(WRITE, json!({"TransactItems": Json::from_iter((0..100).map(put))}));
+    assert_eq!(node.pages("Scan", json!({"IndexName": "by_g"})).concat().len(), 100);
+    let wrong = json!({"Put": {"TableName": "things", "Item": with(key("x", 1), json!({"g": {"N": "1"}}))}});
+    let error = node.refuses(WRITE, json!({"TransactItems": [put(0), wrong]}), "[None, ValidationError]");
+    assert!(str::from_utf8(&error.to_json()).unwrap().contains("Type mismatch for Index Key g"));
+}

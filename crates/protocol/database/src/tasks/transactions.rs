@@ -1,0 +1,137 @@
+//! The two tasks that tidy up after transactions. One ends the locks of dead coordinators that no request meets. The
+//! other one deletes old decisions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_item::{
+    Action, Item, Key, PageSize, Request, Response, Stamp, TableId, log,
+    transaction::{self, Decided, Locked, Verdict},
+};
+use futures_util::future::BoxFuture;
+
+use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use crate::{Backend, DatabaseError, TableSchema, backend::ResponseExt, error::Result, transactions::resolve};
+
+const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
+/// A lock that two looks have found is resolved. The time between them exceeds that for which an attempt waits.
+const LOOK_MS: u64 = 6000;
+
+/// Its table is that of the locks.
+#[derive(Default)]
+pub(super) struct Resolve {
+    /// The last chosen write at the last look.
+    looked_at: Stamp,
+}
+
+impl<S: TableSchema> Task<S> for Resolve {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async {
+            let Turn { backend, leadership, table, .. } = *turn;
+            let mut old = locks_of(backend, leadership.partition, table).await?;
+            old.retain(|lock| lock.number <= self.looked_at);
+            resolve(backend, leadership.partition, &old).await?;
+            self.looked_at = leadership.chosen;
+            Ok(Step { bytes: old.len() * DELETION_BYTES, expired: 0, next: Next::Rest(LOOK_MS) })
+        })
+    }
+}
+
+async fn locks_of(backend: &dyn Backend, partition: u16, table: TableId) -> Result<Vec<Locked>> {
+    let mut locks: Vec<Locked> = Vec::new();
+    loop {
+        let action = Action::Scan { after: locks.last().map(|lock| lock.key.clone()), size: PAGE };
+        let (records, end) = backend.request(Request { partition, table, consistent: true, action }).await.page()?;
+        for (key, record) in records {
+            locks.push(Locked::of(key, record)?.0);
+        }
+        if end {
+            return Ok(locks);
+        }
+    }
+}
+
+/// Reads a partition's decisions in passes.
+#[derive(Default)]
+pub(super) struct Forget(Option<Pass>);
+
+#[derive(Default)]
+struct Pass {
+    /// The last chosen write when it began. The locks of an older decision existed before `numbers` was read.
+    began_at: Stamp,
+    after: Option<Key>,
+    read: u64,
+    /// The numbers of all locks in the partitions that the pass has asked.
+    numbers: BTreeMap<u16, BTreeSet<Stamp>>,
+    /// A partition has not answered. The pass asks no others, because each may hold up all tasks for seconds.
+    has_failed: bool,
+}
+
+impl Pass {
+    /// Whether a lock that the decision commits may still be there.
+    async fn is_needed(&mut self, backend: &dyn Backend, decided: &Decided) -> bool {
+        let Verdict::Commit(locks) = &decided.verdict else { return false };
+        for (partition, number) in locks {
+            if !self.numbers.contains_key(partition) && !self.has_failed {
+                let numbers = numbers_in(backend, *partition).await.ok();
+                self.has_failed = numbers.is_none();
+                self.numbers.extend(numbers.map(|numbers| (*partition, numbers)));
+            }
+            if self.numbers.get(partition).is_none_or(|numbers| numbers.contains(number)) {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<Stamp>> {
+    let count = Request { partition, table: TableId::CATALOG, consistent: true, action: Action::CountAll };
+    let Response::Counts(counts) = backend.request(count).await? else { return Err(DatabaseError::StrangeResponse) };
+    let mut numbers = BTreeSet::new();
+    for (table, _) in counts.into_iter().filter(|(table, _)| table.is_locks()) {
+        numbers.extend(locks_of(backend, partition, table).await?.iter().map(|lock| lock.number));
+    }
+    Ok(numbers)
+}
+
+impl Forget {
+    /// With tokens of 10 minutes: a decision stays for 16, and the horizon then passes 11.
+    async fn forget_page<S: TableSchema>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
+        let (backend, tenth_ms) = (turn.backend, turn.backend.token_ms() / 10);
+        let rest = Step { next: Next::Rest(4 * tenth_ms), ..Step::default() };
+        let Some(now_ms) = backend.cluster_ms() else { return Ok(rest) };
+        let new = Pass { began_at: turn.leadership.chosen, ..Pass::default() };
+        let pass = self.0.get_or_insert(new);
+        let (records, end) =
+            turn.request(turn.table, Action::Scan { after: pass.after.clone(), size: PAGE }).await.page()?;
+        let (mut decisions, mut horizon_ms) = (Vec::new(), 0);
+        for (key, record @ Item { version, .. }) in &records {
+            let decided: Decided = log::decode(record.clone())?;
+            let began_ms = decided.attempt.began_ms;
+            if *version > pass.began_at || now_ms < began_ms.saturating_add(16 * tenth_ms) {
+                continue;
+            }
+            if !pass.is_needed(backend, &decided).await {
+                decisions.push((key.clone(), *version));
+                horizon_ms = horizon_ms.max(began_ms + 11 * tenth_ms);
+            }
+        }
+        let bytes = decisions.len() * DELETION_BYTES + records.iter().map(|(_, its)| its.value.len()).sum::<usize>();
+        if !decisions.is_empty() {
+            let step = transaction::Step::Forget { decisions, horizon_ms };
+            turn.request(turn.table, Action::Transact(Box::new(step))).await?;
+        }
+        (pass.after, pass.read) = (records.last().map(|(key, _)| key.clone()), pass.read + records.len() as u64);
+        let progress = Progress { left: turn.items.saturating_sub(pass.read), backlog: 0 };
+        if end {
+            self.0 = None;
+        }
+        Ok(Step { bytes, expired: 0, next: if end { rest.next } else { Next::Work(progress) } })
+    }
+}
+
+impl<S: TableSchema> Task<S> for Forget {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.forget_page(turn))
+    }
+}

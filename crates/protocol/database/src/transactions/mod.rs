@@ -1,0 +1,21 @@
+//! Transactions over the items of any DynamoDB tables. docs/internals/TRANSACTIONS.md has the rules.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `steps` | sends one step to one partition |
+//! | `locking` | takes all locks of an attempt, without deadlocks |
+//! | `coordinator` | a transaction that writes, and one that reads |
+//! | `waiting` | how a request that meets a lock waits, and ends the lock of a dead coordinator |
+//!
+//! Two [tasks](crate::tasks) end the locks that no request meets, and forget old decisions.
+
+mod coordinator;
+mod locking;
+mod steps;
+mod waiting;
+
+pub(crate) use self::waiting::resolve;
+pub use self::{
+    coordinator::{Ending, Identity, Snapshot, read, write},
+    waiting::request_past_locks,
+};

@@ -1,0 +1,52 @@
+//! Sends the steps of transactions. Each may be repeated, so an unknown outcome is no end.
+
+use dynamo_item::{
+    Action, Error, Key, Response, Stamp, TableId, partition_of,
+    transaction::{Decided, Step},
+};
+
+use crate::{Backend, DatabaseError, backend::eventual, error::Result};
+
+/// Each try may take the time of a whole request.
+const TRIES: usize = 3;
+
+/// After a failure other than [`Error::MayBeWritten`], no try has written anything.
+pub(super) async fn send(backend: &dyn Backend, partition: u16, step: Step) -> Result<Response, Error> {
+    let request = eventual(partition, TableId::DECISIONS, Action::Transact(Box::new(step)));
+    for tries in 0..TRIES {
+        match backend.request(request.clone()).await {
+            Err(Error::MayBeWritten) => {}
+            Err(_) if tries > 0 => break,
+            result => return result,
+        }
+    }
+    Err(Error::MayBeWritten)
+}
+
+/// The transaction's decision, which need not be the wish. `None` if the attempt is too old.
+pub(super) async fn decide(backend: &dyn Backend, wish: Decided) -> Result<Option<Decided>> {
+    let partition = partition_of(backend.partitions(), &wish.attempt.name);
+    match send(backend, partition, Step::Decide(wish)).await? {
+        Response::Decided(decided) => Ok(decided.map(|decided| *decided)),
+        _ => Err(DatabaseError::StrangeResponse),
+    }
+}
+
+/// Ends locks of one number. Returns whether it has found all of them in place.
+pub(super) async fn unlock(
+    backend: &dyn Backend,
+    partition: u16,
+    (attempt, number): (u64, Stamp),
+    commit: bool,
+    mut items: &[(TableId, Key)],
+) -> Result<bool> {
+    let mut found_all = true;
+    while !items.is_empty() {
+        let step = Step::Unlock { attempt, number, commit, items: items.to_vec() };
+        let Response::Unlocked { passed: passed @ 1.., ended } = send(backend, partition, step).await? else {
+            return Err(DatabaseError::StrangeResponse);
+        };
+        (items, found_all) = (items.get(passed as usize..).unwrap_or_default(), found_all && ended == passed);
+    }
+    Ok(found_all)
+}

@@ -1,0 +1,112 @@
+//! A request that meets a lock waits for it. After a second it takes the lock's coordinator for dead, and *resolves*
+//! the lock: it asks for an abort, and unlocks as the decision says.
+
+use dynamo_item::{
+    Action, Error, Read, Request, Response, Stamp,
+    transaction::{Decided, Locked, Verdict},
+};
+use futures_util::future::try_join_all;
+
+use super::steps::{decide, unlock};
+use crate::{Backend, DatabaseError, backend::ResponseExt, error::Result};
+
+/// A lock that has stayed this long is resolved.
+const RESOLVE_MS: u64 = 1000;
+const PAUSE_MAX_MS: u64 = 8;
+/// A request gives up after this time. Only a flood of other requests to its item gets it there.
+const WAIT_MAX_MS: u64 = 20_000;
+
+/// The pauses of one request.
+#[derive(Default)]
+pub(super) struct Waiter {
+    /// The lock that it has last met, and since when.
+    met: Option<(Stamp, u64)>,
+    pause_ms: u64,
+}
+
+impl Waiter {
+    /// Pauses, or resolves the locks.
+    pub async fn wait(&mut self, backend: &dyn Backend, partition: u16, locks: &[Locked]) -> Result<()> {
+        let (now_ms, oldest) = (backend.now_ms(), locks.iter().map(|lock| lock.number).min().unwrap_or_default());
+        let (_, since_ms) = *self.met.insert(self.met.filter(|(met, _)| *met == oldest).unwrap_or((oldest, now_ms)));
+        if now_ms >= since_ms + RESOLVE_MS && !locks.is_empty() {
+            return resolve(backend, partition, locks).await;
+        }
+        // Chance keeps the same waiter from coming too late each time.
+        self.pause_ms = PAUSE_MAX_MS.min(self.pause_ms + 1);
+        backend.sleep(1 + backend.random() % self.pause_ms).await;
+        Ok(())
+    }
+}
+
+/// Ends locks of one partition. A transaction that has not committed yet is aborted.
+pub(crate) async fn resolve(backend: &dyn Backend, partition: u16, locks: &[Locked]) -> Result<()> {
+    let mut locks = Vec::from_iter(locks);
+    locks.sort_unstable_by_key(|lock| (lock.number, lock.attempt.id));
+    for same in locks.chunk_by(|one, next| (one.number, one.attempt.id) == (next.number, next.attempt.id)) {
+        let Locked { attempt, number, .. } = same[0];
+        let decided =
+            decide(backend, Decided { attempt: attempt.clone(), verdict: Verdict::Abort(Vec::new()) }).await?;
+        // A decision is not forgotten while a lock that it commits exists.
+        let commit = decided.is_some_and(|decided| decided.commits(partition, attempt, *number));
+        let items: Vec<_> = same.iter().map(|lock| (lock.table, lock.key.clone())).collect();
+        unlock(backend, partition, (attempt.id, *number), commit, &items).await?;
+    }
+    Ok(())
+}
+
+/// Makes a request, and never returns [`Response::Blocked`]. A write waits until its item is free. A consistent read
+/// waits for the locks that it finds at first: their transactions may have been acknowledged before it began.
+pub async fn request_past_locks(backend: &dyn Backend, request: Request) -> Result<Response, Error> {
+    if request.is_eventual() {
+        return backend.request(request).await;
+    }
+    match backend.request(request.clone()).await {
+        Ok(blocked @ Response::Blocked { .. }) => Box::pin(outlast(backend, request, blocked)).await,
+        result => result,
+    }
+}
+
+async fn outlast(backend: &dyn Backend, mut request: Request, mut response: Response) -> Result<Response, Error> {
+    let (mut waiter, until_ms, partition) = (Waiter::default(), backend.now_ms() + WAIT_MAX_MS, request.partition);
+    // The request itself has done nothing, whatever became of a step of the resolver.
+    let harmless = |error| match error {
+        DatabaseError::Request(error) if error != Error::MayBeWritten => error,
+        _ => Error::TimedOut,
+    };
+    while let Response::Blocked { mut locks, is_all } = response {
+        if backend.now_ms() >= until_ms {
+            return Err(Error::Overloaded);
+        }
+        waiter.wait(backend, partition, &locks).await.map_err(harmless)?;
+        if let Some(read) = Read::new(request.action.clone()) {
+            while !keep_existing(backend, partition, &mut locks).await.map_err(harmless)? {
+                waiter.wait(backend, partition, &locks).await.map_err(harmless)?;
+            }
+            if is_all {
+                request.action = Action::PastLocks(Box::new(read));
+            }
+        }
+        response = backend.request(request.clone()).await?;
+    }
+    Ok(response)
+}
+
+/// Drops the first locks that have ended. Returns whether none is left.
+async fn keep_existing(backend: &dyn Backend, partition: u16, locks: &mut Vec<Locked>) -> Result<bool> {
+    let exists = |lock: &Locked| {
+        let (table, action, number) = (lock.table.locks(), Action::Get(lock.key.clone()), lock.number);
+        let response = backend.request(Request { partition, table, consistent: true, action });
+        async move { Ok::<_, DatabaseError>(response.await.item()?.is_some_and(|record| record.version == number)) }
+    };
+    while !locks.is_empty() {
+        let checks: Vec<_> = locks.iter().take(crate::backend::CONCURRENCY).map(exists).collect();
+        let found = try_join_all(checks).await?;
+        let mut found_each = found.iter();
+        locks.retain(|_| found_each.next().is_none_or(|exists| *exists));
+        if found.contains(&true) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,198 @@
+//! The records of transactions, and the requests about them (docs/internals/TRANSACTIONS.md).
+//!
+//! A [`Lock`] is an item of the table [`TableId::locks`], under the key of the item that it locks. The item itself does
+//! not change until the unlock. A transaction's [`Decided`] is an item of [`TableId::DECISIONS`], under its name.
+
+pub(crate) mod write;
+
+use bytes::Bytes;
+
+use crate::{Error, IndexKey, Item, Key, Mutation, Stamp, TableId, enum_codec, log::decode, struct_codec};
+
+/// The most bytes of keys and mutations in one transaction, and of new values and answers in one of its partitions.
+pub const BYTES_MAX: usize = 5 << 20;
+
+/// One run of a coordinator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attempt {
+    /// The name of its transaction's decision. A client that repeats its call uses the same one.
+    pub name: Bytes,
+    /// A random number.
+    pub id: u64,
+    /// When it began by the cluster's clock, in milliseconds since 1970.
+    pub began_ms: u64,
+    /// Tells another request with the same name.
+    pub request_hash: u128,
+}
+
+/// The record of a lock. Its version is the lock's *number*.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lock {
+    /// The table of the locked item.
+    pub table: TableId,
+    /// The holder.
+    pub attempt: Attempt,
+    /// What a commit does to the item.
+    pub pending: Pending,
+}
+
+/// What a commit does to an item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Pending {
+    /// Nothing. Such a lock delays no read.
+    Keep,
+    /// It deletes the item.
+    Delete,
+    /// It stores this.
+    Put {
+        /// The value.
+        value: Bytes,
+        /// Its places in local indexes.
+        index_keys: Vec<IndexKey>,
+    },
+}
+
+/// A lock, as a request that meets it hears of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Locked {
+    /// The table of the locked item.
+    pub table: TableId,
+    /// The item.
+    pub key: Key,
+    /// The lock's number.
+    pub number: Stamp,
+    /// Its holder.
+    pub attempt: Attempt,
+}
+
+/// One item of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Intent {
+    /// Its table.
+    pub table: TableId,
+    /// Its key.
+    pub key: Key,
+    /// Its condition and its change. `None` only keeps the item as it is.
+    pub mutation: Option<Mutation>,
+}
+
+/// What a leader has found for an [`Intent`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Finding {
+    /// Nothing speaks against it. With the mutation's answer.
+    Fine(Bytes),
+    /// The mutation refuses, with this answer.
+    Refused(Bytes),
+    /// Another attempt has the item.
+    Taken(Locked),
+}
+
+/// The outcome of a transaction. It never changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// Exactly these locks take effect: for each partition, their number.
+    Commit(Vec<(u16, Stamp)>),
+    /// No lock does. With a reason for each item, or with none if another request has ended the transaction.
+    Abort(Vec<Reason>),
+}
+
+/// What an item has to do with an abort.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reason {
+    /// Nothing.
+    None,
+    /// Another transaction had it.
+    Conflict,
+    /// Its mutation has refused, with this answer.
+    Refused(Bytes),
+}
+
+/// The record of a decision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decided {
+    /// The attempt that has decided. Its time is that of the last attempt that has asked.
+    pub attempt: Attempt,
+    /// The outcome.
+    pub verdict: Verdict,
+}
+
+/// A step of a transaction. Each may be repeated, and ignores the request's table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Locks all items or none: [`Response::Locked`](crate::Response::Locked).
+    Lock {
+        /// The holder. If it asks again, it hears the same number.
+        attempt: Attempt,
+        /// Its items in this partition.
+        intents: Vec<Intent>,
+    },
+    /// Stores a decision, unless there is one: [`Response::Decided`](crate::Response::Decided).
+    Decide(Decided),
+    /// Ends the first locks, as many as fit into a write: [`Response::Unlocked`](crate::Response::Unlocked).
+    Unlock {
+        /// The id of their holder.
+        attempt: u64,
+        /// Their number. An item that has another lock, or none, stays as it is.
+        number: Stamp,
+        /// Whether they take effect.
+        commit: bool,
+        /// The locked items.
+        items: Vec<(TableId, Key)>,
+    },
+    /// Deletes decisions, each only if it still has this version.
+    Forget {
+        /// Their keys and versions.
+        decisions: Vec<(Key, Stamp)>,
+        /// The partition creates no decision any more for an attempt that began up to this time.
+        horizon_ms: u64,
+    },
+}
+
+struct_codec!(Attempt { name, id, began_ms, request_hash });
+struct_codec!(Lock { table, attempt, pending });
+struct_codec!(Locked { table, key, number, attempt });
+struct_codec!(Intent { table, key, mutation });
+struct_codec!(Decided { attempt, verdict });
+enum_codec!(Pending { 1 => Keep, 2 => Delete, 3 => Put { value, index_keys } });
+enum_codec!(Finding { 1 => Fine(answer), 2 => Refused(answer), 3 => Taken(lock) });
+enum_codec!(Verdict { 1 => Commit(locks), 2 => Abort(reasons) });
+enum_codec!(Reason { 1 => None, 2 => Conflict, 3 => Refused(answer) });
+enum_codec!(Step {
+    1 => Lock { attempt, intents },
+    2 => Decide(wish),
+    3 => Unlock { attempt, number, commit, items },
+    4 => Forget { decisions, horizon_ms },
+});
+
+impl Attempt {
+    /// The key of its decision.
+    pub fn decision_key(&self) -> Key {
+        Key { partition_key: self.name.clone(), sort_key: Bytes::new() }
+    }
+}
+
+impl Locked {
+    /// Reads the record of a lock. Also returns whether a commit would change the item.
+    ///
+    /// # Errors
+    /// [`Error::NewerFormat`].
+    pub fn of(key: Key, record: Item) -> Result<(Locked, bool), Error> {
+        let (number, Lock { table, attempt, pending }) = (record.version, decode(record)?);
+        Ok((Locked { table, key, number, attempt }, pending != Pending::Keep))
+    }
+}
+
+impl Intent {
+    /// The bytes of its key and mutation.
+    pub fn bytes(&self) -> usize {
+        self.key.bytes() + self.mutation.as_ref().map_or(0, Mutation::bytes)
+    }
+}
+
+impl Decided {
+    /// Whether a lock in this partition takes effect.
+    pub fn commits(&self, partition: u16, attempt: &Attempt, number: Stamp) -> bool {
+        self.attempt.id == attempt.id
+            && matches!(&self.verdict, Verdict::Commit(locks) if locks.contains(&(partition, number)))
+    }
+}

@@ -1,0 +1,151 @@
+//! How a leader carries out the [`Step`]s of transactions.
+
+use bytes::Bytes;
+
+use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending, Step};
+use crate::{
+    Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Response, Stamp, TableId,
+    log::{
+        Entry, decode,
+        write::{Appender, store},
+    },
+};
+
+const HORIZON: Key = Key { partition_key: Bytes::from_static(b"horizon"), sort_key: Bytes::new() };
+/// An unlock ends with the item that reaches this size.
+const UNLOCK_BYTES: usize = 1 << 20;
+
+pub(crate) fn act<D: Draft>(draft: &mut D, step: &Step, evaluate: Evaluate) -> Result<Response, D::Failure> {
+    match step {
+        Step::Lock { attempt, intents } => lock(draft, attempt, intents, evaluate),
+        Step::Decide(wish) => Ok(Response::Decided(decide(draft, wish)?.map(Box::new))),
+        Step::Unlock { attempt, number, commit, items } => unlock(draft, (*attempt, *number), *commit, items),
+        Step::Forget { decisions, horizon_ms } => forget(draft, decisions, *horizon_ms).map(|()| Response::Forgotten),
+    }
+}
+
+/// The item's lock. While its table has none in the partition, this costs one lookup in memory.
+pub(crate) fn lock_on<D: Draft>(draft: &mut D, table: TableId, key: &Key) -> Result<Option<Locked>, D::Failure> {
+    if !table.is_dynamodb() || draft.count(table.locks()).items == 0 {
+        return Ok(None);
+    }
+    let record = draft.get(table.locks(), key, IfDamaged::Fail)?;
+    Ok(record.map(|record| Locked::of(key.clone(), record)).transpose()?.map(|(lock, _)| lock))
+}
+
+fn is_dropped(draft: &impl Draft, table: TableId) -> bool {
+    draft.count(table.drop_marker()).items > 0
+}
+
+fn lock<D: Draft>(
+    draft: &mut D,
+    attempt: &Attempt,
+    intents: &[Intent],
+    evaluate: Evaluate,
+) -> Result<Response, D::Failure> {
+    let held = intents.iter().map(|its| lock_on(draft, its.table, &its.key)).collect::<Result<Vec<_>, _>>()?;
+    // Only an attempt that has all of them may have asked before. With some of them it is being unlocked.
+    let own =
+        |lock: &Option<Locked>| lock.as_ref().filter(|lock| lock.attempt.id == attempt.id).map(|lock| lock.number);
+    let known = held.first().and_then(own).filter(|number| held.iter().all(|lock| own(lock) == Some(*number)));
+    let (mut findings, mut pendings, mut bytes) = (Vec::with_capacity(intents.len()), Vec::new(), 0);
+    for (Intent { table, key, mutation }, held) in intents.iter().zip(held) {
+        if is_dropped(draft, *table) {
+            return Err(Error::Dropped.into());
+        }
+        if let Some(lock) = held.filter(|_| known.is_none()) {
+            findings.push(Finding::Taken(lock));
+            continue;
+        }
+        let Evaluated { decision, answer } = match mutation {
+            Some(mutation) => mutation.evaluate(draft.get(*table, key, IfDamaged::Fail)?.as_ref(), evaluate),
+            None => Evaluated { decision: Decision::Keep, answer: Bytes::new() },
+        };
+        bytes += key.bytes() + answer.len() + decision.checked_bytes()?;
+        if bytes > BYTES_MAX {
+            return Err(Error::Invalid.into());
+        }
+        findings.push(if decision == Decision::Refuse { Finding::Refused(answer) } else { Finding::Fine(answer) });
+        pendings.push(match decision {
+            Decision::Keep | Decision::Refuse => Pending::Keep,
+            Decision::Delete => Pending::Delete,
+            Decision::Put { value, index_keys } => Pending::Put { value, index_keys },
+        });
+    }
+    if known.is_some() || !findings.iter().all(|finding| matches!(finding, Finding::Fine(_))) {
+        return Ok(Response::Locked { number: known, findings });
+    }
+    for (Intent { table, key, .. }, pending) in intents.iter().zip(pendings) {
+        if pending != Pending::Keep
+            && let Some(log) = Appender::open(draft, *table)?
+        {
+            log.check_room(draft)?;
+        }
+        store(draft, table.locks(), key, &Lock { table: *table, attempt: attempt.clone(), pending })?;
+    }
+    Ok(Response::Locked { number: Some(draft.stamp()), findings })
+}
+
+fn horizon<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
+    Ok(draft.get(TableId::HORIZONS, &HORIZON, IfDamaged::Fail)?.map_or(Ok(0), decode)?)
+}
+
+/// `None` if the attempt is too old: its transaction may have had a decision that is forgotten.
+fn decide<D: Draft>(draft: &mut D, wish: &Decided) -> Result<Option<Decided>, D::Failure> {
+    let (key, began_ms) = (wish.attempt.decision_key(), wish.attempt.began_ms);
+    let decided = match draft.get(TableId::DECISIONS, &key, IfDamaged::Fail)?.map(decode::<Decided>).transpose()? {
+        Some(decided) if decided.attempt.began_ms >= began_ms => return Ok(Some(decided)),
+        // This attempt loses its locks because of the decision. So the horizon has to pass it too.
+        Some(decided) => Decided { attempt: Attempt { began_ms, ..decided.attempt }, ..decided },
+        None if began_ms <= horizon(draft)? => return Ok(None),
+        None => wish.clone(),
+    };
+    store(draft, TableId::DECISIONS, &key, &decided).map(|()| Some(decided))
+}
+
+fn unlock<D: Draft>(
+    draft: &mut D,
+    (attempt, number): (u64, Stamp),
+    commit: bool,
+    items: &[(TableId, Key)],
+) -> Result<Response, D::Failure> {
+    let (mut passed, mut ended, mut bytes) = (0, 0, 0);
+    for (table, key) in items {
+        if bytes >= UNLOCK_BYTES {
+            break;
+        }
+        passed += 1;
+        let record = draft.get(table.locks(), key, IfDamaged::Fail)?.filter(|record| record.version == number);
+        let Some(lock) = record.map(decode::<Lock>).transpose()?.filter(|lock| lock.attempt.id == attempt) else {
+            continue;
+        };
+        ended += 1;
+        draft.set(table.locks(), key, None)?;
+        let new = match lock.pending {
+            _ if !commit || is_dropped(draft, *table) => continue,
+            Pending::Keep => continue,
+            Pending::Delete => None,
+            Pending::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys }),
+        };
+        let value = new.as_ref().map(|item| item.value.clone());
+        bytes += value.as_ref().map_or(0, Bytes::len);
+        if let Some(mut log) = Appender::open(draft, *table)? {
+            let old = draft.get(*table, key, IfDamaged::Fail)?.map(|item| item.value);
+            bytes += old.as_ref().map_or(0, Bytes::len);
+            if old != value {
+                log.append(draft, &Entry::Changed { key: key.clone(), old, new: value })?;
+            }
+        }
+        draft.set(*table, key, new)?;
+    }
+    Ok(Response::Unlocked { passed, ended })
+}
+
+fn forget<D: Draft>(draft: &mut D, decisions: &[(Key, Stamp)], horizon_ms: u64) -> Result<(), D::Failure> {
+    for (key, version) in decisions {
+        if draft.get(TableId::DECISIONS, key, IfDamaged::Fail)?.is_some_and(|record| record.version == *version) {
+            draft.set(TableId::DECISIONS, key, None)?;
+        }
+    }
+    if horizon_ms > horizon(draft)? { store(draft, TableId::HORIZONS, &HORIZON, &horizon_ms) } else { Ok(()) }
+}

@@ -3,7 +3,12 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { ConditionalCheckFailedException, DynamoDB, waitUntilTableExists } from "@aws-sdk/client-dynamodb";
+import {
+  ConditionalCheckFailedException,
+  DynamoDB,
+  TransactionCanceledException,
+  waitUntilTableExists,
+} from "@aws-sdk/client-dynamodb";
 import { DynamoDBDocument } from "@aws-sdk/lib-dynamodb";
 
 // Without an endpoint, the SDK would go to AWS.
@@ -26,7 +31,7 @@ const BY_TAG = {
 
 /** Returns false if the handle is taken. */
 async function signUp(user, name) {
-  const Item = { PK: `USER#${user}`, SK: "PROFILE", name, tweets: 0 };
+  const Item = { PK: `USER#${user}`, SK: "PROFILE", name, tweets: 0, followers: 0, following: 0 };
   try {
     await db.put({ TableName, Item, ConditionExpression: "attribute_not_exists(PK)" });
     return true;
@@ -40,8 +45,67 @@ async function profile(user) {
   return (await db.get({ TableName, Key: { PK: `USER#${user}`, SK: "PROFILE" }, ConsistentRead: true })).Item;
 }
 
+/**
+ * Returns false if `follower` already follows `user`, is `user`, or if one of them has not signed up.
+ * @param {string} follower
+ * @param {string} user
+ * @returns {Promise<boolean>}
+ */
 async function follow(follower, user) {
-  await db.put({ TableName, Item: { PK: `USER#${user}`, SK: `FOLLOWER#${follower}`, follower } });
+  const Item = { PK: `USER#${user}`, SK: `FOLLOWER#${follower}`, follower };
+  const Put = { TableName, Item, ConditionExpression: "attribute_not_exists(PK)" };
+  return follower !== user && transact([{ Put }, count(user, "followers", 1), count(follower, "following", 1)]);
+}
+
+/**
+ * Returns false if `follower` does not follow `user`.
+ * @param {string} follower
+ * @param {string} user
+ * @returns {Promise<boolean>}
+ */
+async function unfollow(follower, user) {
+  const Key = { PK: `USER#${user}`, SK: `FOLLOWER#${follower}` };
+  const Delete = { TableName, Key, ConditionExpression: "attribute_exists(PK)" };
+  return follower !== user && transact([{ Delete }, count(user, "followers", -1), count(follower, "following", -1)]);
+}
+
+/**
+ * The part of a transaction that changes a counter in a profile.
+ * @param {string} user
+ * @param {"followers" | "following"} counter
+ * @param {number} step
+ * @returns {object}
+ */
+function count(user, counter, step) {
+  const Update = {
+    TableName,
+    Key: { PK: `USER#${user}`, SK: "PROFILE" },
+    UpdateExpression: "ADD #counter :step",
+    ConditionExpression: "attribute_exists(PK)",
+    ExpressionAttributeNames: { "#counter": counter },
+    ExpressionAttributeValues: { ":step": step },
+  };
+  return { Update };
+}
+
+/**
+ * Makes all writes or none. Returns false if a condition fails. The SDK does not retry after a conflict.
+ * @param {object[]} writes
+ * @returns {Promise<boolean>}
+ */
+async function transact(writes) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await db.transactWrite({ TransactItems: writes });
+      return true;
+    } catch (error) {
+      if (!(error instanceof TransactionCanceledException)) throw error;
+      const codes = error.CancellationReasons.map((reason) => reason.Code);
+      if (codes.includes("ConditionalCheckFailed")) return false;
+      if (!codes.includes("TransactionConflict") || attempt === 8) throw error;
+      await sleep(Math.random() * 25 * 2 ** attempt);
+    }
+  }
 }
 
 async function followers(user) {
@@ -122,17 +186,32 @@ function show(title, { Items }) {
   console.log(`${title}: ${Items.length} tweets, from '${Items[0].text}' back to '${Items.at(-1).text}'`);
 }
 
+/**
+ * @param {string} title
+ * @param {boolean} changed
+ * @returns {Promise<void>}
+ */
+async function showCounters(title, changed) {
+  const [{ following }, { followers }] = await Promise.all([profile("bob"), profile("carol")]);
+  console.log(`${title}: ${changed ? "done" : "refused"}, @bob following=${following}, @carol followers=${followers}`);
+}
+
 async function demonstrate() {
   for (const name of ["Alice", "Bob", "Carol", "Alice"]) {
     const user = name.toLowerCase();
     console.log(`@${user}`, (await signUp(user, name)) ? "signed up" : "is taken");
   }
   await Promise.all([follow("bob", "alice"), follow("carol", "alice"), follow("carol", "bob")]);
+  await showCounters("@bob follows @carol", await follow("bob", "carol"));
+  await showCounters("@bob follows @carol again", await follow("bob", "carol"));
+  await showCounters("@bob unfollows @carol", await unfollow("bob", "carol"));
+  await showCounters("@bob unfollows @carol again", await unfollow("bob", "carol"));
   for (let number = 1; number <= 24; number++) await tweet("alice", `note ${number}`);
   await tweet("bob", "hello");
 
   const [alice, readers] = await Promise.all([profile("alice"), followers("alice")]);
-  console.log(`${alice.name} has ${alice.tweets} tweets, and is followed by ${readers.sort().join(" and ")}`);
+  const names = readers.sort().join(" and ");
+  console.log(`${alice.name} has ${alice.tweets} tweets and ${alice.followers} followers: ${names}`);
   show("@alice wrote", await page("alice", "TWEET#"));
   const newest = await page("carol", "TIMELINE#");
   show("@carol reads", newest);

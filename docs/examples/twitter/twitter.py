@@ -1,6 +1,7 @@
 """A Twitter-like application in one table, with boto3. README.md has the model, and how to run it."""
 
 import os
+import random
 import re
 import sys
 import time
@@ -23,7 +24,7 @@ class Twitter:
 
     def sign_up(self, user, name):
         """Returns False if the handle is taken."""
-        profile = {"PK": f"USER#{user}", "SK": "PROFILE", "name": name, "tweets": 0}
+        profile = {"PK": f"USER#{user}", "SK": "PROFILE", "name": name, "tweets": 0, "followers": 0, "following": 0}
         try:
             self.table.put_item(Item=profile, ConditionExpression=Attr("PK").not_exists())
         except self.table.meta.client.exceptions.ConditionalCheckFailedException:
@@ -33,8 +34,46 @@ class Twitter:
     def profile(self, user):
         return self.table.get_item(Key={"PK": f"USER#{user}", "SK": "PROFILE"}, ConsistentRead=True)["Item"]
 
-    def follow(self, follower, user):
-        self.table.put_item(Item={"PK": f"USER#{user}", "SK": f"FOLLOWER#{follower}", "follower": follower})
+    def follow(self, follower: str, user: str) -> bool:
+        """Returns False if `follower` already follows `user`, is `user`, or if one of them has not signed up."""
+        item = {"PK": f"USER#{user}", "SK": f"FOLLOWER#{follower}", "follower": follower}
+        put = {"TableName": self.table.name, "Item": item, "ConditionExpression": "attribute_not_exists(PK)"}
+        counts = [self.count(user, "followers", 1), self.count(follower, "following", 1)]
+        return follower != user and self.transact([{"Put": put}, *counts])
+
+    def unfollow(self, follower: str, user: str) -> bool:
+        """Returns False if `follower` does not follow `user`."""
+        key = {"PK": f"USER#{user}", "SK": f"FOLLOWER#{follower}"}
+        delete = {"TableName": self.table.name, "Key": key, "ConditionExpression": "attribute_exists(PK)"}
+        counts = [self.count(user, "followers", -1), self.count(follower, "following", -1)]
+        return follower != user and self.transact([{"Delete": delete}, *counts])
+
+    def count(self, user: str, counter: str, step: int) -> dict[str, Any]:
+        """The part of a transaction that changes a counter in a profile."""
+        update = {
+            "TableName": self.table.name,
+            "Key": {"PK": f"USER#{user}", "SK": "PROFILE"},
+            "UpdateExpression": "ADD #counter :step",
+            "ConditionExpression": "attribute_exists(PK)",
+            "ExpressionAttributeNames": {"#counter": counter},
+            "ExpressionAttributeValues": {":step": step},
+        }
+        return {"Update": update}
+
+    def transact(self, writes: list[dict[str, Any]], attempt: int = 1) -> bool:
+        """Makes all writes or none. Returns False if a condition fails. The SDK does not retry after a conflict."""
+        client = self.table.meta.client
+        try:
+            client.transact_write_items(TransactItems=writes)
+        except client.exceptions.TransactionCanceledException as error:
+            codes = {reason["Code"] for reason in error.response["CancellationReasons"]}
+            if "ConditionalCheckFailed" in codes:
+                return False
+            if "TransactionConflict" not in codes or attempt == 8:
+                raise
+            time.sleep(random.uniform(0, 0.025 * 2**attempt))
+            return self.transact(writes, attempt + 1)
+        return True
 
     def followers(self, user):
         after = None
@@ -89,17 +128,26 @@ def show(title, tweets):
     print(f"{title}: {len(tweets)} tweets, from '{tweets[0]['text']}' back to '{tweets[-1]['text']}'")
 
 
+def show_counters(twitter: Twitter, title: str, changed: bool) -> None:
+    following, followers = twitter.profile("bob")["following"], twitter.profile("carol")["followers"]
+    print(f"{title}: {'done' if changed else 'refused'}, @bob following={following}, @carol followers={followers}")
+
+
 def demonstrate(twitter):
     for user in ["alice", "bob", "carol", "alice"]:
         print(f"@{user}", "signed up" if twitter.sign_up(user, user.title()) else "is taken")
     for follower, user in [("bob", "alice"), ("carol", "alice"), ("carol", "bob")]:
         twitter.follow(follower, user)
+    show_counters(twitter, "@bob follows @carol", twitter.follow("bob", "carol"))
+    show_counters(twitter, "@bob follows @carol again", twitter.follow("bob", "carol"))
+    show_counters(twitter, "@bob unfollows @carol", twitter.unfollow("bob", "carol"))
+    show_counters(twitter, "@bob unfollows @carol again", twitter.unfollow("bob", "carol"))
     for number in range(1, 25):
         twitter.tweet("alice", f"note {number}")
     twitter.tweet("bob", "hello")
 
     alice, followers = twitter.profile("alice"), sorted(twitter.followers("alice"))
-    print(f"{alice['name']} has {alice['tweets']} tweets, and is followed by {' and '.join(followers)}")
+    print(f"{alice['name']} has {alice['tweets']} tweets and {alice['followers']} followers: {' and '.join(followers)}")
     show("@alice wrote", twitter.page("alice", "TWEET#")[0])
     newest, after = twitter.page("carol", "TIMELINE#")
     show("@carol reads", newest)

@@ -1,10 +1,15 @@
-"""Random requests for one table. Few names and values are used, so that requests often meet each other's items.
+"""Random requests for a table. Few names and values are used, so that requests often meet each other's items.
 
 The generator avoids the cases in which dynoxide differs from DynamoDB. docs/using/DYNAMODB-SUPPORT.md lists them, and
 crates/dynamodb tests them.
 """
 
 import random
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+Json = dict[str, Any]
 
 # Each list is in ascending order.
 SCALARS = {
@@ -63,6 +68,12 @@ class Generator:
         self.index_keys = {name: kind for name, kind in self.key_types.items() if name not in "ps"}
         self.projection = ["ALL", "INCLUDE"][seed % 2]
         self.names, self.values = {}, {}
+        # Only transactions use this second table, which has no sort key and no index.
+        self.side_table = f"side-{seed}"
+        # The caller sets this after each request.
+        self.succeeded = False
+        # Set while the expressions of a transaction are made: dynoxide does not check their operands beforehand.
+        self.exact_types = False
 
     def pick(self, *choices):
         return self.random.choice(choices)
@@ -96,6 +107,10 @@ class Generator:
             "BillingMode": "PAY_PER_REQUEST",
         }
 
+    def side_definition(self) -> Json:
+        keys = {"AttributeDefinitions": self.attribute_definitions("p"), "KeySchema": key_schema("p", "")}
+        return {"TableName": self.side_table, **keys, "BillingMode": "PAY_PER_REQUEST"}
+
     def index_update(self, action, index):
         names = [key["AttributeName"] for key in index.get("KeySchema", [])]
         definitions = {"AttributeDefinitions": self.attribute_definitions(dict.fromkeys(names))} if names else {}
@@ -125,6 +140,8 @@ class Generator:
         yield "UpdateTable", {"TableName": self.table, "GlobalSecondaryIndexUpdates": [{}]}
 
     def value(self, kind, odd=0.06, nested=False):
+        if self.exact_types:
+            odd = 0
         if not nested and self.chance(odd / 30):
             return self.pick(*WRONG_VALUES)
         if self.chance(odd):
@@ -323,6 +340,66 @@ class Generator:
     def batch_write(self):
         return [{"DeleteRequest": {"Key": self.key()}}] + [{"PutRequest": {"Item": self.item()}} for _ in range(3)]
 
+    def placeholders(self) -> Json:
+        both = {"ExpressionAttributeNames": self.names, "ExpressionAttributeValues": self.values}
+        return {name: used for name, used in both.items() if used}
+
+    def transaction_item(self, kind: str, table: str, key: Json) -> Json:
+        self.names, self.values = {}, {}
+        item: Json = {"Key": key}
+        if kind == "Put":
+            item = {"Item": {**self.item(), **key}}
+        self.exact_types = True
+        if kind == "Update":
+            # A random update often fails, and then the other items of its transaction show little.
+            name = self.pick(*self.index_keys)
+            value = {"BOOL": True} if self.chance(0.05) else self.key_value(name)
+            item["UpdateExpression"] = self.pick(
+                lambda: self.update(PATHS),
+                lambda: f"SET {name} = {self.literal(value)} REMOVE {self.pick(*ATTRIBUTES)}",
+                lambda: f"ADD n {self.literal(self.value('N'))}",
+            )()
+        if kind == "Get":
+            item.update(self.projected(older=False))
+        elif kind == "ConditionCheck" or self.chance(0.25):
+            item["ConditionExpression"] = self.condition()
+            item.update(self.maybe(ReturnValuesOnConditionCheckFailure=["ALL_OLD", "ALL_OLD", "NONE"]))
+        self.exact_types = False
+        return {kind: {"TableName": table, **item, **self.placeholders()}}
+
+    def transaction_items(self, *kinds: str) -> list[Json]:
+        """Up to four items. Some lists name an item twice."""
+        subjects = [(self.table, self.key()) for _ in range(self.pick(1, 2, 3))]
+        if self.chance(0.3):
+            subjects.insert(self.pick(0, 1), (self.side_table, {"p": self.key()["p"]}))
+        if self.chance(0.03):
+            subjects[1:2] = subjects[:1]
+        return [self.transaction_item(self.pick(*kinds), table, key) for table, key in subjects]
+
+    def transaction(self) -> Iterator[tuple[str, Json]]:
+        """A transaction. If it commits with a token, the same or another transaction may follow with that token."""
+
+        def request(items: list[Json], **more: str) -> Json:
+            return {"TransactItems": items, **more, **self.maybe(ReturnConsumedCapacity=["TOTAL", "INDEXES"])}
+
+        if self.chance(0.25):
+            yield "TransactGetItems", request(self.transaction_items("Get"))
+            return
+        items = self.transaction_items("Put", "Put", "Update", "Update", "Delete", "ConditionCheck")
+        for update in (item["Update"] for item in items if "Update" in item):
+            if needs_existing_item(update):
+                yield "UpdateItem", {"TableName": update["TableName"], "Key": update["Key"]}
+        # A token outlives its tables, so a second run of the seed needs other tokens.
+        token = {"ClientRequestToken": str(uuid.uuid4())} if self.chance(0.5) else {}
+        yield "TransactWriteItems", request(items, **token)
+        if not (token and self.succeeded):
+            return
+        if self.chance(0.7):
+            yield "TransactWriteItems", request(items, **token)
+        if self.chance(0.3):
+            other = {"Put": {"TableName": self.side_table, "Item": {"p": self.key()["p"], "other": {"BOOL": True}}}}
+            yield "TransactWriteItems", request([other], **token)
+
     def request(self):
         """An operation and its parameters."""
         self.names, self.values, older = {}, {}, self.chance(0.2)
@@ -342,9 +419,7 @@ class Generator:
         request, capacity = make(), self.maybe(ReturnConsumedCapacity=["TOTAL", "INDEXES"])
         if operation.startswith("Batch"):
             return operation, {"RequestItems": {self.table: request}, **capacity}
-        placeholders = {"ExpressionAttributeNames": self.names, "ExpressionAttributeValues": self.values}
-        request.update({name: used for name, used in placeholders.items() if used})
-        return operation, {"TableName": self.table, **request, **capacity}
+        return operation, {"TableName": self.table, **request, **self.placeholders(), **capacity}
 
     def requests(self, count):
         """At least this many requests. The last ones read all that the others have left."""
@@ -357,11 +432,15 @@ class Generator:
             if self.indexes and number == count * 3 // 4:
                 deleted = self.indexes.pop(self.pick(0, 1, 2))
                 yield "UpdateTable", self.index_update("Delete", {"IndexName": deleted})
+            if self.chance(0.2):
+                yield from self.transaction()
+                continue
             operation, request = self.request()
             if operation == "UpdateItem" and needs_existing_item(request):
                 yield "UpdateItem", {"TableName": self.table, "Key": request["Key"]}
             yield operation, request
-        yield "Scan", {"TableName": self.table, "ConsistentRead": True}
+        for table in (self.table, self.side_table):
+            yield "Scan", {"TableName": table, "ConsistentRead": True}
         for index in self.indexes:
             yield "Scan", {"TableName": self.table, "IndexName": index}
 

@@ -2,14 +2,10 @@
 
 import re
 
-OUTSIDE = "The provided starting key is outside query boundaries"
-
 # The store's text is not the one that dynoxide has from DynamoDB. Each pair has a pattern for ours and one for theirs.
 OUR_FAULTS = [
-    (OUTSIDE, "does not match the range key predicate|can return at most one row"),
     # DynamoDB names the first index by name.
     ("IndexName: (by_i|wide)", "IndexName: (by_g|late)"),
-    ("Type mismatch for key", "The provided key element does not match the schema"),
     ("Two document paths overlap", "Two document paths overlap"),
     ("The BETWEEN operator requires", "The BETWEEN operator requires .*; lower bound operand"),
     ("operator or function: (ADD|DELETE), operand type", "operator: (ADD|DELETE), operand type"),
@@ -24,6 +20,7 @@ OTHER_WORDS = [
     ("Attempting to create an index which already exists", "Index already exists"),
     ("Requested resource not found: Index", "Requested resource not found: Table"),
     ("Input collection contains duplicates", "Input collection contains duplicates"),
+    ("ClientRequestToken was used for another request", "IdempotentParameterMismatchException"),
 ]
 # Only the store puts "1 validation error detected" before these texts.
 COUNTED_HERE = "Supplied AttributeValue|ADD action is not|set  may not be empty|more than 38 significant digits"
@@ -33,12 +30,38 @@ EARLIER_HERE = ["Invalid ProjectionExpression", "Select type ALL_ATTRIBUTES"]
 EARLIER_THERE = ["The provided starting key is invalid$"]
 TWO_FAULTS = [
     ("can only contain non-primary key attributes", "does not match the range key predicate|at most one row"),
+    ("can only contain non-primary key attributes", "starting key is outside query boundaries"),
     ("must have equality conditions", "Condition parameter type does not match"),
     ("refers to an attribute that does not exist", "has an incorrect data type"),
-    ("Incorrect operand type", "Syntax error"),
+    ("Incorrect operand type|Input collection contains duplicates", "Syntax error"),
+    ("multiple operations on one item", "Invalid ProjectionExpression"),
+    ("cannot contain an empty", "multiple operations on one item"),
 ]
 # The first of several faults in AttributeUpdates is a matter of chance in dynoxide.
-ANY_ORDER = ["ADD action is not", "DELETE action (with value )?is not"]
+ANY_ORDER = "(ADD|DELETE) action (with value )?is not"
+
+# Our fault: the store stops at the first key that does not fit. DynamoDB gives the other items their reasons too, and
+# refuses the request if another item repeats a key or is invalid in itself.
+UNFIT_KEY = "Type mismatch for (key|Index Key)|key element does not match the schema"
+REFUSED_FIRST_THERE = "multiple operations on one item|cannot contain an empty|Invalid ProjectionExpression"
+# Our fault: the store cancels an update that sets the key of an index to an empty value. DynamoDB refuses it.
+EMPTY_INDEX_KEY = "attempted to update a secondary index key to a value that is not supported"
+# dynoxide checks the names in an update only when it runs the update, and then cancels the transaction.
+CHECKED_LATER_THERE = "Invalid UpdateExpression: An expression attribute name used"
+
+
+def known_refusal(ours: list[str], theirs: list[str]) -> bool:
+    """Whether both sides may reject a transaction in these ways. Each list has the message, then the reasons."""
+    (here, *our_reasons), (there, *their_reasons) = ours, theirs
+    given = [(at, reason) for at, reason in enumerate(our_reasons) if reason]
+    if len(given) == 1 and re.search(UNFIT_KEY, given[0][1]):
+        at, reason = given[0]
+        if not their_reasons:
+            return bool(re.search(REFUSED_FIRST_THERE, there))
+        return reason == their_reasons[at] or known_difference(reason, their_reasons[at])
+    if our_reasons:
+        return EMPTY_INDEX_KEY in there and there in our_reasons
+    return CHECKED_LATER_THERE in here and bool(their_reasons)
 
 
 def with_sorted_definitions(text):
@@ -61,5 +84,5 @@ def known_difference(ours, theirs):
         or (re.search(COUNTED_HERE, theirs) and ours == f"1 validation error detected: {theirs}")
         or only(ours, theirs, EARLIER_HERE)
         or only(theirs, ours, EARLIER_THERE)
-        or (only(ours, theirs, ANY_ORDER) and only(theirs, ours, ANY_ORDER))
+        or (re.search(ANY_ORDER, ours) and re.search(ANY_ORDER, theirs))
     )

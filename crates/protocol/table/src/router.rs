@@ -131,9 +131,11 @@ impl Tables {
                 replica.adopt(homes, &mut self.node);
             }
         }
-        // A node without partitions still coordinates transactions, and must not go by its own clock alone.
-        if neighbours.is_empty() && config.has_logs() {
-            neighbours.extend(config.ring().preference_list(Partition(0)).into_iter().filter(|node| *node != me));
+        // The median clock needs three nodes, also with one replica, or at a node without partitions.
+        for member in config.ring().members().iter().filter(|member| member.id != me && config.has_logs()) {
+            if neighbours.len() < 2 {
+                neighbours.insert(member.id);
+            }
         }
         self.node.peers.set_neighbours(neighbours, self.node.now);
         true

@@ -92,7 +92,7 @@ pub fn check(history: &[Transaction]) -> Option<Violation> {
     Some(Violation::new("serializable", None, what))
 }
 
-/// Some nodes of which each has an edge to the next, and the last one to the first.
+/// The nodes of one cycle, in order.
 fn cycle(later: &[Vec<usize>]) -> Option<Vec<usize>> {
     let (mut is_done, mut is_open) = (vec![false; later.len()], vec![false; later.len()]);
     for start in 0..later.len() {

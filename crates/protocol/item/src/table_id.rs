@@ -121,7 +121,7 @@ impl TableId {
     }
 
     /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail
-    /// there with [`Error::Dropped`](crate::Error::Dropped), except for [`Action::Purge`]. So a node with an outdated
+    /// there with [`Error::Dropped`](crate::Error::Dropped), except for a purge. So a node with an outdated
     /// definition can't acknowledge writes to a deleted table.
     #[must_use]
     pub fn drop_marker(self) -> TableId {

@@ -30,6 +30,23 @@ machine_is_not_ready() {
 process_stands_still() { undoes "process_goes_on $1 $2"; docker exec "$1" pkill -STOP -x "$2"; told "stopped $2 on $1"; }
 process_goes_on() { docker exec "$1" pkill -CONT -x "$2"; told "$2 on $1 goes on"; }
 
+container_of() { k get pod "$1" -o jsonpath='{.status.containerStatuses[0].containerID}'; }
+machine_of() { k get pod "$1" -o jsonpath='{.spec.nodeName}'; }
+
+# Kills a node with SIGKILL. A deleted pod would have time to hand over.
+node_is_killed() { # POD
+  local container
+  container=$(container_of "$1")
+  docker exec "$(machine_of "$1")" ctr --namespace k8s.io tasks kill --signal SIGKILL "${container#*://}"
+  told "killed $1"
+}
+
+# Waits until the kubelet has restarted a killed node, and the node is ready.
+node_returns() { # POD
+  wait_for 180 "$1 is back" tells "137 true" \
+    k get pod "$1" -o jsonpath='{..lastState.terminated.exitCode} {.status.containerStatuses[0].ready}'
+}
+
 # Makes the control plane's machine act as one more worker.
 machine_is_of_zone() { # MACHINE ZONE
   "$kubectl" label node "$1" "topology.kubernetes.io/zone=$2" >/dev/null

@@ -46,6 +46,7 @@ image_also_called() { # IMAGE NAME
 }
 
 # cluster_applied NAME: applies a DynamoCluster with the spec on standard input, sized for a small machine.
+# more_config='KEY: VALUE, ...' adds to the nodes' configuration.
 cluster_applied() {
   applies <<Y
 apiVersion: dynamo-k8s.io/v1alpha1
@@ -55,7 +56,7 @@ spec:
   partitions: 64
   zones: [{name: a}, {name: b}, {name: c}]
   resources: {requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 512Mi}}
-  config: {storage.cache_mib: "16", storage.memtable_mib: "8", storage.reserve_mib: "16"}
+  config: {storage.cache_mib: "16", storage.memtable_mib: "8", storage.reserve_mib: "16"${more_config:+, $more_config}}
   buckets: [{name: e2e-sloppy}, {name: e2e-strict, sloppy: false}]
 $(sed 's/^/  /')
 Y

@@ -2,11 +2,9 @@
 # boto3 writes with conditions and counters, while nodes are killed, the cluster grows and an access key is added.
 # Then a rolling restart fails no write of clients that keep their connections, and these spread over all nodes again.
 # subject: crates/operator/src/authority/access_keys.rs crates/node/src/dynamodb/access_keys.rs e2e/lib/table_client.py
-# subject: e2e/images/boto3 crates/node/src/dynamodb/port.rs
+# subject: e2e/images/boto3 e2e/lib/boto3.sh crates/node/src/dynamodb/port.rs
 # Replaces the function of lib/client.sh, so that client_writes follows boto3.
 client_wrote() { (k logs deployment/web 2>/dev/null || true) | sed -n 's/^\([0-9]*\) writes, .*/\1/p' | tail -n 1; }
-
-container_of() { k get pod "$1" -o jsonpath='{.status.containerStatuses[0].containerID}'; }
 
 has_loaded() { # POD FILE. For wait_for.
   [[ $(k logs "$1") == *"dynamodb-keys/$2"* ]] || { echo "$1 has not loaded $2"; return 1; }
@@ -19,26 +17,10 @@ client = boto3.client('dynamodb', endpoint_url=os.environ['AWS_ENDPOINT_URL_DYNA
 print('status', client.$1(TableName='e2e', Key={'id': {'S': 'none'}})['ResponseMetadata']['HTTPStatusCode'])"
 }
 
-# Kills a node with SIGKILL, and waits until it is back. A deleted pod would have time to hand over.
 node_crashes() { # POD
-  local container
-  container=$(container_of "$1")
-  docker exec "$(k get pod "$1" -o jsonpath='{.spec.nodeName}')" \
-    ctr --namespace k8s.io tasks kill --signal SIGKILL "${container#*://}"
+  node_is_killed "$1"
   client_writes 100
-  wait_for 180 "$1 is back" tells "137 true" \
-    k get pod "$1" -o jsonpath='{..lastState.terminated.exitCode} {.status.containerStatuses[0].ready}'
-}
-
-client_is_told() { k exec deployment/web -- python -c "import os, signal; os.kill(1, signal.$1)"; } # SIGNAL
-
-verdict_is_good() {
-  local verdict
-  client_is_told SIGUSR1
-  wait_for 180 "there is a verdict" tells verdict: k logs deployment/web --tail=1
-  verdict=$(k logs deployment/web --tail=1)
-  [[ $verdict == "verdict: good"* ]] || fails "$verdict"
-  told "$verdict"
+  node_returns "$1"
 }
 
 all_are_replaced() { # PODS' UIDS. For wait_for.
@@ -52,7 +34,7 @@ all_are_replaced() { # PODS' UIDS. For wait_for.
 has_a_client() { # POD
   local container machine pid
   container=$(container_of "$1")
-  machine=$(k get pod "$1" -o jsonpath='{.spec.nodeName}')
+  machine=$(machine_of "$1")
   pid=$(docker exec "$machine" ctr --namespace k8s.io tasks list |
     awk -v id="${container#*://}" '$1 == id { print $2 }')
   docker exec "$machine" sh -c "cat /proc/$pid/net/tcp*" |
@@ -60,9 +42,6 @@ has_a_client() { # POD
 }
 
 begins "three running nodes get the DynamoDB API"
-image=$("$e2e/images/boto3")
-machine=$DYNAMO_E2E_CLUSTER-control-plane
-"$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" --nodes "$machine" "$image" >/dev/null 2>&1
 # shellcheck disable=SC2119
 operator_is_there
 k create secret generic shop-keys --from-file=reports=/dev/stdin >/dev/null <<Y
@@ -85,13 +64,7 @@ wait_for 180 "three nodes serve, and nothing is left to do" has_nodes shop 3
 spared=$(container_of shop-c-0)
 
 begins "the example Deployment runs boto3, and trusts the user's authority"
-k create -f "$e2e/../manifests/examples/dynamodb.yaml" --dry-run=client -o json |
-  jq --arg image "$image" --arg machine "$machine" --rawfile program "$e2e/lib/table_client.py" '
-    .spec.template.spec |= (. + {nodeName: $machine, terminationGracePeriodSeconds: 1}
-      | .containers[0] += {image: $image, imagePullPolicy: "Never", args: ["-uc", $program]}
-      | .containers[0].env += [{name: "AWS_EC2_METADATA_DISABLED", value: "true"}]
-      | .volumes += [{name: "own", secret: {secretName: "own"}}]
-      | .containers[0].volumeMounts[0].name = "own")' | applies
+boto3_begins own "$e2e/lib/table_client.py"
 client_writes 100
 cluster_edited shop '{"dynamodb": {"generatedKeys": ["key1", "key2"]}}'
 

@@ -1,7 +1,10 @@
 //! The background work for global indexes: delivery, filling, deletion, throttling, repair and rebuilding.
 
 use dynamo_database::tasks::TaskKind;
-use dynamo_item::{Error, Item, Stamp, TableId, log};
+use dynamo_item::{
+    Action, Error, Item, Request, Stamp, TableId,
+    log::{self, LogAction},
+};
 
 use crate::{
     global_indexes::{attributes, group, index, indexed, item, table},
@@ -17,7 +20,7 @@ fn scan(node: &Node, index: Option<&str>) -> Vec<String> {
 
 #[track_caller]
 fn assert_converged(node: &Node) {
-    assert_eq!(scan(node, Some("by_g")), scan(node, None));
+    assert_eq!(scan(node, Some("by_g")), scan(node, None), "the index differs from its table");
     assert!(node.state().items.iter().all(|((_, id), items)| !id.is_log() || items.len() as u64 <= log::EMPTY_RECORDS));
 }
 
@@ -84,10 +87,13 @@ fn a_deleted_index_leaves_nothing_and_its_table_is_logged_no_more() {
 
 #[test]
 fn a_target_that_is_down_delays_only_its_own_entries_until_writers_are_throttled() {
-    let node = indexed();
+    check_throttling(&indexed());
+}
+
+pub fn check_throttling(node: &Node) {
     node.put(item(0, "down"));
     node.keep_indexes(100);
-    let [(down, _)] = targets(&node)[..] else { panic!("one entry has one target") };
+    let [(down, _)] = targets(node)[..] else { panic!("one entry has one target") };
     node.state().failing.insert(down, Error::NoMajority);
     let in_one = |number, group| with(item(number, group), key("one", number));
     (1..10).for_each(|number| node.put(in_one(number, ["down", "up"][number % 2])));
@@ -98,7 +104,7 @@ fn a_target_that_is_down_delays_only_its_own_entries_until_writers_are_throttled
     assert!(report.lag_ms > 4000);
 
     let large = |number| json!({"Item": with(in_one(number, "down"), json!({"shown": {"S": "x".repeat(400_000)}}))});
-    let refused = (10..200).find(|number| node.call("PutItem", large(*number)).is_err()).unwrap();
+    let refused = (10..200).find(|number| node.call("PutItem", large(*number)).is_err()).expect("no write is refused");
     assert_eq!(refused - 10, (log::BYTES_MAX as usize).div_ceil(400_100));
     node.refuses("PutItem", large(refused), "ThrottlingException: the table's global indexes are too far behind");
     assert_eq!(node.get(key("one", refused)), Json::Null);
@@ -106,7 +112,7 @@ fn a_target_that_is_down_delays_only_its_own_entries_until_writers_are_throttled
 
     node.state().failing.clear();
     node.keep_indexes(5000);
-    assert_converged(&node);
+    assert_converged(node);
     node.ok("PutItem", large(refused));
 }
 
@@ -143,6 +149,32 @@ fn the_checker_repairs_a_missing_entry_a_wrong_one_and_a_ghost() {
 }
 
 #[test]
+fn a_late_repair_keeps_the_entry_of_an_item_that_has_moved_to_the_suspect_key() {
+    check_late_repair(&indexed());
+}
+
+pub fn check_late_repair(node: &Node) {
+    node.put(item(0, "a"));
+    node.keep_indexes(100);
+    let [target] = targets(node)[..] else { panic!("one entry has one target") };
+    let ghost = node.state().items[&target].clone();
+    node.put(item(0, "b"));
+    node.keep_indexes(2000);
+    node.state().items.entry(target).or_default().extend(ghost);
+    node.keep_indexes(20_000);
+    assert_eq!(scan(node, Some("by_g")).len(), 1);
+
+    let is_repair =
+        |its: &&Request| matches!(&its.action, Action::Log(action) if matches!(**action, LogAction::Repair { .. }));
+    let late = node.state().requests.iter().find(is_repair).unwrap().clone();
+    node.put(item(0, "a"));
+    node.keep_indexes(2000);
+    node.state().serve(late).unwrap();
+    node.keep_indexes(3000);
+    assert_converged(node);
+}
+
+#[test]
 fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
     let node = indexed();
     node.put(item(0, "kept"));
@@ -173,13 +205,16 @@ fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
 
 #[test]
 fn deletions_on_full_disks_reach_the_index_and_leave_the_log() {
-    let node = indexed();
+    check_full_disks(&indexed());
+}
+
+pub fn check_full_disks(node: &Node) {
     (0..20).for_each(|number| node.put(item(number, "a")));
     node.state().is_full = true;
     node.refuses("PutItem", json!({"Item": item(20, "a")}), "full or failing disk");
     (0..10).for_each(|number| drop(node.ok("DeleteItem", json!({"Key": key(&format!("p{number}"), number)}))));
     node.keep_indexes(3000);
-    assert_converged(&node);
+    assert_converged(node);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod formats;
 mod global_indexes;
 mod index_upkeep;
 mod items;
+mod known_bad;
 mod memory;
 mod messages;
 mod ranges;

@@ -14,6 +14,8 @@ use dynamo_item::{
 use dynamo_ring::PartitionCount;
 use parking_lot::Mutex;
 
+use crate::known_bad::KnownBad;
+
 pub const PARTITIONS: u16 = 64;
 pub const START_SECONDS: u64 = 1_800_000_000;
 
@@ -35,6 +37,7 @@ pub struct State {
     pub losses: u64,
     /// A request for which this is true fails with this error. With the flag, it is served all the same.
     pub sabotage: Option<Sabotage>,
+    pub known_bad: Option<KnownBad>,
     /// How long shipments travel.
     pub delivery_ms: u64,
     /// The logs that have grown since a test last looked.
@@ -66,7 +69,8 @@ impl Draft for MemoryDraft<'_> {
     }
 
     fn count(&self, table: TableId) -> Count {
-        self.state.items.get(&(self.partition, table)).map(count).unwrap_or_default()
+        let count = self.state.items.get(&(self.partition, table)).map(count).unwrap_or_default();
+        self.state.known_bad.map_or(count, |variant| variant.count(table, count))
     }
 
     fn get(&mut self, table: TableId, key: &Key, _: IfDamaged) -> Result<Option<Item>, Error> {
@@ -93,12 +97,15 @@ impl State {
         }
     }
 
-    fn serve_faithfully(&mut self, request: Request) -> Result<Response, Error> {
+    fn serve_faithfully(&mut self, mut request: Request) -> Result<Response, Error> {
         assert!(self.active.is_some() && request.is_valid());
         if let Some(racing) = self.racing.take_if(|_| request.is_write()) {
             self.serve(racing).unwrap();
         }
         self.requests.push(request.clone());
+        if let Some(variant) = self.known_bad {
+            variant.falsify(&mut request, self);
+        }
         if request.is_write() && (self.is_read_only || self.is_full && !request.may_use_reserve(is_deletion)) {
             return Err(Error::DiskFull);
         }

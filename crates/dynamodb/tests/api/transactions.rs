@@ -173,6 +173,22 @@ fn a_repeated_call_hears_what_became_of_its_first_attempt() {
 }
 
 #[test]
+fn a_lock_that_a_late_request_takes_again_has_no_effect() {
+    check_late_lock(&Node::with_table("N"));
+}
+
+pub fn check_late_lock(node: &Node) {
+    node.ok(WRITE, transfer("once"));
+    let is_lock = |request: &&Request| matches!(step_of(request), Some(Step::Lock { .. }));
+    let late: Vec<Request> = node.state().requests.iter().filter(is_lock).cloned().collect();
+    for request in late {
+        node.state().serve(request).unwrap();
+    }
+    assert_eq!(count(node, TableId::is_locks), 3);
+    assert_eq!(balances(node), [-1, 1], "the transfer does not count once");
+}
+
+#[test]
 fn a_decision_stays_while_its_locks_do_and_a_late_step_finds_the_horizon() {
     let node = abandoned(true);
     let late: Vec<Request> = node.state().requests.iter().filter(|its| step_of(its).is_some()).cloned().collect();

@@ -117,6 +117,8 @@ pub enum BadTable {
     ExpiryUnconditional,
     /// The deletion of a table marks no partition.
     NoDropMarkers,
+    /// An entry of a log lacks the item's old value.
+    IndexLogsNoOldValue,
     /// A partition of an index applies shipments that it has had before.
     IndexTakesRepeats,
     /// The sender goes on behind shipments that have failed.
@@ -127,6 +129,8 @@ pub enum BadTable {
     IndexStaleCopy,
     /// Indexes go on as they are after a possible loss.
     IndexNotRebuilt,
+    /// A node reads an index without first delivering its own writes.
+    IndexIgnoresOwnWrites,
     /// A consistent read does not look for locks.
     ReadsIgnoreLocks,
     /// An atomic read does not notice that an item has changed between its two readings.
@@ -135,12 +139,22 @@ pub enum BadTable {
     ResolverDecidesAlone,
     /// A coordinator acts on its own wish, whatever the decision is.
     CoordinatorDecidesAlone,
+    /// An item that is only checked does not stay locked.
+    ChecksUnlocked,
+    /// Each attempt with a token creates a decision of its own.
+    DecidedTwice,
+    /// A commit counts for each lock of its transaction, also for one that it does not list.
+    AnyLockCounts,
+    /// A leader forgets a commit although one of its locks may still exist.
+    ForgottenWhileLocked,
+    /// A leader forgets a decision without raising the horizon.
+    NoHorizon,
 }
 
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 56] = [
+    pub const ALL: [(Self, &'static str); 63] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -177,15 +191,22 @@ impl KnownBad {
         (Self::Table(BadTable::CopiesFromTheFuture), "table-copies-from-the-future"),
         (Self::Table(BadTable::ExpiryUnconditional), "api-expiry-unconditional"),
         (Self::Table(BadTable::NoDropMarkers), "api-no-drop-markers"),
+        (Self::Table(BadTable::IndexLogsNoOldValue), "index-logs-no-old-value"),
         (Self::Table(BadTable::IndexTakesRepeats), "index-takes-repeats"),
         (Self::Table(BadTable::IndexSkipsFailed), "index-skips-failed"),
         (Self::Table(BadTable::IndexCursorAhead), "index-cursor-ahead"),
         (Self::Table(BadTable::IndexStaleCopy), "index-stale-copy"),
         (Self::Table(BadTable::IndexNotRebuilt), "index-not-rebuilt"),
+        (Self::Table(BadTable::IndexIgnoresOwnWrites), "index-ignores-own-writes"),
         (Self::Table(BadTable::ReadsIgnoreLocks), "transaction-reads-ignore-locks"),
         (Self::Table(BadTable::OneReading), "transaction-one-reading"),
         (Self::Table(BadTable::ResolverDecidesAlone), "transaction-resolver-alone"),
         (Self::Table(BadTable::CoordinatorDecidesAlone), "transaction-coordinator-alone"),
+        (Self::Table(BadTable::ChecksUnlocked), "transaction-checks-unlocked"),
+        (Self::Table(BadTable::DecidedTwice), "transaction-decided-twice"),
+        (Self::Table(BadTable::AnyLockCounts), "transaction-any-lock-counts"),
+        (Self::Table(BadTable::ForgottenWhileLocked), "transaction-forgotten-while-locked"),
+        (Self::Table(BadTable::NoHorizon), "transaction-no-horizon"),
         (Self::Table(BadTable::NotSetAside), "loss-not-set-aside"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),

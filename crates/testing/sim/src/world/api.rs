@@ -21,6 +21,9 @@ use crate::{
 const TASKS_US: u64 = 12_000_000;
 /// The time for a call to a settled cluster.
 const CALL_US: u64 = 1_000_000;
+/// How often a client reads its own write in the indexes, and how soon after the answer at the latest.
+const OWN_WRITES: u16 = 4;
+const AT_ONCE_US: u64 = 100;
 
 impl World {
     pub(super) fn plan_calls(&mut self) {
@@ -75,9 +78,14 @@ impl World {
     }
 
     fn last_calls(&mut self, calls: impl IntoIterator<Item = (CallKind, u16)>) {
+        self.begin_calls(calls);
+        self.run_until(self.kernel.now + CALL_US);
+    }
+
+    /// All go to the same node.
+    fn begin_calls(&mut self, calls: impl IntoIterator<Item = (CallKind, u16)>) {
         let via = self.kernel.newest().walk(Partition(0))[0];
         calls.into_iter().for_each(|(what, item)| self.api_call(ApiCall { at_ms: 0, what, item, via }));
-        self.run_until(self.kernel.now + CALL_US);
     }
 
     /// No request has met the last locks, so the leaders must have ended them by themselves.
@@ -105,10 +113,8 @@ impl World {
         self.last_calls([(CreateTagged, 0)]);
         self.last_calls([(AddIndex, 0)]);
         self.run_until(self.kernel.now + 2 * TASKS_US);
-        let first = self.kernel.api_clients.calls.len();
-        self.last_calls([(DescribeTagged, 0), (ScanTagged, 0), (ScanTagged, 1), (ScanTagged, 2)]);
-        let clients = &self.kernel.api_clients;
-        let wrong = check_indexes(std::array::from_fn(|at| &clients.calls[first + at].answer)).or_else(|| {
+        let wrong = self.compare_indexes().or_else(|| {
+            let clients = &self.kernel.api_clients;
             // A table that the catalog has lost keeps its log.
             (!self.kernel.losses.were_accepted()).then_some(())?;
             let repaired = (clients.repairs > 0).then(|| "a checker has found a wrong entry without a loss".to_owned());
@@ -116,7 +122,28 @@ impl World {
             let untrimmed = || self.tables_by_partition().find(|(_, tables)| tables.iter().any(is_untrimmed));
             repaired.or_else(|| untrimmed().map(|(partition, _)| format!("p{partition} never trims its log")))
         });
-        wrong.map(|what| Violation::new("index", None, what)).or_else(|| self.unpurged())
+        let wrong = wrong.map(|what| Violation::new("index", None, what)).or_else(|| self.unpurged());
+        wrong.or_else(|| (0..OWN_WRITES).find_map(|item| self.check_own_write(item)))
+    }
+
+    fn compare_indexes(&mut self) -> Option<String> {
+        use CallKind::*;
+        let first = self.kernel.api_clients.calls.len();
+        self.last_calls([(DescribeTagged, 0), (ScanTagged, 0), (ScanTagged, 1), (ScanTagged, 2)]);
+        check_indexes(std::array::from_fn(|at| &self.kernel.api_clients.calls[first + at].answer))
+    }
+
+    /// Writes an item, and reads the indexes at the same node as soon as the write is answered.
+    fn check_own_write(&mut self, item: u16) -> Option<Violation> {
+        let (write, until_us) = (self.kernel.api_clients.calls.len(), self.kernel.now + CALL_US);
+        self.begin_calls([(CallKind::Tag, item)]);
+        while !matches!(self.kernel.api_clients.calls[write].outcome, Outcome::Done(_)) {
+            if self.kernel.now >= until_us {
+                return Some(Violation::new("availability", None, "a write fails in a settled cluster".into()));
+            }
+            self.run_until(self.kernel.now + AT_ONCE_US);
+        }
+        self.compare_indexes().map(|what| Violation::new("own-write", None, what))
     }
 
     /// The number of each table's items, at each partition's first home.

@@ -128,6 +128,8 @@ impl Node {
 
     pub(super) fn api_replied(&mut self, caller: u64, mut result: Result<Response, Error>, kernel: &mut Kernel) {
         self.api.tamper.result(kernel.known_bad, caller & !API_CALLER, &mut result);
+        let extra = self.api.tamper.extra.drain(..).map(|(number, request)| (number, request, None));
+        self.api.backend.0.lock().sent.extend(extra);
         self.api.backend.answer(caller & !API_CALLER, result);
         self.poll_woken_later(kernel);
     }
@@ -167,6 +169,10 @@ impl Node {
             ) {
                 say!(kernel, "node-{} in p{}: request {number}: {:?}", self.me, request.partition, request.action);
                 count(&request.action);
+            }
+            if tamper::withholds(kernel.known_bad, owner, &request) {
+                self.api.backend.answer(number, Err(Error::TimedOut));
+                continue;
             }
             self.api.tamper.request(kernel.known_bad, number, &mut request, kernel.now);
             self.drive_tables(kernel, |tables, now| tables.begin_as(API_CALLER | number, request, leader, now));

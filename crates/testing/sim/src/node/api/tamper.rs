@@ -4,13 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dynamo_dynamodb::evaluate;
 use dynamo_item::{
-    Action, Condition, Error, Key, Mutation, Read, Request, Response, Stamp, TableId,
-    log::LogAction,
-    transaction::{Decided, Step, Verdict},
+    Action, Condition, Decision, Error, Item, Key, Mutation, Read, Request, Response, Stamp, TableId,
+    codec::Codec,
+    log::{self, Entry, LogAction},
+    transaction::{Decided, Intent, Step, Verdict},
 };
 
+use super::Owner;
 use crate::known_bad::{BadTable, KnownBad};
+
+/// Marks the numbers of [`Tamper::extra`].
+const EXTRA: u64 = 1 << 58;
 
 #[derive(Default)]
 pub(super) struct Tamper {
@@ -22,6 +28,19 @@ pub(super) struct Tamper {
     stale: BTreeMap<u64, Bytes>,
     /// What a falsified decision says, by request.
     wishes: BTreeMap<u64, Decided>,
+    /// The open requests for locks or for a decision.
+    steps: BTreeMap<u64, (u16, Step)>,
+    /// The attempts that have heard of a commit, whichever attempt has made it.
+    committed: BTreeSet<u64>,
+    /// Requests that the node makes in addition, each with a number of its own. It ignores their results.
+    pub extra: Vec<(u64, Request)>,
+}
+
+/// Whether the request fails at once, without being sent. A client's call reads a log only to deliver its own writes.
+pub(super) fn withholds(known_bad: Option<KnownBad>, owner: Owner, request: &Request) -> bool {
+    known_bad == Some(KnownBad::Table(BadTable::IndexIgnoresOwnWrites))
+        && matches!(owner, Owner::Call(_))
+        && request.table.is_log()
 }
 
 impl Tamper {
@@ -46,12 +65,12 @@ impl Tamper {
                 *action = Action::PastLocks(Box::new(Read::new(action.clone()).expect("it is a read")));
             }
             (BadTable::OneReading, Action::Get(_)) if request.table.is_dynamodb() => _ = self.watched.insert(number),
-            (BadTable::ResolverDecidesAlone | BadTable::CoordinatorDecidesAlone, Action::Transact(step)) => {
-                let Step::Decide(wish) = &**step else { return };
-                let is_resolver = wish.verdict == Verdict::Abort(Vec::new());
-                if is_resolver == (variant == BadTable::ResolverDecidesAlone) {
-                    self.wishes.insert(number, wish.clone());
-                }
+            (_, Action::Transact(step)) => self.step(variant, number, request.partition, step),
+            (BadTable::ForgottenWhileLocked, Action::CountAll) if request.consistent => _ = self.watched.insert(number),
+            (BadTable::IndexLogsNoOldValue, Action::Query(query))
+                if request.table.is_log() && query.partition_key != log::HEAD.partition_key =>
+            {
+                self.watched.insert(number);
             }
             (BadTable::IndexSkipsFailed, Action::Deliver { .. }) => _ = self.watched.insert(number),
             (BadTable::IndexStaleCopy, Action::Get(key)) if request.table.is_dynamodb() => {
@@ -64,21 +83,74 @@ impl Tamper {
         }
     }
 
+    fn step(&mut self, variant: BadTable, number: u64, partition: u16, step: &mut Step) {
+        match (variant, &mut *step) {
+            (BadTable::ResolverDecidesAlone | BadTable::CoordinatorDecidesAlone, Step::Decide(wish)) => {
+                let is_resolver = wish.verdict == Verdict::Abort(Vec::new());
+                if is_resolver == (variant == BadTable::ResolverDecidesAlone) {
+                    self.wishes.insert(number, wish.clone());
+                }
+            }
+            (BadTable::ChecksUnlocked, Step::Lock { .. }) | (BadTable::AnyLockCounts, Step::Decide(_)) => {
+                self.steps.insert(number, (partition, step.clone()));
+            }
+            (BadTable::DecidedTwice, Step::Decide(wish)) => wish.attempt.name = wish.attempt.id.encode(),
+            (BadTable::AnyLockCounts, Step::Unlock { attempt, commit, .. }) => {
+                *commit |= self.committed.contains(attempt)
+            }
+            (BadTable::NoHorizon, Step::Forget { horizon_ms, .. }) => *horizon_ms = 0,
+            _ => {}
+        }
+    }
+
+    fn after_step(&mut self, number: u64, partition: u16, step: Step, response: &Response) {
+        match (step, response) {
+            (Step::Lock { attempt, intents }, Response::Locked { number: Some(lock), .. }) => {
+                let items = intents.into_iter().filter(is_check).map(|intent| (intent.table, intent.key)).collect();
+                let unlock = Step::Unlock { attempt: attempt.id, number: *lock, commit: false, items };
+                let (table, action) = (TableId::DECISIONS, Action::Transact(Box::new(unlock)));
+                self.extra.push((EXTRA | number, Request { partition, table, consistent: false, action }));
+            }
+            (Step::Decide(wish), Response::Decided(Some(decided))) if matches!(decided.verdict, Verdict::Commit(_)) => {
+                self.committed.insert(wish.attempt.id);
+            }
+            _ => {}
+        }
+    }
+
     pub fn result(&mut self, known_bad: Option<KnownBad>, number: u64, result: &mut Result<Response, Error>) {
         let Some(KnownBad::Table(variant)) = known_bad else { return };
         if let Some(wish) = self.wishes.remove(&number) {
             *result = Ok(Response::Decided(Some(Box::new(wish))));
+        }
+        if let (Some((partition, step)), Ok(response)) = (self.steps.remove(&number), &*result) {
+            self.after_step(number, partition, step, response);
         }
         if let (Some(value), Ok(Response::Item(Some(item)))) = (self.stale.remove(&number), &mut *result) {
             item.value = value;
         }
         match (variant, self.watched.remove(&number), result) {
             (BadTable::OneReading, true, Ok(Response::Item(Some(item)))) => item.version = Stamp::default(),
+            (BadTable::ForgottenWhileLocked, true, result) => *result = Ok(Response::Counts(Vec::new())),
+            (BadTable::IndexLogsNoOldValue, true, Ok(Response::Page { items, .. })) => {
+                items.iter_mut().for_each(|(_, record)| drop_old_value(record));
+            }
             (BadTable::IndexSkipsFailed, true, result) => *result = Ok(Response::Delivered),
             (BadTable::IndexStaleCopy, true, Ok(Response::Page { items, .. })) => {
                 self.scanned.extend(items.iter().map(|(key, item)| (key.clone(), item.value.clone())));
             }
             _ => {}
         }
+    }
+}
+
+/// Of the clients' mutations, only a check refuses a missing account.
+fn is_check(intent: &Intent) -> bool {
+    intent.mutation.as_ref().is_some_and(|mutation| mutation.evaluate(None, evaluate).decision == Decision::Refuse)
+}
+
+fn drop_old_value(record: &mut Item) {
+    if let Ok(Entry::Changed { key, new, .. }) = log::decode(record.clone()) {
+        record.value = Entry::Changed { key, old: None, new }.encode();
     }
 }

@@ -46,6 +46,9 @@ fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
     let commands = blocks("docs/using/GLOBAL-INDEXES.md", "sh aws");
     let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
     assert!(printed.contains(r#""Count": 1"#), "{printed}");
+    let commands = blocks("docs/using/PARTIQL.md", "sh aws");
+    let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
+    assert_eq!(printed, blocks("docs/using/PARTIQL.md", "text"));
     let commands = blocks("docs/using/TRANSACTIONS.md", "sh aws");
     let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
     assert!([r#""N": "70""#, r#""N": "30""#].iter().all(|part| printed.contains(part)), "{printed}");

@@ -87,11 +87,7 @@ impl Api {
             let (catalog, own_writes) = (&self.catalog, &self.own_writes);
             let mut context = Context { backend, catalog, own_writes, call, used: Vec::new(), cached: Vec::new() };
             let mut result = context.run().await;
-            // None of these errors has written anything.
-            if let Err(ApiError {
-                kind: kind @ (ErrorKind::Validation | ErrorKind::Unfit | ErrorKind::NotFound), ..
-            }) = result
-            {
+            if let Some(kind) = result.as_ref().err().filter(|error| error.may_be_outdated()).map(|error| error.kind) {
                 match context.refresh().boxed().await {
                     Ok(true) => result = context.run().await,
                     // The table may have been created again, so "not found" could be wrong.
@@ -127,6 +123,9 @@ impl Context<'_> {
             Operation::BatchWriteItem => items::batch_write(self).boxed(),
             Operation::TransactGetItems => items::transact_get(self).boxed(),
             Operation::TransactWriteItems => items::transact_write(self).boxed(),
+            Operation::ExecuteStatement => items::execute(self).boxed(),
+            Operation::BatchExecuteStatement => items::execute_batch(self).boxed(),
+            Operation::ExecuteTransaction => items::execute_transaction(self).boxed(),
             _ => tables::run(self).boxed(),
         }
     }
@@ -163,7 +162,7 @@ impl Context<'_> {
     }
 
     /// Reads the definitions again that came from the cache. Returns whether one of them has changed.
-    async fn refresh(&mut self) -> Result<bool> {
+    pub async fn refresh(&mut self) -> Result<bool> {
         let mut outdated = false;
         for old in std::mem::take(&mut self.cached) {
             let new = self.catalog.read(self.backend, &old.name).await?;

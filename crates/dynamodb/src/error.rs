@@ -48,8 +48,10 @@ pub struct ApiError {
 pub(crate) enum Extra {
     /// The item for which a condition failed, if the client has asked for it.
     Item(Document),
-    /// For each item of a cancelled transaction: a code, and the error that a plain write would have got.
-    Reasons(Vec<(&'static str, Option<ApiError>)>),
+    /// For each item of a cancelled transaction, the error that a plain write would have got.
+    Reasons(Vec<Option<ApiError>>),
+    /// Nothing. DynamoDB refuses a transaction with this fault, instead of cancelling it.
+    NeverValid,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +67,7 @@ pub(crate) enum ErrorKind {
     AccessDenied,
     Forbidden,
     ConditionFailed,
+    DuplicateItem,
     Cancelled,
     /// A transaction is cancelled before it has asked a partition, perhaps because of an outdated definition.
     Unfit,
@@ -135,8 +138,18 @@ impl ApiError {
         Self { extra, ..Self::new(ErrorKind::ConditionFailed, "The conditional request failed") }
     }
 
-    pub(crate) fn cancelled(reasons: Vec<(&'static str, Option<ApiError>)>) -> Self {
-        let codes = Vec::from_iter(reasons.iter().map(|(code, _)| *code)).join(", ");
+    pub(crate) fn never_valid(message: impl Into<String>) -> Self {
+        Self { extra: Some(Box::new(Extra::NeverValid)), ..Self::validation(message) }
+    }
+
+    /// What a failed condition means for an `INSERT`.
+    pub(crate) fn of_insert(self) -> Self {
+        let duplicate = || Self::new(ErrorKind::DuplicateItem, "Duplicate primary key exists in table");
+        if self.kind == ErrorKind::ConditionFailed { duplicate() } else { self }
+    }
+
+    pub(crate) fn cancelled(reasons: Vec<Option<ApiError>>) -> Self {
+        let codes = Vec::from_iter(reasons.iter().map(|reason| reason.as_ref().map_or("None", Self::code))).join(", ");
         let message =
             format!("Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]");
         Self { kind: ErrorKind::Cancelled, message, extra: Some(Box::new(Extra::Reasons(reasons))) }
@@ -145,6 +158,11 @@ impl ApiError {
     /// The item for which a condition failed, if the client has asked for it.
     pub(crate) fn item(&self) -> Option<&Document> {
         if let Extra::Item(item) = self.extra.as_deref()? { Some(item) } else { None }
+    }
+
+    /// Whether an outdated definition of a table could be the cause. None of these errors has written anything.
+    pub(crate) fn may_be_outdated(&self) -> bool {
+        matches!(self.kind, ErrorKind::Validation | ErrorKind::Unfit | ErrorKind::NotFound)
     }
 
     pub(crate) fn strange_response() -> Self {
@@ -192,6 +210,27 @@ impl ApiError {
         &self.message
     }
 
+    /// The error's type as a part of a batch of statements, or of a transaction.
+    fn code(&self) -> &'static str {
+        match self.kind {
+            ErrorKind::ConditionFailed => "ConditionalCheckFailed",
+            ErrorKind::DuplicateItem => "DuplicateItem",
+            ErrorKind::Cancelled => "TransactionConflict",
+            ErrorKind::NotFound => "ResourceNotFound",
+            ErrorKind::AccessDenied => "AccessDenied",
+            ErrorKind::Throttling => "ThrottlingError",
+            ErrorKind::Unavailable | ErrorKind::Internal => "InternalServerError",
+            _ => "ValidationError",
+        }
+    }
+
+    /// Writes the error as such a part.
+    pub(crate) fn write_part(&self, json: &mut JsonWriter) {
+        json.open(b'{').key("Code").string(self.code().as_bytes());
+        self.write_members("Message", json);
+        json.close(b'}');
+    }
+
     fn namespace_and_name(&self) -> (&'static str, &'static str) {
         const SERVICE: &str = "com.amazon.coral.service";
         const AVAILABILITY: &str = "com.amazon.coral.availability";
@@ -207,6 +246,7 @@ impl ApiError {
             ErrorKind::UnknownKey => (SERVICE, "UnrecognizedClientException"),
             ErrorKind::AccessDenied | ErrorKind::Forbidden => (DYNAMODB, "AccessDeniedException"),
             ErrorKind::ConditionFailed => (DYNAMODB, "ConditionalCheckFailedException"),
+            ErrorKind::DuplicateItem => (DYNAMODB, "DuplicateItemException"),
             ErrorKind::Cancelled | ErrorKind::Unfit => (DYNAMODB, "TransactionCanceledException"),
             ErrorKind::OtherRequest => (DYNAMODB, "IdempotentParameterMismatchException"),
             ErrorKind::NotFound => (DYNAMODB, "ResourceNotFoundException"),
@@ -235,14 +275,15 @@ impl ApiError {
     fn write_members(&self, message_key: &'static str, json: &mut JsonWriter) {
         json.key(message_key).string(self.message.as_bytes());
         match self.extra.as_deref() {
-            None => {}
+            None | Some(Extra::NeverValid) => {}
             Some(Extra::Item(item)) => _ = json.key("Item").document(item),
             Some(Extra::Reasons(reasons)) => {
                 json.key("CancellationReasons").open(b'[');
-                for (code, error) in reasons {
-                    json.open(b'{').key("Code").string(code.as_bytes());
-                    error.iter().for_each(|error| error.write_members("Message", json));
-                    json.close(b'}');
+                for reason in reasons {
+                    match reason {
+                        Some(error) => error.write_part(json),
+                        None => _ = json.open(b'{').key("Code").string(b"None").close(b'}'),
+                    }
                 }
                 json.close(b']');
             }

@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | `value` | the stored format of items and numbers, from and to JSON |
 //! | `expression` | conditions, updates and projections, from expressions and from the older parameters |
+//! | `partiql` | statements, which become the same conditions and updates |
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
 //! | `program` | a write as the leader runs it |
@@ -24,6 +25,7 @@ mod global_index;
 mod items;
 mod operation;
 mod parameters;
+mod partiql;
 pub mod portable;
 mod program;
 mod rights;

@@ -28,6 +28,7 @@ macro_rules! operations {
 
 operations! {
     GetItem PutItem UpdateItem DeleteItem Query Scan BatchGetItem BatchWriteItem TransactGetItems TransactWriteItems
+    ExecuteStatement BatchExecuteStatement ExecuteTransaction
     CreateTable DescribeTable UpdateTable DeleteTable ListTables
     UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
     DescribeContinuousBackups UpdateContinuousBackups DescribeLimits DescribeEndpoints
@@ -42,9 +43,8 @@ impl Operation {
         let name = target.strip_prefix("DynamoDB_20120810.");
         Self::ALL.iter().copied().find(|operation| Some(operation.name()) == name).ok_or_else(|| {
             let message = format!(
-                "the operation \"{}\" is not supported: nothing was read or written; this store has no streams \
-                 or PartiQL, and the command `dynamo` makes its backups and exports, see \
-                 docs/using/DYNAMODB-SUPPORT.md",
+                "the operation \"{}\" is not supported: nothing was read or written; this store has no streams, \
+                 and the command `dynamo` makes its backups and exports, see docs/using/DYNAMODB-SUPPORT.md",
                 name.unwrap_or(target)
             );
             ApiError::new(ErrorKind::UnknownOperation, message)
@@ -53,17 +53,27 @@ impl Operation {
 
     /// An upper estimate of the memory that a call needs, with its body and its answer. It assumes items of 400 KB of
     /// text or binary data. An item of very many tiny values is larger as JSON.
-    pub fn memory_bytes(self, body_len: usize) -> usize {
-        let answer = match self {
-            Self::Query | Self::Scan => 6 * MIB,
-            // A key takes at least 16 bytes of the body.
-            Self::BatchGetItem => (body_len / 16).clamp(1, 24) * MIB,
-            Self::TransactGetItems => (body_len / 48).clamp(1, 12) * MIB,
-            Self::BatchWriteItem => 0,
-            _ => MIB,
+    pub fn memory_bytes(self, body: &[u8]) -> usize {
+        let body_len = body.len();
+        // Each failed condition of a transaction may bring its item.
+        let returned = || memchr::memmem::find_iter(body, "ALL_OLD").count().min(50);
+        let answer = MIB
+            * match self {
+                Self::Query | Self::Scan | Self::ExecuteStatement => 6,
+                // A key takes at least 16 bytes of the body.
+                Self::BatchGetItem => (body_len / 16).clamp(1, 24),
+                Self::BatchExecuteStatement => (body_len / 48).clamp(1, 24),
+                Self::TransactGetItems => (body_len / 48).clamp(1, 12),
+                Self::TransactWriteItems => 1 + returned(),
+                Self::ExecuteTransaction => (body_len / 48).clamp(1, 12).max(returned()),
+                Self::BatchWriteItem => 0,
+                _ => 1,
+            };
+        // Parsed lists and expressions are much larger than their text, but most calls have few of them.
+        let parsed = match self {
+            Self::BatchExecuteStatement | Self::ExecuteTransaction => body_len.saturating_mul(48).min(40 * MIB),
+            _ => body_len.saturating_mul(16).min(2 * MIB),
         };
-        // Parsed lists and expressions are much larger than their text, but they have few elements.
-        let parsed = body_len.saturating_mul(16).min(2 * MIB);
         body_len.saturating_mul(5).saturating_add(parsed + answer)
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_item::{IndexKey, Key, struct_codec};
 
 use crate::{
-    error::{INVALID, Result, ensure, refuse},
+    error::{ApiError, INVALID, Result, ensure, refuse},
     expression::Projection,
     global_index::GlobalIndex,
     value::{Document, Type, Value, text},
@@ -74,7 +74,13 @@ impl KeyAttribute {
     }
 
     fn check_not_empty(&self, payload: &[u8]) -> Result<()> {
-        ensure!(!payload.is_empty(), "{NOT_VALID} {} Key: {}", self.cannot_be_empty(), text(&self.name));
+        if payload.is_empty() {
+            return Err(ApiError::never_valid(format!(
+                "{NOT_VALID} {} Key: {}",
+                self.cannot_be_empty(),
+                text(&self.name)
+            )));
+        }
         Ok(())
     }
 
@@ -95,10 +101,10 @@ impl KeyAttribute {
                 let types = format!("Expected: {expected} Actual: {actual}");
                 refuse!("{INVALID} Type mismatch for Index Key {name} {types} IndexName: {index}")
             }
-            Origin::Put => refuse!(
+            Origin::Put => Err(ApiError::never_valid(format!(
                 "{NOT_VALID} A value specified for a secondary index key is not supported. {empty} IndexName: {index}, \
                  IndexKey: {name}"
-            ),
+            ))),
             Origin::Update => refuse!(
                 "{NOT_VALID} The update expression attempted to update a secondary index key to a value that is not \
                  supported. {empty}"

@@ -62,6 +62,11 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     let delete = json!({ "Delete": { "TableName": "Music", "Key": { "Artist": { "S": "a" }, "Song": { "S": "b" } } } });
     let refusal = api.try_call(0, "TransactWriteItems", &json!({ "TransactItems": [delete] })).unwrap_err();
     assert!(refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
+    // Statements become requests that the release knows, unless they form a transaction.
+    let delete = json!({ "Statement": "DELETE FROM Music WHERE Artist = 'a' AND Song = 'b'" });
+    assert_eq!(api.try_call(0, "ExecuteStatement", &delete).unwrap(), json!({ "Items": [] }));
+    let refusal = api.try_call(0, "ExecuteTransaction", &json!({ "TransactStatements": [delete] })).unwrap_err();
+    assert!(refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
     // The way back stays open when all nodes were new, because the cluster has used nothing that the release lacks.
     take(&[("node-2", new), ("node-4", new), ("node-1", old)]);
     sample::check(&release, &api);

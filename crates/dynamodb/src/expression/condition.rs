@@ -76,14 +76,60 @@ impl Condition {
             Step::Test { operands, .. } => &operands[..],
             _ => &[],
         });
-        operands.filter_map(|operand| match operand {
-            Operand::Path(path) | Operand::Size(path) => Some(path),
-            Operand::Literal(_) => None,
-        })
+        operands.filter_map(Operand::path)
+    }
+}
+
+/// A test that confines an attribute to a range. Only `BETWEEN` has two different values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeyTest<'a> {
+    pub attribute: &'a [u8],
+    pub operator: Operator,
+    pub low: &'a Literal,
+    pub high: &'a Literal,
+}
+
+impl<'a> KeyTest<'a> {
+    pub fn new(operator: Operator, operands: &'a [Operand]) -> Option<Self> {
+        match operands {
+            [value @ Operand::Literal(_), subject] => Self::comparing(subject, operator.mirrored()?, value, value),
+            [subject, value] => Self::comparing(subject, operator, value, value),
+            [subject, low, high] => Self::comparing(subject, operator, low, high),
+            _ => None,
+        }
+    }
+
+    pub fn comparing(subject: &'a Operand, operator: Operator, low: &'a Operand, high: &'a Operand) -> Option<Self> {
+        let (Operand::Path(path), Operand::Literal(low), Operand::Literal(high)) = (subject, low, high) else {
+            return None;
+        };
+        let is_range = matches!(operator, Operator::Between | Operator::BeginsWith) || operator.mirrored().is_some();
+        (is_range && path.0.len() == 1).then(|| KeyTest { attribute: path.attribute(), operator, low, high })
+    }
+}
+
+impl Operator {
+    /// The comparison with its sides swapped, if it gives a range.
+    fn mirrored(self) -> Option<Operator> {
+        match self {
+            Operator::Equal => Some(Operator::Equal),
+            Operator::Less => Some(Operator::Greater),
+            Operator::LessOrEqual => Some(Operator::GreaterOrEqual),
+            Operator::Greater => Some(Operator::Less),
+            Operator::GreaterOrEqual => Some(Operator::LessOrEqual),
+            _ => None,
+        }
     }
 }
 
 impl Operand {
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Operand::Path(path) | Operand::Size(path) => Some(path),
+            Operand::Literal(_) => None,
+        }
+    }
+
     /// A computed value lives in `scratch`.
     fn value<'a>(&'a self, item: &'a Document, scratch: &'a mut Vec<u8>) -> Option<Value<'a>> {
         match self {

@@ -13,8 +13,11 @@ mod placeholders;
 mod update;
 
 pub(crate) use self::{
-    condition::{Condition, Operand, Operator, Step},
-    path::{Path, Projection},
+    condition::{Condition, KeyTest, Operand, Operator, Step},
+    parse_condition::{checked_test, predicate, size_of},
+    parse_update::checked_call,
+    parser::{Budget, check_operand_count},
+    path::{Path, Projection, Segment},
     placeholders::Placeholders,
-    update::Update,
+    update::{Action, Term, Update},
 };

@@ -21,7 +21,7 @@ use crate::{
 const IN_OPERANDS_MAX: usize = 100;
 
 /// A function that is true or false, and the number of its operands.
-pub(super) fn predicate(name: &str) -> Option<(Operator, usize)> {
+pub(crate) fn predicate(name: &str) -> Option<(Operator, usize)> {
     match name {
         "attribute_exists" => Some((Operator::Exists, 1)),
         "attribute_not_exists" => Some((Operator::NotExists, 1)),
@@ -48,7 +48,7 @@ impl Parser<'_, '_> {
     pub fn condition(&mut self) -> Result<Condition> {
         let mut steps = Vec::new();
         self.disjunction(&mut steps)?;
-        steps.iter().try_for_each(|_| self.count_operator())?;
+        steps.iter().try_for_each(|_| self.budget.count_operator())?;
         Ok(Condition(steps))
     }
 
@@ -148,18 +148,22 @@ impl Parser<'_, '_> {
         if name != "size" {
             return Err(wrong_function(name));
         }
-        let mut operands = self.operands()?;
-        check_operand_count(name, operands.len(), 1)?;
-        match operands.remove(0) {
-            Operand::Path(path) => Ok(Operand::Size(path)),
-            Operand::Literal(literal) => {
-                let size = size(literal.value());
-                check_type(name, literal.kind, size.is_some())?;
-                let payload = number::payload_of(size.unwrap_or(0) as u64).into();
-                Ok(Operand::Literal(Literal { kind: Type::Number, payload }))
-            }
-            Operand::Size(_) => Err(wrong_function(name)),
+        size_of(self.operands()?)
+    }
+}
+
+/// A call of the function `size`.
+pub(crate) fn size_of(mut operands: Vec<Operand>) -> Result<Operand> {
+    check_operand_count("size", operands.len(), 1)?;
+    match operands.remove(0) {
+        Operand::Path(path) => Ok(Operand::Size(path)),
+        Operand::Literal(literal) => {
+            let size = size(literal.value());
+            check_type("size", literal.kind, size.is_some())?;
+            let payload = number::payload_of(size.unwrap_or(0) as u64).into();
+            Ok(Operand::Literal(Literal { kind: Type::Number, payload }))
         }
+        Operand::Size(_) => Err(wrong_function("size")),
     }
 }
 
@@ -175,7 +179,7 @@ impl Operator {
     }
 }
 
-fn checked_test(name: &str, operator: Operator, operands: Vec<Operand>) -> Result<Step> {
+pub(crate) fn checked_test(name: &str, operator: Operator, operands: Vec<Operand>) -> Result<Step> {
     // `attribute_type` tests a value of any type.
     for operand in &operands[usize::from(operator == Operator::HasType)..] {
         match operand {

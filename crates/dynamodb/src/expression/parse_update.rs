@@ -86,18 +86,23 @@ impl Parser<'_, '_> {
     }
 
     fn call(&mut self, name: &str, function: Term, operands: Vec<Vec<Term>>) -> Result<Vec<Term>> {
-        self.count_operator()?;
-        check_operand_count(name, operands.len(), 2)?;
-        if matches!(function, Term::IfNotExists) {
-            check_is_path(name, matches!(operands[0][..], [Term::Path(_)]))?;
-        } else {
-            let expected = if matches!(function, Term::ListAppend) { Type::List } else { Type::Number };
-            for operand in &operands {
-                if let [Term::Literal(literal)] = &operand[..] {
-                    check_type(name, literal.kind, literal.kind == expected)?;
-                }
+        self.budget.count_operator()?;
+        checked_call(name, function, operands)
+    }
+}
+
+/// The formula that applies a function or an operator.
+pub(crate) fn checked_call(name: &str, function: Term, operands: Vec<Vec<Term>>) -> Result<Vec<Term>> {
+    check_operand_count(name, operands.len(), 2)?;
+    if matches!(function, Term::IfNotExists) {
+        check_is_path(name, matches!(operands[0][..], [Term::Path(_)]))?;
+    } else {
+        let expected = if matches!(function, Term::ListAppend) { Type::List } else { Type::Number };
+        for operand in &operands {
+            if let [Term::Literal(literal)] = &operand[..] {
+                check_type(name, literal.kind, literal.kind == expected)?;
             }
         }
-        Ok(operands.into_iter().flatten().chain([function]).collect())
     }
+    Ok(operands.into_iter().flatten().chain([function]).collect())
 }

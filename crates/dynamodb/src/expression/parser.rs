@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{Path, Placeholders, Projection, path::Segment};
 use crate::{
     error::{ApiError, Result, ensure},
-    value::{LEVEL_MAX, Literal, Type},
+    value::{Literal, Type},
 };
 
 const EXPRESSION_BYTES_MAX: usize = 4096;
@@ -27,8 +27,33 @@ pub(super) struct Parser<'p, 'a> {
     /// The text from the token before it on, for messages.
     from_previous: &'a str,
     text: &'a str,
+    pub budget: Budget,
+}
+
+/// Bounds the operators and the nesting of an expression or a statement.
+#[derive(Default)]
+pub(crate) struct Budget {
     depth: usize,
     operators: usize,
+}
+
+impl Budget {
+    pub fn open(&mut self) -> Result<()> {
+        self.depth += 1;
+        ensure!(self.depth <= OPERATORS_MAX, "The expression has too many nested parentheses;");
+        Ok(())
+    }
+
+    pub fn close(&mut self) {
+        self.depth -= 1;
+    }
+
+    pub fn count_operator(&mut self) -> Result<()> {
+        self.operators += 1;
+        let count = self.operators;
+        ensure!(count <= OPERATORS_MAX, "The expression contains too many operators; operator count: {count}");
+        Ok(())
+    }
 }
 
 pub(super) fn is_word_character(character: char) -> bool {
@@ -57,7 +82,7 @@ impl<'p, 'a> Parser<'p, 'a> {
             "Expression size has exceeded the maximum allowed size; expression size: {size}"
         );
         let (token, rest) = split_token(text);
-        Ok(Parser { placeholders, token, rest, from_previous: text, text, depth: 0, operators: 0 })
+        Ok(Parser { placeholders, token, rest, from_previous: text, text, budget: Budget::default() })
     }
 
     /// Takes the next token.
@@ -89,21 +114,13 @@ impl<'p, 'a> Parser<'p, 'a> {
 
     /// Takes an opening parenthesis. Every recursion of the grammars passes through here.
     pub fn open(&mut self) -> Result<()> {
-        self.depth += 1;
-        ensure!(self.depth <= OPERATORS_MAX, "The expression has too many nested parentheses;");
+        self.budget.open()?;
         self.expect("(")
     }
 
     pub fn close(&mut self) -> Result<()> {
-        self.depth -= 1;
+        self.budget.close();
         self.expect(")")
-    }
-
-    pub fn count_operator(&mut self) -> Result<()> {
-        self.operators += 1;
-        let count = self.operators;
-        ensure!(count <= OPERATORS_MAX, "The expression contains too many operators; operator count: {count}");
-        Ok(())
     }
 
     fn is_at_word(&self) -> bool {
@@ -152,9 +169,7 @@ impl<'p, 'a> Parser<'p, 'a> {
                 self.advance();
                 self.expect("]")?;
             } else {
-                let levels = segments.len();
-                ensure!(levels <= LEVEL_MAX, "The document path has too many nesting levels; nesting levels: {levels}");
-                return Ok(Path(segments));
+                return Path::new(segments);
             }
         }
     }
@@ -181,7 +196,7 @@ pub(super) fn check_type(function: &str, kind: Type, fits: bool) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn check_operand_count(function: &str, count: usize, expected: usize) -> Result<()> {
+pub(crate) fn check_operand_count(function: &str, count: usize, expected: usize) -> Result<()> {
     ensure!(
         count == expected,
         "Incorrect number of operands for operator or function; operator or function: {function}, number of operands: \

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use dynamo_item::{enum_codec, struct_codec};
 
 use crate::{
-    error::{Result, refuse},
-    value::{Document, Type, Value, text, wrap, write_bytes},
+    error::{Result, ensure, refuse},
+    value::{Document, LEVEL_MAX, Type, Value, text, wrap, write_bytes},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +54,20 @@ pub(super) fn children(value: Value<'_>) -> impl Iterator<Item = (Place<'_>, Val
 }
 
 impl Path {
+    pub fn new(segments: Vec<Segment>) -> Result<Path> {
+        let levels = segments.len();
+        ensure!(levels <= LEVEL_MAX, "The document path has too many nesting levels; nesting levels: {levels}");
+        Ok(Path(segments))
+    }
+
+    /// Its last name, with the indexes behind that: `b[2]` for `a.b[2]`.
+    pub fn last_name(&self) -> Vec<u8> {
+        self.0.iter().fold(Vec::new(), |before, segment| match segment {
+            Segment::Name(name) => name.to_vec(),
+            Segment::Index(index) => [before, format!("[{index}]").into()].concat(),
+        })
+    }
+
     pub fn of_attribute(name: &[u8]) -> Path {
         Path(vec![Segment::Name(Bytes::copy_from_slice(name))])
     }

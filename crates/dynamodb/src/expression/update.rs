@@ -20,7 +20,7 @@ const MISSING: &str = "The provided expression refers to an attribute that does 
 pub(crate) struct Update(Vec<(Path, Action)>);
 
 #[derive(Debug)]
-pub(super) enum Action {
+pub(crate) enum Action {
     /// A formula in postfix order.
     Set(Vec<Term>),
     Remove,
@@ -29,7 +29,7 @@ pub(super) enum Action {
 }
 
 #[derive(Debug)]
-pub(super) enum Term {
+pub(crate) enum Term {
     Path(Path),
     Literal(Literal),
     Plus,
@@ -59,7 +59,7 @@ impl<'a> Computed<'a> {
 }
 
 impl Update {
-    pub(super) fn new(mut actions: Vec<(Path, Action)>) -> Result<Update> {
+    pub fn new(mut actions: Vec<(Path, Action)>) -> Result<Update> {
         actions.sort_unstable_by(|one, other| one.0.cmp(&other.0));
         actions.windows(2).try_for_each(|two| two[0].0.check_apart(&two[1].0))?;
         Ok(Update(actions))

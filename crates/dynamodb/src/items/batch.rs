@@ -9,12 +9,11 @@ use futures_util::StreamExt;
 use serde::Deserialize;
 
 use super::{
-    capacity::{Collection, Consumed, Detail},
+    capacity::{Collection, ConsumedByTable, Detail},
     input::Input,
     single::{Write, WriteKind},
 };
 use crate::{
-    Backend,
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
@@ -59,7 +58,6 @@ struct Part<'a> {
     /// As in the request, where it may be an ARN.
     name: &'a str,
     table: Arc<Table>,
-    consumed: Consumed,
 }
 
 /// One key or item of a batch.
@@ -79,6 +77,7 @@ struct Batch<'a> {
     /// One for each entry, until they are sent.
     requests: Vec<Request>,
     errors: Vec<ApiError>,
+    consumed: ConsumedByTable,
 }
 
 pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
@@ -101,7 +100,7 @@ pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
     let mut json = JsonWriter::object();
     batch.write_found(json.key("Responses"));
     batch.write_unprocessed_keys(tables, json.key("UnprocessedKeys"));
-    Ok(batch.finish(detail, json))
+    Ok(batch.consumed.finish(detail, None, json))
 }
 
 pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
@@ -133,10 +132,12 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
 
     let mut json = JsonWriter::object();
     batch.write_unprocessed_items(json.key("UnprocessedItems"));
-    if wants_collections && batch.parts.iter().any(|part| !part.table.schema.indexes.is_empty()) {
-        batch.write_collections(context.backend, json.key("ItemCollectionMetrics")).await;
+    if wants_collections {
+        let done = batch.entries.iter().filter(|entry| entry.is_done);
+        let items = done.map(|entry| (batch.parts[entry.part].name, &*batch.parts[entry.part].table, entry.subject));
+        Collection::write_all(context.backend, items.collect(), &mut json).await;
     }
-    Ok(batch.finish(detail, json))
+    Ok(batch.consumed.finish(detail, None, json))
 }
 
 fn check_key_counts(tables: &[(String, Input)]) -> Result<()> {
@@ -173,7 +174,8 @@ fn item_of(request: &Request) -> Option<(TableId, &Key)> {
 
 impl<'a> Batch<'a> {
     fn begin_part(&mut self, name: &'a str, table: Arc<Table>) -> Arc<Table> {
-        self.parts.push(Part { name, table: table.clone(), consumed: Consumed::default() });
+        self.parts.push(Part { name, table: table.clone() });
+        self.consumed.of(&table);
         table
     }
 
@@ -203,7 +205,11 @@ impl<'a> Batch<'a> {
             {
                 Ok(item) => {
                     let (entry, size) = (&mut self.entries[position], item.as_ref().map_or(0, Document::size));
-                    self.parts[entry.part].consumed.add_read(None, size, inputs[entry.part].1.is_consistent());
+                    self.consumed.of(&self.parts[entry.part].table).add_read(
+                        None,
+                        size,
+                        inputs[entry.part].1.is_consistent(),
+                    );
                     let projection = projections[entry.part].as_ref();
                     entry.found = item.map(|item| projection.map(|paths| paths.apply(&item)).unwrap_or(item));
                     entry.is_done = true;
@@ -222,7 +228,7 @@ impl<'a> Batch<'a> {
         let mut responses = send_all(context.backend, std::mem::take(&mut self.requests), WRITES_MAX);
         let mut is_uncertain = false;
         while let Some((position, response)) = responses.next().await {
-            let part = &mut self.parts[self.entries[position].part];
+            let part = &self.parts[self.entries[position].part];
             is_uncertain |= response == Err(Error::MayBeWritten);
             // Starting again would repeat the other writes. The client's next call reads the new definition.
             if response == Err(Error::Dropped) {
@@ -231,7 +237,7 @@ impl<'a> Batch<'a> {
             match Written::from_response(response) {
                 Ok((written, touches)) => {
                     context.note_touches(&part.table, partitions[position], touches);
-                    part.consumed.add_write(&written.units);
+                    self.consumed.of(&part.table).add_write(&written.units);
                     self.entries[position].is_done = true;
                 }
                 Err(error) => self.errors.push(error),
@@ -245,9 +251,9 @@ impl<'a> Batch<'a> {
         self.errors.pop().filter(|_| !self.entries.iter().any(|entry| entry.is_done)).map_or(Ok(()), Err)
     }
 
-    /// The entries that are done, or those that are not, for each part that has any.
-    fn by_part(&self, done: bool) -> Vec<(usize, Vec<&Entry<'a>>)> {
-        let entries: Vec<_> = self.entries.iter().filter(|entry| entry.is_done == done).collect();
+    /// The entries that are not done, for each part that has any.
+    fn unprocessed(&self) -> Vec<(usize, Vec<&Entry<'a>>)> {
+        let entries: Vec<_> = self.entries.iter().filter(|entry| !entry.is_done).collect();
         entries.chunk_by(|one, next| one.part == next.part).map(|same| (same[0].part, same.to_vec())).collect()
     }
 
@@ -268,7 +274,7 @@ impl<'a> Batch<'a> {
 
     fn write_unprocessed_keys(&self, inputs: &[(String, Input)], json: &mut JsonWriter) {
         json.open(b'{');
-        for (part, entries) in self.by_part(false) {
+        for (part, entries) in self.unprocessed() {
             let (name, input) = &inputs[part];
             json.name(name.as_bytes()).open(b'{').key("ConsistentRead").plain(&input.is_consistent());
             entries.iter().fold(json.key("Keys").open(b'['), |json, entry| json.document(entry.subject)).close(b']');
@@ -291,7 +297,7 @@ impl<'a> Batch<'a> {
 
     fn write_unprocessed_items(&self, json: &mut JsonWriter) {
         json.open(b'{');
-        for (part, entries) in self.by_part(false) {
+        for (part, entries) in self.unprocessed() {
             json.name(self.parts[part].name.as_bytes()).open(b'[');
             for entry in entries {
                 let (request, subject) = if entry.is_put { ("PutRequest", "Item") } else { ("DeleteRequest", "Key") };
@@ -300,35 +306,5 @@ impl<'a> Batch<'a> {
             json.close(b']');
         }
         json.close(b'}');
-    }
-
-    async fn write_collections(&self, backend: &dyn Backend, json: &mut JsonWriter) {
-        json.open(b'{');
-        for (part, entries) in self.by_part(true) {
-            let (Part { name, table, .. }, mut seen) = (&self.parts[part], Vec::new());
-            if table.schema.indexes.is_empty() {
-                continue;
-            }
-            json.name(name.as_bytes()).open(b'[');
-            for entry in entries {
-                let key = entry.subject.root().get(&table.schema.partition.name);
-                if !seen.contains(&key) {
-                    let Some(collection) = Collection::measure(backend, table, entry.subject).await else { break };
-                    collection.write(json);
-                    seen.push(key);
-                }
-            }
-            json.close(b']');
-        }
-        json.close(b'}');
-    }
-
-    fn finish(&self, detail: Detail, mut json: JsonWriter) -> Bytes {
-        if detail != Detail::None {
-            json.key("ConsumedCapacity").open(b'[');
-            self.parts.iter().for_each(|part| part.consumed.write(&part.table, detail, &mut json));
-            json.close(b']');
-        }
-        json.finish()
     }
 }

@@ -1,5 +1,7 @@
 //! `ConsumedCapacity` and `ItemCollectionMetrics`. They only inform: the store enforces no capacity.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use dynamo_database::{
     backend::{ResponseExt, eventual},
@@ -48,26 +50,26 @@ impl Consumed {
         self.0.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * units);
     }
 
+    pub fn add(&mut self, more: &Consumed) {
+        self.0.iter_mut().zip(more.0).for_each(|(halves, more)| *halves += more);
+    }
+
     /// Adds what a plain request would have used. A transaction reads or writes the table twice, and its indexes once.
     pub fn add_transacted(&mut self, plain: &Consumed) {
-        self.0.iter_mut().zip(plain.0).for_each(|(halves, plain)| *halves += plain);
+        self.add(plain);
         self.0[0] += plain.0[0];
     }
 
     /// Ends the answer of a call about one table.
     pub fn finish(&self, table: &Table, detail: Detail, mut json: JsonWriter) -> Bytes {
         if detail != Detail::None {
-            self.write(table, detail, json.key("ConsumedCapacity"));
+            self.write(table, detail, None, json.key("ConsumedCapacity"));
         }
         json.finish()
     }
 
-    pub fn write(&self, table: &Table, detail: Detail, json: &mut JsonWriter) {
-        self.write_as(table, detail, None, json);
-    }
-
     /// With a `kind`, the sums stand under that name too.
-    pub fn write_as(&self, table: &Table, detail: Detail, kind: Kind, json: &mut JsonWriter) {
+    fn write(&self, table: &Table, detail: Detail, kind: Kind, json: &mut JsonWriter) {
         open_with_units(self.0.iter().sum(), kind, json).key("TableName").string(table.name.as_bytes());
         if detail == Detail::Indexes {
             open_with_units(self.0[0], kind, json.key("Table")).close(b'}');
@@ -86,6 +88,30 @@ impl Consumed {
             );
         }
         json.close(b'}');
+    }
+}
+
+/// What a call has used of each of its tables, in the order of their first use.
+#[derive(Default)]
+pub(super) struct ConsumedByTable(Vec<(Arc<Table>, Consumed)>);
+
+impl ConsumedByTable {
+    pub fn of(&mut self, table: &Arc<Table>) -> &mut Consumed {
+        let at = self.0.iter().position(|(known, _)| known.id == table.id).unwrap_or_else(|| {
+            self.0.push((table.clone(), Consumed::default()));
+            self.0.len() - 1
+        });
+        &mut self.0[at].1
+    }
+
+    /// Ends the answer.
+    pub fn finish(&self, detail: Detail, kind: Kind, mut json: JsonWriter) -> Bytes {
+        if detail != Detail::None && !self.0.is_empty() {
+            json.key("ConsumedCapacity").open(b'[');
+            self.0.iter().for_each(|(table, sum)| sum.write(table, detail, kind, &mut json));
+            json.close(b']');
+        }
+        json.finish()
     }
 }
 
@@ -134,6 +160,30 @@ impl Collection {
         let count = backend.request(eventual(partition, table.id, Action::Count)).await.count().ok()?;
         let key = Projection::of_attributes([&attribute.name[..]].into_iter()).apply(item);
         Some(Collection { key, gigabytes_max: (count.bytes >> 30) + 1 })
+    }
+
+    /// Adds the metrics of a call that has written several items, each with its table and that table's name in the call.
+    pub async fn write_all(backend: &dyn Backend, mut items: Vec<(&str, &Table, &Document)>, json: &mut JsonWriter) {
+        items.retain(|(_, table, _)| !table.schema.indexes.is_empty());
+        if items.is_empty() {
+            return;
+        }
+        items.sort_by_key(|(name, ..)| *name);
+        json.key("ItemCollectionMetrics").open(b'{');
+        for same in items.chunk_by(|one, next| one.0 == next.0).collect::<Vec<_>>() {
+            let mut seen = Vec::new();
+            json.name(same[0].0.as_bytes()).open(b'[');
+            for (_, table, item) in same {
+                let key = item.root().get(&table.schema.partition.name);
+                if !seen.contains(&key) {
+                    let Some(collection) = Collection::measure(backend, table, item).await else { break };
+                    collection.write(json);
+                    seen.push(key);
+                }
+            }
+            json.close(b']');
+        }
+        json.close(b'}');
     }
 
     pub fn write(&self, json: &mut JsonWriter) {

@@ -6,13 +6,13 @@ use dynamo_item::{PageSize, Query};
 
 use super::{
     page::Selection,
-    query::{KeyTest, UNSUPPORTED, bounds},
+    query::{UNSUPPORTED, bounds},
 };
 use crate::{
     api::Context,
     definition::Table,
     error::{INVALID, Result, ensure, refuse},
-    expression::{Condition, Operator, Path},
+    expression::{Condition, KeyTest, Operator, Path},
     global_index::{GlobalIndex, push_part},
     schema::KeyAttribute,
     value::text,
@@ -48,7 +48,7 @@ impl<'a> GlobalRead<'a> {
             "{INVALID} Select type ALL_ATTRIBUTES is not supported for global secondary index {name} because its \
              projection type is not ALL"
         );
-        let lacking = read.lacking(selection.projection.iter().flat_map(|projection| projection.attributes()));
+        let lacking = read.lacking(selection.attributes());
         ensure!(lacking.is_empty(), "{INVALID} Global secondary index {name} does not project [{lacking}]");
         Ok(read)
     }

@@ -8,6 +8,7 @@ mod page;
 mod query;
 mod scan;
 mod single;
+mod statements;
 mod transact;
 
 pub(crate) use self::{
@@ -15,5 +16,6 @@ pub(crate) use self::{
     query::query,
     scan::scan,
     single::{get, write},
+    statements::{execute, execute_batch, execute_transaction},
     transact::{transact_get, transact_write},
 };

@@ -1,4 +1,4 @@
-//! What `Query` and `Scan` share: filter, projection, and where a page ends.
+//! What `Query`, `Scan` and `SELECT` share: filter, projection, and where a page ends.
 
 use bytes::Bytes;
 use dynamo_item::{Item, Key, PageSize, TableId};
@@ -13,6 +13,7 @@ use crate::{
     error::{ApiError, Result, ensure, refuse},
     expression::{Condition, Placeholders, Projection},
     parameters::{check_name, one_of},
+    partiql::Columns,
     schema::{Index, MISMATCH},
     value::{Document, JsonWriter},
 };
@@ -29,12 +30,14 @@ pub(super) const WRONG_START: &str = "The provided starting key is invalid: ";
 pub(super) struct Selection {
     pub filter: Condition,
     pub projection: Option<Projection>,
-    only_counts: bool,
+    /// A statement has these instead of a projection.
+    pub columns: Option<Columns>,
+    pub only_counts: bool,
     /// Whether an index also shows the attributes that it does not project.
     pub all_attributes: bool,
-    limit: usize,
+    pub limit: usize,
     pub consistent: bool,
-    detail: Detail,
+    pub detail: Detail,
 }
 
 impl Selection {
@@ -52,12 +55,18 @@ impl Selection {
         Ok(Selection {
             filter,
             projection,
+            columns: None,
             only_counts: select == Some("COUNT"),
             all_attributes: select == Some("ALL_ATTRIBUTES"),
             limit: input.limit.map_or(usize::MAX, |limit| limit as usize),
             consistent: input.is_consistent(),
             detail: Detail::parse(input.return_consumed_capacity.as_deref())?,
         })
+    }
+
+    /// The attributes that it returns by name.
+    pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
+        self.projection.iter().flat_map(Projection::attributes).chain(self.columns.iter().flat_map(Columns::attributes))
     }
 }
 
@@ -146,6 +155,10 @@ impl<'a> Page<'a> {
         self.table.schema.key_in(start).map_err(|error| error.prefixed(WRONG_START))
     }
 
+    pub fn is_consistent(&self) -> bool {
+        self.selection.consistent
+    }
+
     pub fn is_full(&self) -> bool {
         self.last.is_some()
     }
@@ -163,8 +176,8 @@ impl<'a> Page<'a> {
             let item = Document::open(item.value)?;
             self.read_size += item.size();
             match self.index.map(|index| index.entry(&item)) {
-                None => self.evaluate(&item, &item),
-                Some(Some(entry)) => self.evaluate(&item, &entry),
+                None => self.evaluate(&item, &item)?,
+                Some(Some(entry)) => self.evaluate(&item, &entry)?,
                 Some(None) => {}
             }
             let is_large = self.read_size >= SIZE_MAX || self.json.written_bytes() >= JSON_BYTES_MAX;
@@ -176,29 +189,41 @@ impl<'a> Page<'a> {
         Ok(())
     }
 
-    fn evaluate(&mut self, item: &Document, entry: &Document) {
+    fn evaluate(&mut self, item: &Document, entry: &Document) -> Result<()> {
         self.scanned += 1;
         self.charged_size += entry.size();
         if !self.selection.filter.holds(item) {
-            return;
+            return Ok(());
         }
         self.matched += 1;
         if let Some(projection) = &self.selection.projection {
             self.json.document(&projection.apply(item));
+        } else if let Some(columns) = &self.selection.columns {
+            self.json.document(&columns.apply(item)?);
         } else if !self.selection.only_counts {
             self.json.document(if self.selection.all_attributes { item } else { entry });
         }
+        Ok(())
     }
 
-    pub fn finish(mut self) -> Bytes {
+    /// The answer of a `Query` or a `Scan`.
+    pub fn finish(self) -> Bytes {
+        let (matched, scanned) = (self.matched, self.scanned);
+        self.finish_with(|json, last_key| {
+            json.key("Count").plain(&matched).key("ScannedCount").plain(&scanned);
+            if let Some(key) = last_key {
+                json.key("LastEvaluatedKey").document(&key);
+            }
+        })
+    }
+
+    /// `add` writes what follows the items. It gets the last key of a full page.
+    pub fn finish_with(mut self, add: impl FnOnce(&mut JsonWriter, Option<Document>)) -> Bytes {
         if !self.selection.only_counts {
             self.json.close(b']');
         }
-        self.json.key("Count").plain(&self.matched).key("ScannedCount").plain(&self.scanned);
-        if let Some(last) = &self.last {
-            let key = Projection::of_attributes(self.key_names()).apply(last);
-            self.json.key("LastEvaluatedKey").document(&key);
-        }
+        let last_key = self.last.as_ref().map(|last| Projection::of_attributes(self.key_names()).apply(last));
+        add(&mut self.json, last_key);
         let mut consumed = Consumed::default();
         let global = self.global.map(|global| (self.table.schema.indexes.len() + global.consumer.index) as u8);
         consumed.add_read(global.or(self.index_number), self.charged_size, self.selection.consistent);

@@ -11,11 +11,11 @@ use super::{
 use crate::{
     api::Context,
     error::{ApiError, INVALID, Result, ensure, refuse},
-    expression::{Condition, Operand, Operator, Step, legacy},
+    expression::{Condition, KeyTest, Operand, Operator, Step, legacy},
     parameters::{all, parse},
     rights::Access,
     schema::{KeyAttribute, escaped, index_order},
-    value::{Document, Literal, text},
+    value::{Document, text},
 };
 
 pub(super) const UNSUPPORTED: &str = "Query key condition not supported";
@@ -28,30 +28,33 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
     let backward = input.scan_index_forward == Some(false);
-    let mut range = match page.global {
-        Some(global) => global.range(&tests, backward, page.room())?,
-        None => range(&tests, &page, backward)?,
-    };
+    let mut range = range(&tests, &page, backward)?;
     check_filter(&selection.filter, &page)?;
     if let Some(start) = &input.exclusive_start_key {
         let has_sort_test = tests.len() > page.global.map_or(1, |global| global.index.partition.len());
         start_behind(start, &page, has_sort_test, &mut range)?;
     }
 
+    read_range(context, range, &mut page).await?;
+    Ok(page.finish())
+}
+
+/// Reads until the range ends or the page is full.
+pub(super) async fn read_range(context: &Context<'_>, mut range: Query, page: &mut Page<'_>) -> Result<()> {
     let partition = partition_of(context.backend.partitions(), &range.partition_key);
     if let Some(global) = page.global {
         global.catch_up(context, Some(&range.partition_key)).await;
     }
     while !page.is_full() && range.until.as_ref().is_none_or(|until| range.from < until) {
         let action = Action::Query(Query { size: page.room(), ..range.clone() });
-        let request = Request { partition, table: page.source(), consistent: input.is_consistent(), action };
+        let request = Request { partition, table: page.source(), consistent: page.is_consistent(), action };
         let (items, end) = request_past_locks(context.backend, request).await.page()?;
         let last = items.last().filter(|_| !end).map(|(key, item)| order_of(key, item, range.index)).transpose()?;
         page.extend(items)?;
         let Some(last) = last else { break };
-        pass(last, &mut range);
+        pass(&last, &mut range);
     }
-    Ok(page.finish())
+    Ok(())
 }
 
 fn expressions(input: &Input) -> Result<(Selection, Condition)> {
@@ -63,14 +66,6 @@ fn expressions(input: &Input) -> Result<(Selection, Condition)> {
         _ => refuse!("Either the KeyConditions or KeyConditionExpression parameter must be specified in the request."),
     };
     placeholders.finish().map(|()| (selection, key_condition))
-}
-
-/// What a key condition says about one attribute. Only `BETWEEN` has two different values.
-pub(super) struct KeyTest<'a> {
-    pub attribute: &'a [u8],
-    pub operator: Operator,
-    pub low: &'a Literal,
-    pub high: &'a Literal,
 }
 
 fn key_tests(condition: &Condition, is_expression: bool) -> Result<Vec<KeyTest<'_>>> {
@@ -104,32 +99,19 @@ fn forbidden_operator(step: &Step) -> Option<&'static str> {
 }
 
 fn key_test(operator: Operator, operands: &[Operand]) -> Result<KeyTest<'_>> {
-    let (path, operator, low, high) = match operands {
-        [Operand::Path(path), Operand::Literal(value)] => (path, operator, value, value),
-        [Operand::Literal(value), Operand::Path(path)] => (path, mirrored(operator)?, value, value),
-        [Operand::Path(path), Operand::Literal(low), Operand::Literal(high)] => (path, operator, low, high),
-        _ => refuse!("{UNSUPPORTED}"),
-    };
-    ensure!(path.0.len() == 1, "KeyConditionExpressions cannot have conditions on nested attributes");
-    Ok(KeyTest { attribute: path.attribute(), operator, low, high })
+    let is_nested = operands.iter().any(|operand| matches!(operand, Operand::Path(path) if path.0.len() > 1));
+    ensure!(!is_nested, "KeyConditionExpressions cannot have conditions on nested attributes");
+    KeyTest::new(operator, operands).ok_or_else(|| ApiError::validation(UNSUPPORTED))
 }
 
-fn mirrored(operator: Operator) -> Result<Operator> {
-    Ok(match operator {
-        Operator::Equal => Operator::Equal,
-        Operator::Less => Operator::Greater,
-        Operator::LessOrEqual => Operator::GreaterOrEqual,
-        Operator::Greater => Operator::Less,
-        Operator::GreaterOrEqual => Operator::LessOrEqual,
-        _ => refuse!("{UNSUPPORTED}"),
-    })
-}
-
-fn sort_attribute<'a>(page: &Page<'a>) -> Option<&'a KeyAttribute> {
+pub(super) fn sort_attribute<'a>(page: &Page<'a>) -> Option<&'a KeyAttribute> {
     page.index.map(|index| &index.sort).or(page.table.schema.sort.as_ref())
 }
 
-fn range(tests: &[KeyTest<'_>], page: &Page<'_>, backward: bool) -> Result<Query> {
+pub(super) fn range(tests: &[KeyTest<'_>], page: &Page<'_>, backward: bool) -> Result<Query> {
+    if let Some(global) = page.global {
+        return global.range(tests, backward, page.room());
+    }
     let test_of = |attribute: &KeyAttribute| {
         let Some(test) = tests.iter().find(|test| test.attribute == attribute.name) else {
             refuse!("Query condition missed key schema element: {}", text(&attribute.name));
@@ -191,18 +173,25 @@ fn check_filter(filter: &Condition, page: &Page<'_>) -> Result<()> {
     page.global.map_or(Ok(()), |global| global.check_filter(filter))
 }
 
-fn start_behind(start: &Document, page: &Page<'_>, has_sort_test: bool, range: &mut Query) -> Result<()> {
-    let Key { partition_key, sort_key: mut order } = page.start_key(start)?;
+/// Where a start key stands. The sort key is its order in the table or the index.
+pub(super) fn start_place(start: &Document, page: &Page<'_>) -> Result<Key> {
+    let mut key = page.start_key(start)?;
     if let Some(index) = page.index {
-        order = index_order(&index.sort.payload_in(start).map_err(|error| error.prefixed(WRONG_START))?, &order);
+        let payload = index.sort.payload_in(start).map_err(|error| error.prefixed(WRONG_START))?;
+        key.sort_key = index_order(&payload, &key.sort_key);
     }
+    Ok(key)
+}
+
+fn start_behind(start: &Document, page: &Page<'_>, has_sort_test: bool, range: &mut Query) -> Result<()> {
+    let Key { partition_key, sort_key: order } = start_place(start, page)?;
     let is_inside = range.from <= order && range.until.as_ref().is_none_or(|until| order < until);
     ensure!(is_inside, "The provided starting key does not match the range key predicate");
     if partition_key != range.partition_key {
         ensure!(!has_sort_test, "The query can return at most one row and cannot be restarted");
         refuse!("The provided starting key is outside query boundaries based on provided conditions");
     }
-    pass(order, range);
+    pass(&order, range);
     Ok(())
 }
 
@@ -213,6 +202,10 @@ fn order_of(key: &Key, item: &Item, index: Option<u8>) -> Result<Bytes> {
 }
 
 /// Shortens the range to what comes after this place, in the direction of reading.
-fn pass(order: Bytes, range: &mut Query) {
-    if range.backward { range.until = Some(order) } else { range.from = successor(&order) }
+pub(super) fn pass(order: &Bytes, range: &mut Query) {
+    if range.backward {
+        range.until = range.until.take().into_iter().chain([order.clone()]).min();
+    } else {
+        range.from = successor(order).max(range.from.clone());
+    }
 }

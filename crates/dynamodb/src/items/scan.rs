@@ -23,6 +23,7 @@ use crate::{
     error::{Result, ensure, refuse},
     parameters::{all, check_bounds, parse},
     rights::Access,
+    value::Document,
 };
 
 /// A partition with at most this many bytes of the table is fetched before its turn.
@@ -36,26 +37,35 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
         check_bounds(input.total_segments, "TotalSegments", "value", 1..=1_000_000),
         input.check_has_name(),
     ])?;
-    let mut partitions = segment(&input, backend.partitions().get())?;
+    let partitions = segment(&input, backend.partitions().get())?;
     let mut placeholders = input.placeholders()?;
     let selection = Selection::parse(&input, input.scan_filter.as_ref(), &mut placeholders)?;
     placeholders.finish()?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
+    read_partitions(context, partitions, input.exclusive_start_key.as_ref(), &mut page).await?;
+    Ok(page.finish())
+}
+
+/// Reads from behind a start key until the partitions end or the page is full.
+pub(super) async fn read_partitions(
+    context: &Context<'_>,
+    mut partitions: Range<u32>,
+    start: Option<&Document>,
+    page: &mut Page<'_>,
+) -> Result<()> {
     if let Some(global) = page.global {
         global.catch_up(context, None).await;
     }
-    let scanner = Scanner { backend, table: page.source(), consistent: input.is_consistent() };
-
-    if let Some(start) = &input.exclusive_start_key {
+    let scanner = Scanner { backend: context.backend, table: page.source(), consistent: page.is_consistent() };
+    if let Some(start) = start {
         let key = page.start_key(start)?;
-        let partition = partition_of(backend.partitions(), &key.partition_key);
+        let partition = partition_of(context.backend.partitions(), &key.partition_key);
         ensure!(partitions.contains(&partition.into()), "{WRONG_START}it does not belong to this Segment");
         partitions.start = u32::from(partition) + 1;
-        scanner.read(Progress { partition, items: Vec::new(), end: false }, Some(key), &mut page).await?;
+        scanner.read(Progress { partition, items: Vec::new(), end: false }, Some(key), page).await?;
     }
-    scanner.walk(partitions, &mut page).await?;
-    Ok(page.finish())
+    scanner.walk(partitions, page).await
 }
 
 fn segment(input: &Input, partitions: u32) -> Result<Range<u32>> {

@@ -14,7 +14,8 @@ use super::{
 use crate::{
     Operation,
     api::Context,
-    error::{ApiError, INVALID, Result, ensure, refuse},
+    definition::Table,
+    error::{ApiError, INVALID, Result, refuse},
     expression::{Condition, Update, legacy},
     parameters::{all, one_of, parse, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
@@ -52,15 +53,8 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     let wants_collection = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
     let write = Write::parse(context.call.operation, &input, detail).map_err(ApiError::detected)?;
     let table = context.table(input.table_name.as_deref(), Access::Write).await?;
-    if write.wanted.values != ReturnValues::None || write.wanted.item_on_failure {
-        context.call.rights.check(Access::Read, &table.name)?;
-    }
     let (backend, subject) = (context.backend, write.subject);
-    let (key, mutation) = write.compile(&table.schema)?;
-    let request = write_request(backend, table.id, key, mutation);
-    let partition = request.partition;
-    let (written, touches) = Written::from_response(request_past_locks(backend, request).await)?;
-    context.note_touches(&table, partition, touches);
+    let written = write.run(context, &table).await?;
 
     let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
     consumed.add_write(&written.units);
@@ -137,6 +131,22 @@ impl<'a> Write<'a> {
         placeholders.finish().map(|()| Write { subject, kind, condition, wanted })
     }
 
+    /// What a write returns of an item needs the right to read.
+    pub fn check_rights(&self, context: &Context<'_>, table: &Table) -> Result<()> {
+        let is_silent = self.wanted.values == ReturnValues::None && !self.wanted.item_on_failure;
+        if is_silent { Ok(()) } else { context.call.rights.check(Access::Read, &table.name) }
+    }
+
+    pub async fn run(self, context: &Context<'_>, table: &Table) -> Result<Written> {
+        self.check_rights(context, table)?;
+        let (key, mutation) = self.compile(&table.schema)?;
+        let request = write_request(context.backend, table.id, key, mutation);
+        let partition = request.partition;
+        let (written, touches) = Written::from_response(request_past_locks(context.backend, request).await)?;
+        context.note_touches(table, partition, touches);
+        Ok(written)
+    }
+
     pub fn compile(self, schema: &Schema) -> Result<(Key, Mutation)> {
         let (key, program) = self.into_program(schema)?;
         Ok((key, program.to_mutation(&schema.globals)?))
@@ -148,7 +158,9 @@ impl<'a> Write<'a> {
         let needs_indexes = wanted.units || matches!(kind, WriteKind::Update(_));
         let change = match kind {
             WriteKind::Put => {
-                ensure!(subject.size() <= ITEM_SIZE_MAX, "{TOO_LARGE}");
+                if subject.size() > ITEM_SIZE_MAX {
+                    return Err(ApiError::never_valid(TOO_LARGE));
+                }
                 let index_keys = index_keys(&schema.indexes, subject, &key.sort_key, Origin::Put)?;
                 schema.globals.iter().try_for_each(|index| index.check(subject, Origin::Put, |_| true))?;
                 Change::Put { value: subject.bytes().clone(), index_keys }

@@ -1,4 +1,5 @@
-//! `TransactWriteItems` and `TransactGetItems`. `dynamo_database::transactions` makes them atomic.
+//! `TransactWriteItems` and `TransactGetItems`, and the [`Transaction`] that statements use too.
+//! `dynamo_database::transactions` makes them atomic.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use dynamo_item::{
 use serde::Deserialize;
 
 use super::{
-    capacity::{Collection, Consumed, Detail},
+    capacity::{Collection, Consumed, ConsumedByTable, Detail},
     input::Input,
     single::{Write, WriteKind},
 };
@@ -25,14 +26,14 @@ use crate::{
     Operation,
     api::Context,
     definition::Table,
-    error::{ApiError, ErrorKind, Result, ensure, refuse},
+    error::{ApiError, ErrorKind, Extra, Result, ensure, refuse},
     parameters::{Clipped, check_bounds, check_list, check_text, one_of, parse, required},
     program::Written,
     rights::Access,
     value::{Document, JsonWriter},
 };
 
-const ITEMS_MAX: usize = 100;
+pub(super) const ITEMS_MAX: usize = 100;
 const SIZE_MAX: usize = 4 << 20;
 const TOO_LARGE: &str = "Collection size of items exceeded, which can also be caused by the aggregate size of the \
                          items in the transaction exceeding the 4MB limit";
@@ -101,156 +102,195 @@ impl TransactItem {
     }
 }
 
-/// The items of a transaction, each with its table.
-#[derive(Default)]
-struct Subjects(Vec<(Arc<Table>, Key)>);
-
-impl Subjects {
-    fn add(&mut self, table: Arc<Table>, key: Key) -> Result<()> {
-        let is_new = self.0.iter().all(|(other, its)| other.id != table.id || *its != key);
-        ensure!(is_new, "Transaction request cannot include multiple operations on one item");
-        self.0.push((table, key));
-        Ok(())
-    }
-
-    /// `consumed` has what a plain request would have used for each item. A transaction counts that twice.
-    fn finish(&self, consumed: Vec<Consumed>, detail: Detail, kind: &'static str, mut json: JsonWriter) -> Bytes {
-        if detail == Detail::None {
-            return json.finish();
-        }
-        let mut sums: Vec<(&Table, Consumed)> = Vec::new();
-        for ((table, _), consumed) in self.0.iter().zip(consumed) {
-            let at = sums.iter().position(|(known, _)| known.id == table.id).unwrap_or(sums.len());
-            sums.resize(sums.len().max(at + 1), (table, Consumed::default()));
-            sums[at].1.add_transacted(&consumed);
-        }
-        json.key("ConsumedCapacity").open(b'[');
-        sums.iter().for_each(|(table, sum)| sum.write_as(table, detail, Some(kind), &mut json));
-        json.close(b']');
-        json.finish()
-    }
-}
-
 fn failure(error: DatabaseError) -> ApiError {
     if error == Error::Invalid.into() { ApiError::validation(TOO_LARGE) } else { error.into() }
-}
-
-/// An item does not fit its table's keys or indexes.
-fn unfit(error: ApiError, place: usize, items: usize) -> ApiError {
-    let mut reasons = vec![("None", None); items];
-    reasons[place] = ("ValidationError", Some(error));
-    ApiError { kind: ErrorKind::Unfit, ..ApiError::cancelled(reasons) }
-}
-
-fn cancelled(reasons: Vec<Reason>) -> ApiError {
-    let explain = |reason| match reason {
-        Reason::None => ("None", None),
-        Reason::Conflict => {
-            ("TransactionConflict", Some(ApiError::new(ErrorKind::Cancelled, "Transaction is ongoing for the item")))
-        }
-        // A decision keeps no long answer, and only an item makes one long.
-        Reason::Refused(answer) => match Written::from_answer(answer).err().unwrap_or(ApiError::condition_failed(None))
-        {
-            error if error.kind == ErrorKind::ConditionFailed => ("ConditionalCheckFailed", Some(error)),
-            error => ("ValidationError", Some(error)),
-        },
-    };
-    ApiError::cancelled(reasons.into_iter().map(explain).collect())
 }
 
 pub(crate) async fn transact_write(context: &mut Context<'_>) -> Result<Bytes> {
     let (input, arrived_ms) = (parse::<TransactInput>(&context.call.body)?, context.backend.now_ms());
     let (items, detail) = (input.items()?, Detail::parse(input.return_consumed_capacity.as_deref())?);
-    Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
-    let token = input.client_request_token.as_deref();
-    token.iter().try_for_each(|token| check_text(token, "clientRequestToken", 1..=36))?;
+    let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
+    let token = checked_token(input.client_request_token.as_deref())?;
     let writes = (1..).zip(items).map(|(number, item)| item.write(number, detail)).collect::<Result<Vec<_>>>()?;
-    ensure!(writes.iter().map(|(_, write)| write.subject.size()).sum::<usize>() <= SIZE_MAX, "{TOO_LARGE}");
+    check_size(writes.iter().map(|(_, write)| write.subject))?;
 
-    let (mut subjects, mut intents, mut meaning) = (Subjects::default(), Vec::new(), Vec::new());
+    let (mut transaction, mut written) = (Transaction::default(), Vec::new());
     for (input, write) in writes {
-        let access = if matches!(write.kind, WriteKind::Check) { Access::Read } else { Access::Write };
+        let is_check = matches!(write.kind, WriteKind::Check);
+        let access = if is_check { Access::Read } else { Access::Write };
         let table = context.table(input.table_name.as_deref(), access).await?;
-        if write.wanted.item_on_failure {
-            context.call.rights.check(Access::Read, &table.name)?;
+        if wants_collections && !is_check {
+            written.push((input.table_name.as_deref().unwrap_or_default(), table.clone(), write.subject));
         }
-        let (key, program) = write.into_program(&table.schema).map_err(|error| match error.message() {
-            // DynamoDB refuses these two as a plain write's.
-            text if text.contains("cannot contain an empty") || text == crate::value::TOO_LARGE => error,
-            _ => unfit(error, intents.len(), items.len()),
-        })?;
-        // A repeated call may order its JSON differently, and may meet other indexes.
-        (Bytes::copy_from_slice(table.name.as_bytes()), program.wanted.item_on_failure).put(&mut meaning);
-        key.put(&mut meaning);
-        program.condition.put(&mut meaning);
-        program.change.put(&mut meaning);
-        let mutation = Some(program.to_mutation(&table.schema.globals)?);
-        intents.push(Intent { table: table.id, key: key.clone(), mutation });
-        subjects.add(table, key)?;
+        transaction.add_write(context, table, write)?;
     }
-    let hash = u128::from_be_bytes(*digest(&SHA256, &meaning).as_ref().first_chunk().expect("it has 32 bytes"));
-    drop(meaning);
-    let identity = Identity { token: token.map(str::as_bytes), request_hash: hash, arrived_ms };
-
-    let answers = match transactions::write(context.backend, identity, intents).await.map_err(failure)? {
-        Ending::Committed(answers) => answers,
-        Ending::Cancelled(reasons) => return Err(cancelled(reasons)),
-        Ending::OtherRequest => {
-            let message = "the ClientRequestToken was used for another request: nothing was written; use a new token";
-            return Err(ApiError::new(ErrorKind::OtherRequest, message));
-        }
-    };
-    let mut consumed = Vec::new();
-    for (at, (table, key)) in subjects.0.iter().enumerate() {
-        let answer = answers.as_ref().and_then(|answers| Written::from_answer(answers[at].clone()).ok());
-        let (written, touches) = answer.unwrap_or_default();
-        if !touches.is_empty() {
-            context.note_touches(table, partition_of(context.backend.partitions(), &key.partition_key), touches);
-        }
-        consumed.push(Consumed::default());
-        // A repeated call only reads.
-        consumed[at].add_write(if answers.is_some() { &written.units } else { &[1] });
-    }
-    let kind = if answers.is_some() { "WriteCapacityUnits" } else { "ReadCapacityUnits" };
-    Ok(subjects.finish(consumed, detail, kind, JsonWriter::object()))
+    let (consumed, kind) = transaction.commit(context, token, arrived_ms).await?;
+    let mut json = JsonWriter::object();
+    let written = written.iter().map(|(name, table, item)| (*name, &**table, *item)).collect();
+    Collection::write_all(context.backend, written, &mut json).await;
+    Ok(consumed.finish(detail, Some(kind), json))
 }
 
 pub(crate) async fn transact_get(context: &mut Context<'_>) -> Result<Bytes> {
     let input: TransactInput = parse(&context.call.body)?;
     let (items, detail) = (input.items()?, Detail::parse(input.return_consumed_capacity.as_deref())?);
-    let (mut subjects, mut projections) = (Subjects::default(), Vec::new());
+    let (mut transaction, mut projections) = (Transaction::default(), Vec::new());
     for (number, item) in (1..).zip(items) {
         let get = required(item.get.as_deref(), &format!("transactItems.{number}.member.get"))?;
         projections.push(get.only_projection()?);
         let table = context.table(get.table_name.as_deref(), Access::Read).await?;
-        let key = table
-            .schema
-            .key(required(get.key.as_ref(), "key")?)
-            .map_err(|error| unfit(error, number - 1, items.len()))?;
-        subjects.add(table, key)?;
+        transaction.add_read(table, required(get.key.as_ref(), "key")?)?;
     }
-    let keys: Vec<(TableId, Key)> = subjects.0.iter().map(|(table, key)| (table.id, key.clone())).collect();
-    let items = match transactions::read(context.backend, keys).await.map_err(failure)? {
-        Snapshot::Taken(items) => items,
-        Snapshot::Cancelled(reasons) => return Err(cancelled(reasons)),
+    let show = |at: usize, item: Document| {
+        let shown = projections[at].as_ref().map(|projection| projection.apply(&item)).unwrap_or(item);
+        Ok((shown.size() > 0).then_some(shown))
     };
+    transaction.read(context, detail, &show).await
+}
 
-    let (mut json, mut consumed, mut size) = (JsonWriter::object(), vec![Consumed::default(); items.len()], 0);
-    json.key("Responses").open(b'[');
-    for ((item, projection), consumed) in items.into_iter().zip(projections).zip(&mut consumed) {
-        let item = item.map(|item| Document::open(item.value)).transpose()?;
-        consumed.add_read(None, item.as_ref().map_or(0, Document::size), true);
-        json.open(b'{');
-        if let Some(item) = item {
-            size += item.size();
-            ensure!(size <= SIZE_MAX, "{TOO_LARGE}");
-            let shown = projection.map(|projection| projection.apply(&item)).unwrap_or(item);
-            if shown.size() > 0 {
-                json.key("Item").document(&shown);
-            }
-        }
-        json.close(b'}');
+pub(super) fn check_size<'a>(subjects: impl Iterator<Item = &'a Document>) -> Result<()> {
+    ensure!(subjects.map(Document::size).sum::<usize>() <= SIZE_MAX, "{TOO_LARGE}");
+    Ok(())
+}
+
+pub(super) fn checked_token(token: Option<&str>) -> Result<Option<&str>> {
+    token.iter().try_for_each(|token| check_text(token, "clientRequestToken", 1..=36)).map(|()| token)
+}
+
+/// The items of a transaction that only reads, or of one that writes.
+#[derive(Default)]
+pub(super) struct Transaction {
+    subjects: Vec<(Arc<Table>, Key)>,
+    intents: Vec<Intent>,
+    /// What a repeated call must agree in.
+    meaning: Vec<u8>,
+    /// For each item, why it can't take part. Any reason cancels the transaction before it asks a partition.
+    unfit: Vec<Option<ApiError>>,
+}
+
+impl Transaction {
+    fn add(&mut self, table: Arc<Table>, key: Key) -> Result<()> {
+        let is_new = self.subjects.iter().all(|(other, its)| other.id != table.id || *its != key);
+        ensure!(is_new, "Transaction request cannot include multiple operations on one item");
+        self.subjects.push((table, key));
+        self.unfit.push(None);
+        Ok(())
     }
-    json.close(b']');
-    Ok(subjects.finish(consumed, detail, "ReadCapacityUnits", json))
+
+    pub fn add_unfit(&mut self, error: ApiError) {
+        self.unfit.push(Some(error));
+    }
+
+    pub fn add_read(&mut self, table: Arc<Table>, key: &Document) -> Result<()> {
+        match table.schema.key(key) {
+            Ok(key) => return self.add(table, key),
+            Err(error) => self.add_unfit(error),
+        }
+        Ok(())
+    }
+
+    pub fn add_write(&mut self, context: &Context<'_>, table: Arc<Table>, write: Write<'_>) -> Result<()> {
+        write.check_rights(context, &table)?;
+        let (key, program) = match write.into_program(&table.schema) {
+            Ok(compiled) => compiled,
+            Err(error) if error.extra.as_deref() == Some(&Extra::NeverValid) => return Err(error),
+            Err(error) => {
+                self.add_unfit(error);
+                return Ok(());
+            }
+        };
+        // A repeated call may order its JSON differently, and may meet other indexes.
+        (Bytes::copy_from_slice(table.name.as_bytes()), program.wanted.item_on_failure).put(&mut self.meaning);
+        key.put(&mut self.meaning);
+        program.condition.put(&mut self.meaning);
+        program.change.put(&mut self.meaning);
+        let mutation = Some(program.to_mutation(&table.schema.globals)?);
+        self.intents.push(Intent { table: table.id, key: key.clone(), mutation });
+        self.add(table, key)
+    }
+
+    fn check_fits(&self) -> Result<()> {
+        if self.unfit.iter().all(Option::is_none) {
+            return Ok(());
+        }
+        Err(ApiError { kind: ErrorKind::Unfit, ..ApiError::cancelled(self.unfit.clone()) })
+    }
+
+    /// Returns the units that it has used, and their kind.
+    pub async fn commit(
+        self,
+        context: &Context<'_>,
+        token: Option<&str>,
+        arrived_ms: u64,
+    ) -> Result<(ConsumedByTable, &'static str)> {
+        self.check_fits()?;
+        let Transaction { subjects, intents, meaning, .. } = self;
+        let request_hash = hash_of(&meaning);
+        drop(meaning);
+        let identity = Identity { token: token.map(str::as_bytes), request_hash, arrived_ms };
+        let answers = match transactions::write(context.backend, identity, intents).await.map_err(failure)? {
+            Ending::Committed(answers) => answers,
+            Ending::Cancelled(reasons) => return Err(cancelled(reasons)),
+            Ending::OtherRequest => {
+                let message =
+                    "the ClientRequestToken was used for another request: nothing was written; use a new token";
+                return Err(ApiError::new(ErrorKind::OtherRequest, message));
+            }
+        };
+        let mut sums = ConsumedByTable::default();
+        for (at, (table, key)) in subjects.iter().enumerate() {
+            let answer = answers.as_ref().and_then(|answers| Written::from_answer(answers[at].clone()).ok());
+            let ((written, touches), mut plain) = (answer.unwrap_or_default(), Consumed::default());
+            if !touches.is_empty() {
+                context.note_touches(table, partition_of(context.backend.partitions(), &key.partition_key), touches);
+            }
+            // A repeated call only reads.
+            plain.add_write(if answers.is_some() { &written.units } else { &[1] });
+            sums.of(table).add_transacted(&plain);
+        }
+        Ok((sums, if answers.is_some() { "WriteCapacityUnits" } else { "ReadCapacityUnits" }))
+    }
+
+    /// Returns the answer. `show` says what it has of the item at a position.
+    pub async fn read(
+        self,
+        context: &Context<'_>,
+        detail: Detail,
+        show: &(dyn Fn(usize, Document) -> Result<Option<Document>> + Sync),
+    ) -> Result<Bytes> {
+        self.check_fits()?;
+        let keys: Vec<(TableId, Key)> = self.subjects.iter().map(|(table, key)| (table.id, key.clone())).collect();
+        let items = match transactions::read(context.backend, keys).await.map_err(failure)? {
+            Snapshot::Taken(items) => items,
+            Snapshot::Cancelled(reasons) => return Err(cancelled(reasons)),
+        };
+        let (mut json, mut sums, mut size) = (JsonWriter::object(), ConsumedByTable::default(), 0);
+        json.key("Responses").open(b'[');
+        for (at, item) in items.into_iter().enumerate() {
+            let item = item.map(|item| Document::open(item.value)).transpose()?;
+            let (read_size, mut plain) = (item.as_ref().map_or(0, Document::size), Consumed::default());
+            plain.add_read(None, read_size, true);
+            sums.of(&self.subjects[at].0).add_transacted(&plain);
+            let shown = item.map(|item| show(at, item)).transpose()?.flatten();
+            size += read_size.max(shown.as_ref().map_or(0, Document::size));
+            ensure!(size <= SIZE_MAX, "{TOO_LARGE}");
+            shown.iter().fold(json.open(b'{'), |json, shown| json.key("Item").document(shown)).close(b'}');
+        }
+        json.close(b']');
+        Ok(sums.finish(detail, Some("ReadCapacityUnits"), json))
+    }
+}
+
+pub(super) fn hash_of(bytes: &[u8]) -> u128 {
+    u128::from_be_bytes(*digest(&SHA256, bytes).as_ref().first_chunk().expect("it has 32 bytes"))
+}
+
+fn cancelled(reasons: Vec<Reason>) -> ApiError {
+    let explain = |reason| match reason {
+        Reason::None => None,
+        Reason::Conflict => Some(ApiError::new(ErrorKind::Cancelled, "Transaction is ongoing for the item")),
+        // A decision keeps no long answer, and only an item makes one long.
+        Reason::Refused(answer) => Some(Written::from_answer(answer).err().unwrap_or(ApiError::condition_failed(None))),
+    };
+    ApiError::cancelled(reasons.into_iter().map(explain).collect())
 }

@@ -3,14 +3,12 @@
 use std::fmt;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use bytes::Bytes;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor,
 };
 
 use super::{
-    Document, LEVEL_MAX, Literal, STORED_BYTES_MAX, TOO_DEEP, TOO_LARGE, Type, Value, number::Number, take_value, wrap,
-    write_bytes,
+    Document, LEVEL_MAX, Literal, STORED_BYTES_MAX, TOO_DEEP, TOO_LARGE, Type, Value, number::Number, wrap, write_bytes,
 };
 use crate::{
     error::{INVALID, Result, ensure, refuse},
@@ -29,9 +27,7 @@ impl<'de> Deserialize<'de> for Literal {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         let mut out = Vec::new();
         Reader { out: &mut out, part: Part::Value, level: 1 }.deserialize(input)?;
-        let bytes = Bytes::from(out);
-        let value = take_value(&mut &bytes[..]).ok_or_else(|| to_serde::<D::Error>(TOO_LARGE))?;
-        Ok(Literal { kind: value.kind, payload: bytes.slice_ref(value.payload) })
+        checked(Literal::from_written(out, 1))
     }
 }
 
@@ -179,7 +175,8 @@ fn check_one_type(types: usize) -> Result<()> {
     Ok(())
 }
 
-fn sort_set(kind: Type, start: usize, out: &mut Vec<u8>) -> Result<()> {
+/// Sorts the members that begin at `start`.
+pub(crate) fn sort_set(kind: Type, start: usize, out: &mut Vec<u8>) -> Result<()> {
     let unsorted = out.split_off(start);
     let mut members: Vec<_> = Value { kind, payload: &unsorted }.elements().collect();
     match kind {
@@ -194,8 +191,8 @@ fn sort_set(kind: Type, start: usize, out: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-/// Of two entries with one name, the later one counts.
-fn sort_map(start: usize, out: &mut Vec<u8>) {
+/// Sorts the entries that begin at `start`. Of two with one name, the later one counts.
+pub(crate) fn sort_map(start: usize, out: &mut Vec<u8>) {
     let map = Value { kind: Type::Map, payload: &out[start..] };
     if map.entries().is_sorted_by(|one, next| one.0 < next.0) {
         return;

@@ -20,7 +20,10 @@ mod to_json;
 use bytes::Bytes;
 use dynamo_item::{Error, codec::Codec};
 
-pub(crate) use self::to_json::JsonWriter;
+pub(crate) use self::{
+    from_json::{sort_map, sort_set},
+    to_json::JsonWriter,
+};
 use crate::error::{ApiError, Result};
 
 const FORMAT: u8 = 1;
@@ -31,7 +34,7 @@ pub(crate) const STORED_BYTES_MAX: usize = 4 * ITEM_SIZE_MAX;
 /// The deepest level of a value. An item's attributes are on level 1.
 pub(crate) const LEVEL_MAX: usize = 32;
 pub(crate) const TOO_LARGE: &str = "Item size has exceeded the maximum allowed size";
-const TOO_DEEP: &str = "Nesting Levels have exceeded supported limits";
+pub(crate) const TOO_DEEP: &str = "Nesting Levels have exceeded supported limits";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Type {
@@ -207,6 +210,14 @@ pub(crate) struct Literal {
 }
 
 impl Literal {
+    /// Takes one value in the stored format, which is to stand on this level.
+    pub fn from_written(out: Vec<u8>, level: usize) -> Result<Literal> {
+        let bytes = Bytes::from(out);
+        let value = take_value(&mut &bytes[..]).filter(|value| value.measure(level).is_some());
+        let value = value.ok_or_else(|| ApiError::validation(TOO_DEEP))?;
+        Ok(Literal { kind: value.kind, payload: bytes.slice_ref(value.payload) })
+    }
+
     pub fn value(&self) -> Value<'_> {
         Value { kind: self.kind, payload: &self.payload }
     }

@@ -12,6 +12,7 @@ mod messages;
 mod ranges;
 mod rubbish;
 mod signatures;
+mod statements;
 mod support;
 mod tables;
 mod tasks;

@@ -3,16 +3,42 @@
 use bytes::Bytes;
 use dynamo_dynamodb::evaluate;
 use dynamo_item::{Decision, Item, Stamp};
-use proptest::{collection::vec, prelude::*, sample::Index};
+use proptest::{
+    collection::vec,
+    prelude::*,
+    sample::{Index, select},
+};
 
 use crate::{
     expressions::{node_with_sample, request, sample},
     formats::last_program,
+    statements::statement,
     support::*,
 };
 
 const UPDATE: &str = "SET n = n + :1, l[1] = list_append(l, :l) ADD ss :bc REMOVE m.x";
 const TOKENS: &str = "(SET n=|REMOVE |n=)?( |n|l|m|:1|:l|#|:|é|[-+.,()=<>]|\\[1?\\]| AND | IN |NOT |size\\(){0,12}";
+
+const STATEMENTS: [&str; 5] = [
+    "SELECT m . x , l [ 1 ] FROM things . by_i WHERE p IN [ 'a' , ? ] AND ( i BETWEEN 1 AND 2.5e1 OR NOT size ( l ) > - 1 ) \
+     ORDER BY p DESC , i ;",
+    "INSERT INTO \"things\" VALUE { 'p' : ? , 's' : 1 , 'l' : [ TRUE , NULL , << 1 , 2 >> , { 'é' : '' } ] }",
+    "UPDATE things SET n = n + 1 , l = list_append ( l , [ ? ] ) SET ss = set_add ( ss , << 'z' >> ) REMOVE m . x \
+     WHERE p = 'a' AND s = 1 RETURNING MODIFIED NEW *",
+    "DELETE FROM things WHERE p = ? AND s = 1 AND t IS NOT MISSING /* é */ AND begins_with ( t , 'x' ) = FALSE -- end",
+    "EXISTS ( SELECT * FROM things WHERE p = 'a' AND s = 1 )",
+];
+
+/// A valid statement in which a few words are replaced, by words of all statements or by any characters.
+fn mutated_statement() -> impl Strategy<Value = String> {
+    let words: Vec<_> = STATEMENTS.iter().flat_map(|text| text.split(' ')).map(str::to_owned).collect();
+    let word = prop_oneof![4 => select(words), 1 => "[ -~é\n]{0,3}"];
+    (select(&STATEMENTS[..]), vec((any::<Index>(), vec(word, 0..3)), 0..4)).prop_map(|(text, edits)| {
+        let mut words: Vec<_> = text.split(' ').map(str::to_owned).collect();
+        edits.into_iter().for_each(|(at, new)| *at.get_mut(&mut words) = new.join(" "));
+        words.join(" ")
+    })
+}
 
 fn damaged(bytes: &[u8], damage: &[(Index, u8)]) -> Bytes {
     let mut bytes = bytes.to_vec();
@@ -35,6 +61,21 @@ proptest! {
         for (operation, kind) in kinds {
             if let Err(error) = node.call(operation, request(&format!("{kind}Expression"), &text)) {
                 assert_eq!(error.name(), "ValidationException");
+            }
+        }
+    }
+
+    #[test]
+    fn any_statement_gets_an_answer(text in mutated_statement(), end: Index) {
+        let node = node_with_sample();
+        for text in [&text[..], &text[..text.floor_char_boundary(end.index(text.len()))]] {
+            let one = with(statement(text), json!({"Parameters": [{"S": "b"}]}));
+            let request = with(one.clone(), json!({"Statements": [one], "TransactStatements": [one]}));
+            for operation in ["ExecuteStatement", "BatchExecuteStatement", "ExecuteTransaction"] {
+                match node.call(operation, request.clone()) {
+                    Ok(answer) => assert!(!answer.to_string().contains("InternalServerError"), "{answer}"),
+                    Err(error) => assert_eq!(error.status(), 400, "{error}"),
+                }
             }
         }
     }
@@ -96,4 +137,29 @@ fn a_small_request_can_not_multiply_a_large_value() {
     node.refuses("UpdateItem", copies("v"), "Item size to update");
     node.refuses("UpdateItem", with(copies(":v"), json!({"ExpressionAttributeValues": {":v": large}})), "exceed 2 MB");
     node.refuses("Scan", json!({"AttributesToGet": vec!["a"; 5000]}), "Too many items");
+}
+
+#[test]
+fn a_statement_is_bounded_in_size_depth_and_ranges() {
+    let node = node_with_sample();
+    let choices = format!("({})", Vec::from_iter((0..40).map(|number| number.to_string())).join(","));
+    for (clause, fault) in [
+        ("n = 1 OR ".repeat(1000), "length less than or equal to 8192"),
+        ("(".repeat(8000), "too many nested"),
+        (format!("n = {}", "(".repeat(8000)), "too many nested"),
+        ("size(".repeat(1600), "too many"),
+        ("NOT ".repeat(2000), "too many operators"),
+        (format!("n = {}", "[".repeat(8000)), "Nesting Levels"),
+        (format!("n = {}{}", "[".repeat(33), "]".repeat(33)), "Nesting Levels"),
+        (format!("n{} = 1", ".n".repeat(4000)), "too many nesting levels"),
+        (format!("s IN {choices} AND s IN {choices}"), "Too many decomposed"),
+    ] {
+        node.refuses("ExecuteStatement", statement(&format!("SELECT * FROM things WHERE {clause}")), fault);
+    }
+    node.refuses("ExecuteStatement", statement(&format!("UPDATE things SET n = {}", "(".repeat(8000))), "too many");
+
+    let nested =
+        ["e", "d", "c", "b"].iter().fold(json!({"S": "x".repeat(390_000)}), |its, name| json!({"M": {*name: its}}));
+    node.put(with(key("large", 1), json!({"a": nested})));
+    node.refuses("ExecuteStatement", statement("SELECT a, a.b, a.b.c, a.b.c.d, a.b.c.d.e FROM things"), "Item size");
 }

@@ -15,7 +15,7 @@ fn only_a_valid_create_table_switches_tables_on() {
     for operation in ["DescribeContinuousBackups", "UpdateContinuousBackups"] {
         node.refuses(operation, json!({}), "TableNotFoundException: Table not found: things");
     }
-    node.refuses("ExecuteStatement", json!({}), "UnknownOperationException");
+    node.refuses("SearchVectors", json!({}), "UnknownOperationException");
     for (change, text) in [
         (r#"{"TableName": "a b"}"#, "1 validation error detected: Value 'a b' at 'tableName' failed"),
         (r#"{"GlobalSecondaryIndexes": [{}]}"#, "Value null at 'globalSecondaryIndexes.1.member.keySchema'"),

@@ -107,6 +107,20 @@ fn a_wrong_transaction_writes_nothing() {
 }
 
 #[test]
+fn each_key_that_does_not_fit_gets_its_reason() {
+    let unfit = json!({"Delete": {"TableName": "things", "Key": {"p": {"N": "1"}}}});
+    let items = json!({"TransactItems": [unfit, add("a", 1), unfit]});
+    Node::with_table("N").refuses(WRITE, items, "[ValidationError, None, ValidationError]");
+}
+
+#[test]
+fn the_collections_that_a_transaction_writes_are_reported() {
+    let answer = Node::with_table("N").ok(WRITE, with(transfer("t"), json!({"ReturnItemCollectionMetrics": "SIZE"})));
+    let collection = |name| json!({"ItemCollectionKey": {"p": {"S": name}}, "SizeEstimateRangeGB": [0.0, 1.0]});
+    assert_eq!(answer, json!({"ItemCollectionMetrics": {"things": [collection("a"), collection("b")]}}));
+}
+
+#[test]
 fn each_item_needs_its_right() {
     let mut node = Node::with_table("N");
     node.rights = Rights { write: vec!["things".into()], ..Rights::default() };

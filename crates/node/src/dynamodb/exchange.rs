@@ -110,7 +110,7 @@ impl Port {
 
     async fn run(&self, admitted: Admitted, host: &str) -> (Outcome, Reservation) {
         let Admitted { operation, region, rights, body, reservation: for_body } = admitted;
-        match self.budget.calls.reserve(operation.memory_bytes(body.len())).await {
+        match self.budget.calls.reserve(operation.memory_bytes(&body)).await {
             Ok(reservation) => {
                 drop(for_body);
                 let volumes_encrypted = self.volumes_encrypted;

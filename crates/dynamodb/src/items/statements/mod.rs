@@ -1,0 +1,113 @@
+//! `ExecuteStatement`, `BatchExecuteStatement` and `ExecuteTransaction`. Each statement becomes the reads or the write
+//! that the other operations make, so partitions know nothing of PartiQL.
+
+mod batch;
+mod select;
+mod single;
+mod transaction;
+
+use bytes::Bytes;
+use serde::Deserialize;
+
+use self::single::Single;
+pub(crate) use self::{batch::execute_batch, transaction::execute_transaction};
+use super::capacity::{Consumed, Detail};
+use crate::{
+    api::Context,
+    error::{Result, ensure},
+    parameters::{Clipped, List, all, check_bounds, check_list, check_text, one_of, parse, required, within},
+    partiql::{STATEMENT_MAX, Statement, Verb},
+    rights::Access,
+    value::{Document, JsonWriter, Literal},
+};
+
+const ONLY_IN_TRANSACTIONS: &str = "EXISTS can only be used in ExecuteTransaction write requests.";
+
+/// The parameters of one statement. Only `ExecuteStatement` has the last three.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct StatementInput {
+    statement: Option<String>,
+    parameters: Option<List<Literal, STATEMENT_MAX>>,
+    consistent_read: Option<bool>,
+    return_values_on_condition_check_failure: Option<String>,
+    limit: Option<i64>,
+    next_token: Option<String>,
+    return_consumed_capacity: Option<String>,
+}
+
+impl StatementInput {
+    /// Checks each member by itself. `at` is the path to them, for messages.
+    fn checks(&self, at: &str) -> [Result<()>; 3] {
+        let [on_failure, statement, parameters] =
+            ["returnValuesOnConditionCheckFailure", "statement", "parameters"].map(|member| format!("{at}{member}"));
+        let is_empty = self.parameters.as_ref().is_some_and(|parameters| parameters.is_empty());
+        [
+            one_of(self.return_values_on_condition_check_failure.as_deref(), &on_failure, &["ALL_OLD", "NONE"])
+                .map(drop),
+            required(self.statement.as_deref(), &statement)
+                .and_then(|text| check_text(text, &statement, 1..=STATEMENT_MAX as i64)),
+            if is_empty { check_list(&[], &parameters, 1..=i64::MAX) } else { Ok(()) },
+        ]
+    }
+
+    fn text(&self) -> &str {
+        self.statement.as_deref().unwrap_or_default()
+    }
+
+    fn values(&self) -> &[Literal] {
+        self.parameters.as_deref().unwrap_or_default()
+    }
+
+    /// The input has passed its [checks](Self::checks).
+    fn parse(&self) -> Result<Statement> {
+        Statement::parse(self.text(), self.values())
+    }
+
+    /// Parses a statement that is not part of a transaction.
+    fn parse_alone(&self) -> Result<Statement> {
+        let statement = self.parse()?;
+        ensure!(!matches!(statement.verb, Verb::Exists), "{ONLY_IN_TRANSACTIONS}");
+        Ok(statement)
+    }
+
+    fn is_consistent(&self) -> bool {
+        self.consistent_read == Some(true)
+    }
+}
+
+/// Checks the list of a batch or a transaction, and the members of each statement.
+fn checks_of_list<const MAX: usize>(list: Option<&Clipped<StatementInput, MAX>>, name: &str) -> Vec<Result<()>> {
+    let inputs = match required(list, name) {
+        Ok(Clipped(inputs)) if inputs.is_empty() => return vec![check_list(&[], name, 1..=MAX as i64)],
+        Ok(Clipped(inputs)) => inputs,
+        Err(error) => return vec![Err(error)],
+    };
+    let members = (1..).zip(inputs).flat_map(|(number, input)| input.checks(&format!("{name}.{number}.member.")));
+    [check_bounds(Some(inputs.len() as i64), name, "length", 1..=MAX as i64)].into_iter().chain(members).collect()
+}
+
+fn access_of(statement: &Statement) -> Access {
+    if matches!(statement.verb, Verb::Select { .. } | Verb::Exists) { Access::Read } else { Access::Write }
+}
+
+pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: StatementInput = parse(&context.call.body)?;
+    let ([on_failure, text, parameters], detail) =
+        (input.checks(""), Detail::parse(input.return_consumed_capacity.as_deref()));
+    let limit = within(input.limit, "limit", 1..=i64::MAX).map(drop);
+    all([on_failure, limit, text, detail.clone().map(drop), parameters])?;
+    let (statement, detail) = (input.parse_alone()?, detail?);
+    let table = context.table(Some(&statement.table), access_of(&statement)).await?;
+    if statement.is_read() {
+        return select::select(context, &table, statement, &input, detail).await;
+    }
+    ensure!(input.next_token.is_none(), "NextToken is only valid on a SELECT statement");
+    let written = Single::new(statement, &table.schema)?.write(context, &table, &input, detail).await?;
+
+    let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
+    consumed.add_write(&written.units);
+    let returned = written.attributes.map(Document::open).transpose()?;
+    returned.iter().fold(json.key("Items").open(b'['), JsonWriter::document).close(b']');
+    Ok(consumed.finish(&table, detail, json))
+}

@@ -1,0 +1,207 @@
+//! A `SELECT` is a `Query` for each range of keys that its `WHERE` clause allows. If the clause leaves the partition
+//! key open, it is a `Scan`. Either way the whole clause is the filter.
+
+use std::cmp::Ordering;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use dynamo_item::{Query, codec::Codec};
+
+use super::StatementInput;
+use crate::{
+    api::Context,
+    definition::Table,
+    error::{ApiError, Result, ensure},
+    expression::{Condition, Step},
+    items::{
+        capacity::Detail,
+        page::{Page, Selection},
+        query::{pass, range, read_range, sort_attribute, start_place},
+        scan::read_partitions,
+        transact::hash_of,
+    },
+    partiql::{
+        OrderTerm, Statement, Verb,
+        keys::{Branch, branches, check_type},
+    },
+    schema::KeyAttribute,
+    value::{Document, text},
+};
+
+pub(super) async fn select(
+    context: &Context<'_>,
+    table: &Table,
+    statement: Statement,
+    input: &StatementInput,
+    detail: Detail,
+) -> Result<Bytes> {
+    let Statement { index, condition: filter, verb: Verb::Select { columns, order }, .. } = statement else {
+        unreachable!("the caller has checked the verb");
+    };
+    check_index(table, index.as_deref(), input.is_consistent())?;
+    let selection = Selection {
+        filter,
+        projection: None,
+        columns,
+        only_counts: false,
+        all_attributes: false,
+        limit: input.limit.map_or(usize::MAX, |limit| limit as usize),
+        consistent: input.is_consistent(),
+        detail,
+    };
+    let mut page = Page::new(table, index.as_deref(), &selection)?;
+    let plan = Plan::new(&selection.filter, &order, &page)?;
+    let start = input.next_token.as_deref().map(|token| read_token(token, input)).transpose()?;
+    match plan {
+        Some(plan) => plan.read(context, start.as_ref(), &mut page).await?,
+        None => read_partitions(context, 0..context.backend.partitions().get(), start.as_ref(), &mut page).await?,
+    }
+    Ok(page.finish_with(|json, last_key| {
+        if let Some(key) = last_key {
+            json.key("NextToken").string(STANDARD.encode([&fingerprint(input), &key.bytes()[..]].concat()).as_bytes());
+        }
+    }))
+}
+
+/// The refusals that DynamoDB words differently for a statement.
+fn check_index(table: &Table, name: Option<&str>, is_consistent: bool) -> Result<()> {
+    let Some(name) = name.filter(|name| table.schema.indexes.iter().all(|local| local.name != *name)) else {
+        return Ok(());
+    };
+    let global = table.schema.globals.iter().find(|global| global.name == name);
+    let global = global.ok_or_else(|| ApiError::validation("The table does not have the specified index"))?;
+    ensure!(
+        global.partition.len() == 1 && global.sort.len() <= 1,
+        "PartiQL statements cannot be executed on tables with multi-attribute HASH keys or multi-attribute RANGE keys."
+    );
+    ensure!(!is_consistent, "Strongly consistent read is not supported on Global Secondary Indexes");
+    Ok(())
+}
+
+/// A `NextToken` begins with this hash of its statement. The last key follows. It holds no state of a node.
+fn fingerprint(input: &StatementInput) -> [u8; 16] {
+    let mut request = Vec::new();
+    Bytes::copy_from_slice(input.text().as_bytes()).put(&mut request);
+    input.values().iter().for_each(|value| value.put(&mut request));
+    hash_of(&request).to_be_bytes()
+}
+
+fn read_token(token: &str, input: &StatementInput) -> Result<Document> {
+    let bytes = STANDARD.decode(token).unwrap_or_default();
+    let parts =
+        bytes.split_first_chunk().and_then(|(hash, key)| Some((hash, Document::open(key.to_vec().into()).ok()?)));
+    let (hash, key) = parts.ok_or_else(|| ApiError::validation("Invalid NextToken"))?;
+    ensure!(*hash == fingerprint(input), "NextToken does not match request");
+    Ok(key)
+}
+
+/// Ranges that share no key, in the order of reading.
+struct Plan {
+    ranges: Vec<Query>,
+    /// Whether the highest partition key comes first.
+    is_descending: bool,
+}
+
+impl Plan {
+    /// `None` if the statement needs a scan.
+    fn new(condition: &Condition, order: &[OrderTerm], page: &Page<'_>) -> Result<Option<Plan>> {
+        let (partition, sort) = match page.global {
+            Some(global) => (&global.index.partition[0], global.index.sort.first()),
+            None => (&page.table.schema.partition, sort_attribute(page)),
+        };
+        for OrderTerm { attribute, .. } in order {
+            let is_key = [Some(partition), sort].iter().flatten().any(|key| key.name == attribute);
+            ensure!(is_key, "Attribute {} in ORDER BY clause must be part of the primary key", text(attribute));
+        }
+        let is_descending =
+            |key: &KeyAttribute| order.iter().find(|term| term.attribute == key.name).map(|term| term.is_descending);
+        // DynamoDB reads backward if the clause names only the partition key.
+        let backward = !order.is_empty() && sort.and_then(is_descending) != Some(false);
+
+        let (branches, mut ranges) = (branches(condition, partition, sort)?, Vec::new());
+        for branch in &branches {
+            let Some(range) = range_of(branch, (partition, sort), page, backward)? else {
+                let needs = "Must have at least one non-optional hash key condition in WHERE clause";
+                ensure!(order.is_empty(), "{needs} when using ORDER BY clause.");
+                return Ok(None);
+            };
+            ranges.push(range);
+        }
+        let has_several = ranges.iter().any(|range| range.partition_key != ranges[0].partition_key);
+        let (mut ranges, have_overlapped) = joined(ranges);
+        ensure!(
+            !have_overlapped || branches.iter().any(|branch| branch.is_loose),
+            "Overlapping conditions with range keys are not supported in where clause"
+        );
+        ensure!(
+            !has_several || order.is_empty() || is_descending(partition).is_some(),
+            "Must have hash key in ORDER BY clause when more than one hash key condition specified in WHERE clause."
+        );
+        if let Some(global) = page.global.filter(|_| !condition.0.iter().any(|step| matches!(step, Step::Or))) {
+            global.check_filter(condition)?;
+        }
+        let is_descending = is_descending(partition) == Some(true);
+        ranges.sort_by(|one, other| {
+            turned(one.partition_key.cmp(&other.partition_key), is_descending)
+                .then(turned(one.from.cmp(&other.from), backward))
+        });
+        Ok(Some(Plan { ranges, is_descending }))
+    }
+
+    async fn read(self, context: &Context<'_>, start: Option<&Document>, page: &mut Page<'_>) -> Result<()> {
+        let start = start.map(|start| start_place(start, page)).transpose()?;
+        for mut range in self.ranges {
+            if let Some(start) = &start {
+                match turned(range.partition_key.cmp(&start.partition_key), self.is_descending) {
+                    Ordering::Less => continue,
+                    Ordering::Equal => pass(&start.sort_key, &mut range),
+                    Ordering::Greater => {}
+                }
+            }
+            read_range(context, range, page).await?;
+            if page.is_full() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn turned(order: Ordering, is_reversed: bool) -> Ordering {
+    if is_reversed { order.reverse() } else { order }
+}
+
+/// `None` if the branch leaves the partition key open.
+fn range_of(
+    branch: &Branch<'_>,
+    (partition, sort): (&KeyAttribute, Option<&KeyAttribute>),
+    page: &Page<'_>,
+    backward: bool,
+) -> Result<Option<Query>> {
+    let Some(equality) = branch.partition else { return Ok(None) };
+    check_type(partition, equality.low.kind)?;
+    let mut whole = range(&[equality], page, backward)?;
+    for (test, sort) in branch.sort.iter().zip(sort.into_iter().cycle()) {
+        check_type(sort, test.low.kind)?;
+        let Query { from, until, .. } = range(&[equality, *test], page, backward)?;
+        (whole.from, whole.until) = (whole.from.max(from), whole.until.into_iter().chain(until).min());
+    }
+    Ok(Some(whole))
+}
+
+/// Joins the ranges that overlap, and returns whether any did.
+fn joined(mut ranges: Vec<Query>) -> (Vec<Query>, bool) {
+    ranges.retain(|range| range.until.as_ref().is_none_or(|until| range.from < until));
+    ranges.sort_by(|one, other| (&one.partition_key, &one.from).cmp(&(&other.partition_key, &other.from)));
+    let before = ranges.len();
+    ranges.dedup_by(|next, kept| {
+        let reaches = kept.until.as_ref().is_none_or(|until| next.from < until);
+        let overlaps = reaches && next.partition_key == kept.partition_key;
+        if overlaps {
+            kept.until = kept.until.take().zip(next.until.take()).map(|(one, other)| one.max(other));
+        }
+        overlaps
+    });
+    let have_overlapped = ranges.len() < before;
+    (ranges, have_overlapped)
+}

@@ -1,0 +1,113 @@
+//! A statement about one item: any write, or a `SELECT` in a batch or a transaction.
+
+use super::StatementInput;
+use crate::{
+    api::Context,
+    definition::Table,
+    error::{Result, ensure, refuse},
+    expression::{Condition, Operand, Operator, Path, Step},
+    items::{
+        capacity::Detail,
+        single::{Write, WriteKind},
+    },
+    partiql::{Statement, Verb, keys},
+    program::{Wanted, Written},
+    schema::Schema,
+    value::Document,
+};
+
+pub(super) struct Single {
+    /// The item of an `INSERT`, or else the key.
+    pub subject: Document,
+    pub statement: Statement,
+}
+
+impl Single {
+    /// Finds the item of a write, and checks the types of its key.
+    pub fn new(statement: Statement, schema: &Schema) -> Result<Single> {
+        let single = Self::untyped(statement, schema, "")?;
+        single.check_types(schema).map(|()| single)
+    }
+
+    /// Finds the item. Its key may still have other types than the table's. `operation` is the call of a `SELECT`.
+    pub fn untyped(statement: Statement, schema: &Schema, operation: &str) -> Result<Single> {
+        let subject = match (&statement.verb, keys::key_values(&statement.condition, schema)) {
+            (Verb::Insert(item), _) => item.clone(),
+            (Verb::Select { .. }, values) => {
+                let is_exact = statement.index.is_none() && keys::is_only_about_key(&statement.condition, schema);
+                let Some(values) = values.ok().flatten().filter(|_| is_exact) else {
+                    refuse!("Select statements within {operation} must specify the primary key in the where clause.");
+                };
+                keys::key_document(&values, schema)?
+            }
+            (_, values) => {
+                let Some(values) = values? else {
+                    refuse!("Where clause does not contain a mandatory equality on all key attributes");
+                };
+                keys::key_document(&values, schema)?
+            }
+        };
+        Ok(Single { subject, statement })
+    }
+
+    pub fn check_types(&self, schema: &Schema) -> Result<()> {
+        for attribute in schema.key_attributes() {
+            let Some(value) = self.subject.root().get(&attribute.name) else { continue };
+            ensure!(!self.is_insert() || value.kind == attribute.kind, "{}", keys::wrong_type(attribute));
+            keys::check_type(attribute, value.kind)?;
+        }
+        Ok(())
+    }
+
+    pub fn is_insert(&self) -> bool {
+        matches!(self.statement.verb, Verb::Insert(_))
+    }
+
+    /// What a `SELECT` returns of its item.
+    pub fn show(&self, item: Document) -> Result<Document> {
+        match &self.statement.verb {
+            Verb::Select { columns: Some(columns), .. } => columns.apply(&item),
+            _ => Ok(item),
+        }
+    }
+
+    pub async fn write(
+        self,
+        context: &Context<'_>,
+        table: &Table,
+        input: &StatementInput,
+        detail: Detail,
+    ) -> Result<Written> {
+        let (is_insert, Single { subject, statement }) = (self.is_insert(), self);
+        let written = to_write(&subject, statement, &table.schema, input, detail).run(context, table).await;
+        written.map_err(|error| if is_insert { error.of_insert() } else { error })
+    }
+}
+
+/// The clause has the key's equalities, so it does not hold for a missing item.
+pub(super) fn to_write<'a>(
+    subject: &'a Document,
+    statement: Statement,
+    schema: &Schema,
+    input: &StatementInput,
+    detail: Detail,
+) -> Write<'a> {
+    let Statement { verb, condition: Condition(mut steps), returning, .. } = statement;
+    let key = Operand::Path(Path::of_attribute(&schema.partition.name));
+    let is_missing = Step::Test { operator: Operator::NotExists, operands: vec![key] };
+    let mut item_on_failure = input.return_values_on_condition_check_failure.as_deref() == Some("ALL_OLD");
+    let kind = match verb {
+        Verb::Insert(_) => {
+            (steps, item_on_failure) = (vec![is_missing], false);
+            WriteKind::Put
+        }
+        Verb::Delete => {
+            steps.extend([is_missing, Step::Or]);
+            WriteKind::Delete
+        }
+        Verb::Update(update) => WriteKind::Update(update),
+        Verb::Exists | Verb::Select { .. } => WriteKind::Check,
+    };
+    let wanted = Wanted { values: returning, item_on_failure, units: detail != Detail::None };
+    Write { subject, kind, condition: Condition(steps), wanted }
+}

@@ -1,0 +1,113 @@
+//! `ExecuteTransaction`: `TransactGetItems` or `TransactWriteItems`, with a statement for each item.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Deserialize;
+
+use super::{
+    StatementInput, access_of, checks_of_list,
+    single::{Single, to_write},
+};
+use crate::{
+    api::Context,
+    definition::Table,
+    error::{ApiError, ErrorKind, Extra, Result, ensure},
+    items::{
+        capacity::Detail,
+        transact::{ITEMS_MAX, Transaction, check_size, checked_token},
+    },
+    parameters::{Clipped, all, parse},
+    partiql::{Statement, Verb},
+    program::ReturnValues,
+    value::JsonWriter,
+};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct TransactionInput {
+    transact_statements: Option<Clipped<StatementInput, ITEMS_MAX>>,
+    client_request_token: Option<String>,
+    return_consumed_capacity: Option<String>,
+}
+
+pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Bytes> {
+    let (input, arrived_ms) = (parse::<TransactionInput>(&context.call.body)?, context.backend.now_ms());
+    let token = input.client_request_token.as_deref();
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref());
+    let members = checks_of_list(input.transact_statements.as_ref(), "transactStatements");
+    all([checked_token(token).map(drop)].into_iter().chain(members).chain([detail.clone().map(drop)]))?;
+    let (inputs, detail) = (input.transact_statements.as_ref().map_or(&[][..], |list| &list.0), detail?);
+    let statements = inputs.iter().enumerate().map(|(at, input)| parsed(input).map_err(|error| placed(error, at)));
+    let statements = statements.collect::<Result<Vec<_>>>()?;
+    let is_read = statements[0].is_read();
+    ensure!(
+        statements.iter().all(|statement| statement.is_read() == is_read),
+        "ExecuteTransaction API does not support both read and write operations in the same request."
+    );
+    let inserts = Vec::from_iter(statements.iter().map(|statement| matches!(statement.verb, Verb::Insert(_))));
+    let (plans, mut transaction) = (plan(context, statements).await?, Transaction::default());
+
+    if is_read {
+        for plan in &plans {
+            match plan {
+                Some((table, single)) => transaction.add_read(table.clone(), &single.subject)?,
+                None => transaction.add_unfit(ApiError::not_found()),
+            }
+        }
+        let show = |at: usize, item| plans[at].as_ref().map(|(_, single)| single.show(item)).transpose();
+        return transaction.read(context, detail, &show).await;
+    }
+    check_size(plans.iter().flatten().map(|(_, single)| &single.subject))?;
+    for (plan, input) in plans.into_iter().zip(inputs) {
+        let Some((table, Single { subject, statement })) = plan else {
+            transaction.add_unfit(ApiError::not_found());
+            continue;
+        };
+        let write = to_write(&subject, statement, &table.schema, input, detail);
+        transaction.add_write(context, table, write)?;
+    }
+    let (consumed, kind) =
+        transaction.commit(context, token, arrived_ms).await.map_err(|error| with_duplicates(error, &inserts))?;
+    let mut json = JsonWriter::object();
+    json.key("Responses").open(b'[').close(b']');
+    Ok(consumed.finish(detail, Some(kind), json))
+}
+
+fn parsed(input: &StatementInput) -> Result<Statement> {
+    let statement = input.parse()?;
+    ensure!(statement.returning == ReturnValues::None, "RETURNING clause is not supported in ExecuteTransaction.");
+    ensure!(statement.index.is_none(), "Reads on indices are not supported within transactions.");
+    Ok(statement)
+}
+
+fn placed(error: ApiError, at: usize) -> ApiError {
+    error.prefixed(&format!("Validation failed in TransactStatements[{at}]: "))
+}
+
+/// The item of each statement. `None` if its table does not exist.
+async fn plan(context: &mut Context<'_>, statements: Vec<Statement>) -> Result<Vec<Option<(Arc<Table>, Single)>>> {
+    let mut plans = Vec::new();
+    for (at, statement) in statements.into_iter().enumerate() {
+        plans.push(match context.table(Some(&statement.table), access_of(&statement)).await {
+            Ok(table) => {
+                let single = Single::untyped(statement, &table.schema, "ExecuteTransaction");
+                Some((table, single.map_err(|error| placed(error, at))?))
+            }
+            Err(error) if error.kind == ErrorKind::NotFound => None,
+            Err(error) => return Err(error),
+        });
+    }
+    Ok(plans)
+}
+
+/// Renames the failed conditions of the `INSERT`s.
+fn with_duplicates(error: ApiError, inserts: &[bool]) -> ApiError {
+    let (ErrorKind::Cancelled, Some(Extra::Reasons(reasons))) = (error.kind, error.extra.as_deref()) else {
+        return error;
+    };
+    let rename = |(reason, is_insert): (&Option<ApiError>, &bool)| {
+        reason.clone().map(|error| if *is_insert { error.of_insert() } else { error })
+    };
+    ApiError::cancelled(reasons.iter().zip(inserts).map(rename).collect())
+}

@@ -1,0 +1,97 @@
+//! Reads PartiQL statements into the conditions, updates and documents that the other operations use.
+//! `items::statements` runs them.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `tokens` | words, signs and comments |
+//! | `parser` | what all grammars share: names, paths and limits |
+//! | `parse_statement`, `parse_condition`, `parse_value` | the grammars |
+//! | `keys` | what a `WHERE` clause says about keys |
+
+pub(crate) mod keys;
+mod parse_condition;
+mod parse_statement;
+mod parse_value;
+mod parser;
+mod tokens;
+
+use bytes::Bytes;
+
+use crate::{
+    error::{Result, ensure},
+    expression::{Condition, Path, Update},
+    program::ReturnValues,
+    value::{Document, Literal, STORED_BYTES_MAX, TOO_LARGE, write_bytes},
+};
+
+/// The characters of a statement.
+pub(crate) const STATEMENT_MAX: usize = 8192;
+
+/// A statement with its parameters filled in. It has not been checked against its table yet.
+pub(crate) struct Statement {
+    pub table: String,
+    /// Only a `SELECT` has one.
+    pub index: Option<String>,
+    /// The whole `WHERE` clause, with its tests of keys.
+    pub condition: Condition,
+    pub verb: Verb,
+    pub returning: ReturnValues,
+}
+
+pub(crate) enum Verb {
+    Select {
+        columns: Option<Columns>,
+        order: Vec<OrderTerm>,
+    },
+    Insert(Document),
+    Update(Update),
+    Delete,
+    /// `EXISTS(SELECT ...)`, a transaction's check of one item.
+    Exists,
+}
+
+pub(crate) struct OrderTerm {
+    pub attribute: Bytes,
+    pub is_descending: bool,
+}
+
+/// The paths behind `SELECT`, sorted by the names that their values get. Unlike a projection, the result is flat.
+pub(crate) struct Columns(Vec<(Vec<u8>, Path)>);
+
+impl Statement {
+    /// The caller has checked the text against [`STATEMENT_MAX`].
+    pub fn parse(text: &str, parameters: &[Literal]) -> Result<Statement> {
+        parser::Parser::new(text, parameters)?.whole_statement()
+    }
+
+    pub fn is_read(&self) -> bool {
+        matches!(self.verb, Verb::Select { .. })
+    }
+}
+
+impl Columns {
+    /// Of two paths with one name, the later one counts.
+    fn new(paths: Vec<Path>) -> Columns {
+        let mut columns = Vec::from_iter(paths.into_iter().rev().map(|path| (path.last_name(), path)));
+        columns.sort_by(|one, other| one.0.cmp(&other.0));
+        Columns(columns)
+    }
+
+    /// The attribute in which each path begins.
+    pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().map(|(_, path)| path.attribute())
+    }
+
+    pub fn apply(&self, item: &Document) -> Result<Document> {
+        let mut out = Document::begin(128);
+        for same in self.0.chunk_by(|one, next| one.0 == next.0) {
+            if let Some(value) = same.iter().find_map(|(_, path)| path.find(item)) {
+                write_bytes(&same[0].0, &mut out);
+                value.write(&mut out);
+                // Paths may lie inside each other, and so repeat a large value.
+                ensure!(out.len() <= STORED_BYTES_MAX, "{TOO_LARGE}");
+            }
+        }
+        Document::finish(out)
+    }
+}

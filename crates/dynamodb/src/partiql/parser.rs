@@ -1,0 +1,178 @@
+//! What the grammars of statements share: tokens, names, paths and limits.
+
+use super::tokens::{Token, TokenKind, malformed, split};
+use crate::{
+    error::{ApiError, Result, ensure, refuse},
+    expression::{Budget, Path, Segment},
+    value::Literal,
+};
+
+/// Words that are names only in quotes, or behind a dot.
+const KEYWORDS: [&str; 20] = [
+    "AS",
+    "ASC",
+    "BY",
+    "DELETE",
+    "DESC",
+    "EXISTS",
+    "FALSE",
+    "FROM",
+    "INSERT",
+    "INTO",
+    "MISSING",
+    "NULL",
+    "ORDER",
+    "REMOVE",
+    "RETURNING",
+    "SELECT",
+    "SET",
+    "TRUE",
+    "UPDATE",
+    "WHERE",
+];
+const OPERATORS: [&str; 7] = ["AND", "BETWEEN", "IN", "IS", "LIKE", "NOT", "OR"];
+
+pub(super) struct Parser<'a> {
+    text: &'a str,
+    tokens: Vec<Token<'a>>,
+    next: usize,
+    parameters: std::slice::Iter<'a, Literal>,
+    pub budget: Budget,
+}
+
+impl<'a> Parser<'a> {
+    pub fn new(text: &'a str, parameters: &'a [Literal]) -> Result<Self> {
+        Ok(Parser { text, tokens: split(text)?, next: 0, parameters: parameters.iter(), budget: Budget::default() })
+    }
+
+    /// The next token.
+    pub fn token(&self) -> Token<'a> {
+        self.tokens[self.next]
+    }
+
+    pub fn token_ahead(&self, tokens: usize) -> Token<'a> {
+        self.tokens[(self.next + tokens).min(self.tokens.len() - 1)]
+    }
+
+    /// Takes the next token. The last one stays.
+    pub fn advance(&mut self) -> Token<'a> {
+        let taken = self.token();
+        self.next += usize::from(taken.kind != TokenKind::End);
+        taken
+    }
+
+    /// Takes the next token if it is this sign or keyword.
+    pub fn accept(&mut self, text: &str) -> bool {
+        let found = self.token().is(text);
+        self.next += usize::from(found);
+        found
+    }
+
+    pub fn expect(&mut self, text: &str) -> Result<()> {
+        let name = match text {
+            ")" => "RIGHT_PAREN",
+            "]" => "RIGHT_BRACKET",
+            "}" => "RIGHT_CURLY",
+            ">>" => "RIGHT_DOUBLE_ANGLE_BRACKET",
+            ":" => "COLON",
+            "AND" => "AND keyword",
+            _ => text,
+        };
+        if self.accept(text) { Ok(()) } else { Err(malformed(&format!("Expected {name}"))) }
+    }
+
+    /// The next token does not begin a name or a value.
+    pub fn unexpected(&self) -> ApiError {
+        malformed(match self.token() {
+            token if OPERATORS.iter().any(|word| token.is(word)) => "Unexpected operator",
+            token if token.kind == TokenKind::Word => "Unexpected keyword",
+            _ => "Unexpected term",
+        })
+    }
+
+    /// Line, column and length, for a message.
+    pub fn place_of(&self, token: Token<'_>) -> String {
+        let before = &self.text[..token.offset];
+        let (line, column) =
+            (before.split('\n').count(), before.chars().rev().take_while(|its| *its != '\n').count() + 1);
+        format!("at {line}:{column}:{}", token.text.chars().count())
+    }
+
+    pub fn parameter(&mut self) -> Result<&'a Literal> {
+        let Some(parameter) = self.parameters.next() else {
+            refuse!("Number of parameters in request and statement don't match.");
+        };
+        Ok(parameter)
+    }
+
+    /// One or more of something, with commas between them.
+    pub fn list<T>(&mut self, mut one: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        let mut all = vec![one(self)?];
+        while self.accept(",") {
+            all.push(one(self)?);
+        }
+        Ok(all)
+    }
+
+    /// Something in parentheses. Every recursion of the grammars passes through here, except that of values.
+    pub fn enclosed<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.budget.open()?;
+        self.expect("(")?;
+        let inner = inner(self)?;
+        self.budget.close();
+        self.expect(")").map(|()| inner)
+    }
+
+    pub fn is_at_name(&self) -> bool {
+        let token = self.token();
+        let is_free = || !KEYWORDS.iter().chain(&OPERATORS).any(|word| token.is(word));
+        token.kind == TokenKind::Quoted || token.kind == TokenKind::Word && is_free()
+    }
+
+    /// The name of the function that begins here, in lower case.
+    pub fn function_name(&self) -> Option<String> {
+        let token = self.token();
+        let is_call = token.kind == TokenKind::Word && self.token_ahead(1).is("(");
+        let is_function = is_call && (self.is_at_name() || token.is("EXISTS") || token.is("MISSING"));
+        is_function.then(|| token.text.to_ascii_lowercase())
+    }
+
+    pub fn unknown_function(&self, name: &str) -> ApiError {
+        ApiError::validation(format!("Unrecognized function: {name} {}", self.place_of(self.token())))
+    }
+
+    pub fn name(&mut self) -> Result<String> {
+        if self.is_at_name() { self.component() } else { Err(self.unexpected()) }
+    }
+
+    /// A name behind a dot.
+    pub fn component(&mut self) -> Result<String> {
+        let token = self.advance();
+        if !matches!(token.kind, TokenKind::Word | TokenKind::Quoted) {
+            return Err(malformed("Invalid path dot component"));
+        }
+        not_empty(token.unquoted())
+    }
+
+    pub fn path(&mut self) -> Result<Path> {
+        let mut segments = vec![Segment::Name(self.name()?.into())];
+        loop {
+            if self.accept(".") {
+                segments.push(Segment::Name(self.component()?.into()));
+            } else if self.accept("[") {
+                segments.push(match self.advance() {
+                    token if token.kind == TokenKind::String => Segment::Name(not_empty(token.unquoted())?.into()),
+                    token => Segment::Index(token.text.parse().map_err(|_| malformed("Invalid list index"))?),
+                });
+                self.expect("]")?;
+            } else {
+                return Path::new(segments);
+            }
+        }
+    }
+}
+
+pub(super) fn not_empty(name: String) -> Result<String> {
+    ensure!(!name.is_empty(), "Path component cannot be an empty string");
+    Ok(name)
+}

@@ -1,12 +1,13 @@
 """compare.py DYNOXIDE SEED...: sends the same random requests to AWS_ENDPOINT_URL and to dynoxide.
 
-The answers must be equal, except for orders that DynamoDB leaves open and for the texts of errors in texts.py.
-All requests go to one node, one at a time, so a global index shows each write at once.
+The answers must be equal, except for orders that DynamoDB leaves open and for what texts.py and
+partiql_differences.py list. All requests go to one node, one at a time, so a global index shows each write at once.
 """
 
 import collections
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import socket
@@ -16,9 +17,16 @@ import time
 import urllib.parse
 
 from generate import GLOBAL_KEYS, Generator, Json
+from partiql import Statements, Unordered, Unpaged
+from partiql_differences import (
+    known_statement_difference,
+    refused_earlier_here,
+    remove_batch_differences,
+    remove_failures_of_deletes,
+)
 from texts import known_difference, known_refusal
 
-REQUESTS_PER_SEED = 600
+REQUESTS_PER_SEED = 700
 # Neither server has keys, so neither checks the signature's value.
 AUTHORIZATION = (
     "AWS4-HMAC-SHA256 Credential=local/20270101/us-east-1/dynamodb/aws4_request, "
@@ -34,7 +42,7 @@ class Server:
 
     @property
     def texts(self) -> list[str | None]:
-        """The message of the last answer, and those of its cancellation reasons."""
+        """The message of the last answer, and those of its cancellation reasons or failed statements."""
         return [self.message, *self.reasons]
 
     def call(self, operation, request):
@@ -52,13 +60,20 @@ class Server:
             # On a busy machine the cluster may hold an election. After a 503 nothing was written.
             if response.status != 503 or time.monotonic() > deadline:
                 self.message = answer.pop("message", None) or answer.pop("Message", None)
-                self.reasons = [reason.pop("Message", "") for reason in answer.get("CancellationReasons", [])]
+                reasons = answer.get("CancellationReasons", [])
+                if operation == "BatchExecuteStatement":
+                    reasons = [member.get("Error", {}) for member in answer.get("Responses", [])]
+                self.reasons = [reason.pop("Message", "") for reason in reasons]
                 return answer
             time.sleep(0.1)
 
     def answers(self, operation, request):
         """All pages of the answer, in a form that can be compared."""
         pages = [self.call(operation, request)]
+        while token := pages[-1].pop("NextToken", None):
+            # dynoxide never sends this key beside the token.
+            pages[-1].pop("LastEvaluatedKey", None)
+            pages.append(self.call(operation, {**request, "NextToken": token}))
         while start := pages[-1].get("LastEvaluatedKey"):
             pages.append(self.call(operation, {**request, "ExclusiveStartKey": start}))
         if "__type" in pages[-1]:
@@ -68,7 +83,10 @@ class Server:
         if operation == "BatchGetItem":
             for items in pages[0]["Responses"].values():
                 items.sort(key=canonical)
-        if operation.startswith("Transact"):
+        if isinstance(request, Unpaged):
+            items = [item for page in pages for item in page["Items"]]
+            return [{"Items": sorted(items, key=canonical) if isinstance(request, Unordered) else items}]
+        if "Transact" in operation or operation == "BatchExecuteStatement":
             pages[0].get("ConsumedCapacity", []).sort(key=lambda capacity: capacity["TableName"])
         index = request.get("IndexName")
         if operation == "Scan":
@@ -131,7 +149,7 @@ def dynoxide(program):
 
 def remove_known_differences(request: Json, ours: Json, theirs: Json) -> None:
     """Changes the answers to a transaction. docs/using/DYNAMODB-SUPPORT.md lists these differences."""
-    for item, there in zip(request["TransactItems"], theirs.get("Responses", [])):
+    for item, there in zip(request.get("TransactItems", []), theirs.get("Responses", [])):
         if "ProjectionExpression" in item["Get"]:
             # dynoxide adds the key to each projection.
             for name in item["Get"]["Key"]:
@@ -144,11 +162,16 @@ def remove_known_differences(request: Json, ours: Json, theirs: Json) -> None:
 
 def agree(operation: str, request: Json, answers: list[list[Json]], servers: list[Server]) -> bool:
     (ours, theirs), texts = answers, [server.texts for server in servers]
-    if operation.startswith("Transact"):
-        if all(server.message for server in servers) and known_refusal(*texts):
+    if "Transact" in operation:
+        if all(server.message for server in servers) and (known_refusal(*texts) or refused_earlier_here(*texts)):
             return True
         remove_known_differences(request, ours[0], theirs[0])
-    return ours == theirs and all(here == there or known_difference(here, there) for here, there in zip(*texts))
+    if operation == "ExecuteTransaction":
+        remove_failures_of_deletes(request, ours[0], theirs[0], texts[1])
+    if operation == "BatchExecuteStatement":
+        remove_batch_differences(ours[0], theirs[0], servers[1].reasons)
+    known = known_statement_difference if "Execute" in operation else known_difference
+    return ours == theirs and all(here == there or known(here, there) for here, there in zip(*texts))
 
 
 def compare(seed, servers, outcomes):
@@ -158,9 +181,11 @@ def compare(seed, servers, outcomes):
         for definition in (generator.definition(), generator.side_definition()):
             server.call("DeleteTable", {"TableName": definition["TableName"]})
             assert "TableDescription" in server.call("CreateTable", definition), server.message
-    for number, (operation, request) in enumerate(generator.requests(REQUESTS_PER_SEED)):
+    statements = Statements(generator)
+    requests = generator.requests(REQUESTS_PER_SEED, statements.requests)
+    for number, (operation, request) in enumerate(itertools.chain(statements.wrong_requests(seed), requests)):
         ours, theirs = (server.answers(operation, request) for server in servers)
-        if "may or may not have happened" in (servers[0].message or ""):
+        if "may or may not have happened" in str(servers[0].texts):
             return False
         if not agree(operation, request, [ours, theirs], servers):
             sys.exit(

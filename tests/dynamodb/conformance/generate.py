@@ -6,7 +6,7 @@ crates/dynamodb tests them.
 
 import random
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 Json = dict[str, Any]
@@ -68,7 +68,7 @@ class Generator:
         self.index_keys = {name: kind for name, kind in self.key_types.items() if name not in "ps"}
         self.projection = ["ALL", "INCLUDE"][seed % 2]
         self.names, self.values = {}, {}
-        # Only transactions use this second table, which has no sort key and no index.
+        # Only transactions and PartiQL batches use this second table, which has no sort key and no index.
         self.side_table = f"side-{seed}"
         # The caller sets this after each request.
         self.succeeded = False
@@ -367,14 +367,17 @@ class Generator:
         self.exact_types = False
         return {kind: {"TableName": table, **item, **self.placeholders()}}
 
-    def transaction_items(self, *kinds: str) -> list[Json]:
-        """Up to four items. Some lists name an item twice."""
+    def subjects(self) -> list[tuple[str, Json]]:
+        """The tables and keys of up to four items. Some lists name an item twice."""
         subjects = [(self.table, self.key()) for _ in range(self.pick(1, 2, 3))]
         if self.chance(0.3):
             subjects.insert(self.pick(0, 1), (self.side_table, {"p": self.key()["p"]}))
         if self.chance(0.03):
             subjects[1:2] = subjects[:1]
-        return [self.transaction_item(self.pick(*kinds), table, key) for table, key in subjects]
+        return subjects
+
+    def transaction_items(self, *kinds: str) -> list[Json]:
+        return [self.transaction_item(self.pick(*kinds), table, key) for table, key in self.subjects()]
 
     def transaction(self) -> Iterator[tuple[str, Json]]:
         """A transaction. If it commits with a token, the same or another transaction may follow with that token."""
@@ -421,7 +424,7 @@ class Generator:
             return operation, {"RequestItems": {self.table: request}, **capacity}
         return operation, {"TableName": self.table, **request, **self.placeholders(), **capacity}
 
-    def requests(self, count):
+    def requests(self, count: int, statements: Callable[[], Iterator[tuple[str, Json]]]) -> Iterator[tuple[str, Json]]:
         """At least this many requests. The last ones read all that the others have left."""
         if self.indexes:
             yield from self.wrong_definitions()
@@ -432,6 +435,9 @@ class Generator:
             if self.indexes and number == count * 3 // 4:
                 deleted = self.indexes.pop(self.pick(0, 1, 2))
                 yield "UpdateTable", self.index_update("Delete", {"IndexName": deleted})
+            if self.chance(0.3):
+                yield from statements()
+                continue
             if self.chance(0.2):
                 yield from self.transaction()
                 continue

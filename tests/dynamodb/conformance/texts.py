@@ -35,14 +35,14 @@ TWO_FAULTS = [
     ("refers to an attribute that does not exist", "has an incorrect data type"),
     ("Incorrect operand type|Input collection contains duplicates", "Syntax error"),
     ("multiple operations on one item", "Invalid ProjectionExpression"),
-    ("cannot contain an empty", "multiple operations on one item"),
+    ("cannot contain an empty|An expression attribute name used", "multiple operations on one item"),
 ]
 # The first of several faults in AttributeUpdates is a matter of chance in dynoxide.
 ANY_ORDER = "(ADD|DELETE) action (with value )?is not"
 
-# Our fault: the store stops at the first key that does not fit. DynamoDB gives the other items their reasons too, and
-# refuses the request if another item repeats a key or is invalid in itself.
-UNFIT_KEY = "Type mismatch for (key|Index Key)|key element does not match the schema"
+# Our fault: the store gives reasons only for keys that do not fit, and for the missing tables of PartiQL statements.
+# DynamoDB gives the other items their reasons too, and refuses the request if another item repeats a key or is invalid.
+UNFIT_KEY = "Type mismatch for (key|Index Key)|key element does not match the schema|Requested resource not found"
 REFUSED_FIRST_THERE = "multiple operations on one item|cannot contain an empty|Invalid ProjectionExpression"
 # Our fault: the store cancels an update that sets the key of an index to an empty value. DynamoDB refuses it.
 EMPTY_INDEX_KEY = "attempted to update a secondary index key to a value that is not supported"
@@ -54,11 +54,12 @@ def known_refusal(ours: list[str], theirs: list[str]) -> bool:
     """Whether both sides may reject a transaction in these ways. Each list has the message, then the reasons."""
     (here, *our_reasons), (there, *their_reasons) = ours, theirs
     given = [(at, reason) for at, reason in enumerate(our_reasons) if reason]
-    if len(given) == 1 and re.search(UNFIT_KEY, given[0][1]):
-        at, reason = given[0]
+    if given and all(re.search(UNFIT_KEY, reason) for _, reason in given):
         if not their_reasons:
             return bool(re.search(REFUSED_FIRST_THERE, there))
-        return reason == their_reasons[at] or known_difference(reason, their_reasons[at])
+        # For PartiQL, DynamoDB gives no other reason if the key in a WHERE clause does not fit.
+        pairs = [(reason, their_reasons[at]) for at, reason in given if their_reasons[at]]
+        return bool(pairs) and all(pair[0] == pair[1] or known_difference(*pair) for pair in pairs)
     if our_reasons:
         return EMPTY_INDEX_KEY in there and there in our_reasons
     return CHECKED_LATER_THERE in here and bool(their_reasons)

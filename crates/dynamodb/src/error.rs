@@ -50,7 +50,7 @@ pub(crate) enum Extra {
     Item(Document),
     /// For each item of a cancelled transaction, the error that a plain write would have got.
     Reasons(Vec<Option<ApiError>>),
-    /// Nothing. DynamoDB refuses a transaction with this fault, instead of cancelling it.
+    /// Marks a fault for which DynamoDB refuses a transaction instead of cancelling it.
     NeverValid,
 }
 

@@ -55,25 +55,48 @@ impl Operation {
     /// text or binary data. An item of very many tiny values is larger as JSON.
     pub fn memory_bytes(self, body: &[u8]) -> usize {
         let body_len = body.len();
-        // Each failed condition of a transaction may bring its item.
-        let returned = || memchr::memmem::find_iter(body, "ALL_OLD").count().min(50);
-        let answer = MIB
-            * match self {
-                Self::Query | Self::Scan | Self::ExecuteStatement => 6,
-                // A key takes at least 16 bytes of the body.
-                Self::BatchGetItem => (body_len / 16).clamp(1, 24),
-                Self::BatchExecuteStatement => (body_len / 48).clamp(1, 24),
-                Self::TransactGetItems => (body_len / 48).clamp(1, 12),
-                Self::TransactWriteItems => 1 + returned(),
-                Self::ExecuteTransaction => (body_len / 48).clamp(1, 12).max(returned()),
-                Self::BatchWriteItem => 0,
-                _ => 1,
-            };
+        let answer_mib = match self {
+            Self::Query | Self::Scan => 6,
+            // A key takes at least 16 bytes of the body.
+            Self::BatchGetItem => (body_len / 16).clamp(1, 24),
+            Self::TransactGetItems => (body_len / 48).clamp(1, 12),
+            Self::TransactWriteItems | Self::ExecuteTransaction => wishes_for_items(body).clamp(1, 12),
+            Self::BatchExecuteStatement => wishes_for_items(body).clamp(1, 24),
+            Self::ExecuteStatement if wishes_for_items(body) > 0 => 6,
+            Self::BatchWriteItem => 0,
+            _ => 1,
+        };
         // Parsed lists and expressions are much larger than their text, but most calls have few of them.
         let parsed = match self {
             Self::BatchExecuteStatement | Self::ExecuteTransaction => body_len.saturating_mul(48).min(40 * MIB),
             _ => body_len.saturating_mul(16).min(2 * MIB),
         };
-        body_len.saturating_mul(5).saturating_add(parsed + answer)
+        body_len.saturating_mul(5).saturating_add(parsed + answer_mib * MIB)
+    }
+}
+
+/// At least the number of statements and conditions in a body that may return an item. An escape could hide one.
+fn wishes_for_items(body: &[u8]) -> usize {
+    let is_at = |start: usize, word: &str| {
+        body.get(start..start + word.len()).is_some_and(|its| its.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    let in_statements = memchr::memchr2_iter(b'T', b't', body)
+        .filter(|at| is_at(at.saturating_sub(5), "SELECT") || is_at(at.saturating_sub(2), "RETURNING"));
+    let others =
+        ["ALL_OLD", r"\u004", r"\u005", r"\u006", r"\u007"].map(|word| memchr::memmem::find_iter(body, word).count());
+    in_statements.count() + others.iter().sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_statements_that_return_items_reserve_memory_for_them() {
+        let mib = |text: &str| Operation::BatchExecuteStatement.memory_bytes(text.repeat(20).as_bytes()) / MIB;
+        assert_eq!(mib("INSERT INTO things VALUE {'p': 'text'}"), 1);
+        for text in ["SeLeCt * FROM t", "DELETE FROM t returning ALL OLD *", "ALL_OLD", r"\u0053ELECT"] {
+            assert_eq!(mib(text), 20, "{text}");
+        }
     }
 }

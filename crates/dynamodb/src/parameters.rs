@@ -3,6 +3,7 @@
 use std::{fmt, marker::PhantomData, ops::Deref, ops::RangeInclusive};
 
 use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 
 use crate::error::{ApiError, ErrorKind, Result, refuse};
 
@@ -44,6 +45,18 @@ pub(crate) struct Clipped<T, const MAX: usize>(pub Vec<T>);
 
 /// A JSON object with a limit, in the order of the request.
 pub(crate) struct Members<T, const MAX: usize>(Vec<(String, T)>);
+
+/// A value whose `ValidationException` does not end the reading of the body.
+pub(crate) struct Deferred<T>(pub Result<T>);
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Deferred<T> {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        match serde_json::from_str(<&RawValue>::deserialize(input)?.get()).map_err(from_serde) {
+            Err(error) if error.kind != ErrorKind::Validation => Err(de::Error::custom(error.message)),
+            result => Ok(Deferred(result)),
+        }
+    }
+}
 
 impl<T, const MAX: usize> Deref for List<T, MAX> {
     type Target = [T];

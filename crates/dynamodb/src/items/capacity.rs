@@ -162,7 +162,7 @@ impl Collection {
         Some(Collection { key, gigabytes_max: (count.bytes >> 30) + 1 })
     }
 
-    /// Adds the metrics of a call that has written several items, each with its table and that table's name in the call.
+    /// Adds the metrics for several items. Each comes with its table, and with the name that the call gives that.
     pub async fn write_all(backend: &dyn Backend, mut items: Vec<(&str, &Table, &Document)>, json: &mut JsonWriter) {
         items.retain(|(_, table, _)| !table.schema.indexes.is_empty());
         if items.is_empty() {

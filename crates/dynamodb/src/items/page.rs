@@ -100,8 +100,9 @@ pub(super) struct Page<'a> {
     matched: usize,
     /// The size of the whole items that were read.
     read_size: usize,
-    /// The same, but of an index only what it projects.
+    /// The same since the last [`Page::charge`], and of an index only what it projects.
     charged_size: usize,
+    consumed: Consumed,
     /// The item that has filled the page.
     last: Option<Document>,
 }
@@ -116,7 +117,7 @@ impl<'a> Page<'a> {
         if !selection.only_counts {
             json.key("Items").open(b'[');
         }
-        let (scanned, matched, read_size, charged_size, last) = Default::default();
+        let (scanned, matched, read_size, charged_size, consumed, last) = Default::default();
         Ok(Page {
             table,
             index,
@@ -128,6 +129,7 @@ impl<'a> Page<'a> {
             matched,
             read_size,
             charged_size,
+            consumed,
             last,
         })
     }
@@ -224,9 +226,14 @@ impl<'a> Page<'a> {
         }
         let last_key = self.last.as_ref().map(|last| Projection::of_attributes(self.key_names()).apply(last));
         add(&mut self.json, last_key);
-        let mut consumed = Consumed::default();
+        self.charge();
+        self.consumed.finish(self.table, self.selection.detail, self.json)
+    }
+
+    /// Counts what has been read as one `Query` or `Scan`.
+    pub fn charge(&mut self) {
         let global = self.global.map(|global| (self.table.schema.indexes.len() + global.consumer.index) as u8);
-        consumed.add_read(global.or(self.index_number), self.charged_size, self.selection.consistent);
-        consumed.finish(self.table, self.selection.detail, self.json)
+        let size = std::mem::take(&mut self.charged_size);
+        self.consumed.add_read(global.or(self.index_number), size, self.selection.consistent);
     }
 }

@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use dynamo_database::{backend::ResponseExt, transactions::request_past_locks};
-use dynamo_item::{Action, Item, Key, Query, Request, partition_of};
+use dynamo_item::{Action, Item, Key, PageSize, Query, Request, TableId, partition_of};
+use futures_util::{StreamExt, stream};
 
 use super::{
+    global::GlobalRead,
     input::Input,
     page::{Page, Selection, WRONG_START},
 };
@@ -19,6 +21,9 @@ use crate::{
 };
 
 pub(super) const UNSUPPORTED: &str = "Query key condition not supported";
+/// Of several ranges, this many are begun at once, each up to the item that reaches `AHEAD_BYTES`.
+const RANGES_AHEAD: usize = 8;
+const AHEAD_BYTES: u32 = 32 << 10;
 
 pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     let input: Input = parse(&context.call.body)?;
@@ -40,21 +45,74 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
 }
 
 /// Reads until the range ends or the page is full.
-pub(super) async fn read_range(context: &Context<'_>, mut range: Query, page: &mut Page<'_>) -> Result<()> {
-    let partition = partition_of(context.backend.partitions(), &range.partition_key);
-    if let Some(global) = page.global {
-        global.catch_up(context, Some(&range.partition_key)).await;
+async fn read_range(context: &Context<'_>, range: Query, page: &mut Page<'_>) -> Result<()> {
+    let reader = RangeReader::new(context, page);
+    let first = reader.begin(Query { size: page.room(), ..range }).await?;
+    reader.finish(first, page).await
+}
+
+/// As [`read_range`], for several in their order. It fetches the beginnings of the next ones meanwhile.
+pub(super) async fn read_ranges(context: &Context<'_>, mut ranges: Vec<Query>, page: &mut Page<'_>) -> Result<()> {
+    if ranges.len() == 1 {
+        return read_range(context, ranges.remove(0), page).await;
     }
-    while !page.is_full() && range.until.as_ref().is_none_or(|until| range.from < until) {
-        let action = Action::Query(Query { size: page.room(), ..range.clone() });
-        let request = Request { partition, table: page.source(), consistent: page.is_consistent(), action };
-        let (items, end) = request_past_locks(context.backend, request).await.page()?;
-        let last = items.last().filter(|_| !end).map(|(key, item)| order_of(key, item, range.index)).transpose()?;
-        page.extend(items)?;
-        let Some(last) = last else { break };
-        pass(&last, &mut range);
+    let (reader, size) = (RangeReader::new(context, page), PageSize { bytes: AHEAD_BYTES, ..page.room() });
+    let begin = move |range| reader.begin(Query { size, ..range });
+    let mut beginnings = stream::iter(ranges).map(begin).buffered(RANGES_AHEAD).enumerate().boxed();
+    while !page.is_full()
+        && let Some((at, first)) = beginnings.next().await
+    {
+        if at > 0 {
+            page.charge();
+        }
+        reader.finish(first?, page).await?;
     }
     Ok(())
+}
+
+#[derive(Clone, Copy)]
+struct RangeReader<'a> {
+    context: &'a Context<'a>,
+    global: Option<GlobalRead<'a>>,
+    table: TableId,
+    consistent: bool,
+}
+
+/// Items from the beginning of a range, and what is left of it.
+type Fetched = (Vec<(Key, Item)>, Option<Query>);
+
+impl<'a> RangeReader<'a> {
+    fn new(context: &'a Context<'a>, page: &Page<'a>) -> Self {
+        RangeReader { context, global: page.global, table: page.source(), consistent: page.is_consistent() }
+    }
+
+    async fn begin(self, range: Query) -> Result<Fetched> {
+        if let Some(global) = self.global {
+            global.catch_up(self.context, Some(&range.partition_key)).await;
+        }
+        self.fetch(range).await
+    }
+
+    async fn fetch(self, mut range: Query) -> Result<Fetched> {
+        if is_empty(&range) {
+            return Ok((Vec::new(), None));
+        }
+        let (backend, action) = (self.context.backend, Action::Query(range.clone()));
+        let partition = partition_of(backend.partitions(), &range.partition_key);
+        let request = Request { partition, table: self.table, consistent: self.consistent, action };
+        let (items, end) = request_past_locks(backend, request).await.page()?;
+        let Some((key, item)) = items.last().filter(|_| !end) else { return Ok((items, None)) };
+        pass(&order_of(key, item, range.index)?, &mut range);
+        Ok((items, Some(range)))
+    }
+
+    async fn finish(self, (mut items, mut rest): Fetched, page: &mut Page<'_>) -> Result<()> {
+        loop {
+            page.extend(items)?;
+            let Some(range) = rest.filter(|_| !page.is_full()) else { return Ok(()) };
+            (items, rest) = self.fetch(Query { size: page.room(), ..range }).await?;
+        }
+    }
 }
 
 fn expressions(input: &Input) -> Result<(Selection, Condition)> {
@@ -154,6 +212,10 @@ pub(super) fn bounds(test: &KeyTest<'_>, in_index: bool) -> Result<(Bytes, Optio
         }
         _ => refuse!("{UNSUPPORTED}"),
     })
+}
+
+pub(super) fn is_empty(range: &Query) -> bool {
+    range.until.as_ref().is_some_and(|until| range.from >= until)
 }
 
 fn successor(order: &[u8]) -> Bytes {

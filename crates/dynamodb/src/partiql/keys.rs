@@ -1,6 +1,6 @@
 //! What a `WHERE` clause says about keys: the one item of a write, or the ranges of a `SELECT`.
 //!
-//! This only narrows what is read. The whole clause is still tested on each item.
+//! The whole clause is still tested on each of these items.
 
 use crate::{
     error::{Result, ensure},
@@ -11,12 +11,20 @@ use crate::{
 
 /// The ranges of one `SELECT`.
 const BRANCHES_MAX: usize = 1024;
+/// Further tests of the sort key in one branch only filter.
+const SORT_TESTS_MAX: usize = 8;
 const TOO_MANY: &str = "Too many decomposed read operations for a given query.";
 
-/// Refuses a type that the key attribute can't have.
-pub(crate) fn check_type(attribute: &KeyAttribute, kind: Type) -> Result<()> {
+/// Refuses a type that no key can have.
+pub(crate) fn check_scalar(attribute: &KeyAttribute, kind: Type) -> Result<()> {
     let name = text(&attribute.name);
     ensure!(kind.is_ordered(), "Key value must be of type S, N, or B. Key name: {name}, Key type: {kind}");
+    Ok(())
+}
+
+/// Refuses a type that this key can't have.
+pub(crate) fn check_type(attribute: &KeyAttribute, kind: Type) -> Result<()> {
+    check_scalar(attribute, kind)?;
     ensure!(kind == attribute.kind, "{}", wrong_type(attribute));
     Ok(())
 }
@@ -86,8 +94,8 @@ pub(crate) struct Branch<'a> {
     /// An equality of the partition key.
     pub partition: Option<KeyTest<'a>>,
     pub sort: Vec<KeyTest<'a>>,
-    /// Whether the branch also tests the sort key in a way that gives no range.
-    pub is_loose: bool,
+    /// DynamoDB refuses ranges that overlap, unless a key has several tests, or the sort key one that gives no range.
+    pub may_overlap: bool,
 }
 
 impl<'a> Branch<'a> {
@@ -99,10 +107,9 @@ impl<'a> Branch<'a> {
         let mut sort = self.sort.clone();
         sort.extend(other.sort.iter().filter(|test| !self.sort.contains(test)));
         let differ = self.partition.zip(other.partition).is_some_and(|(one, other)| one != other);
-        let is_loose = self.is_loose || other.is_loose || differ || sort.len() > 1;
-        // Two tests are enough to narrow a range from both sides.
-        sort.truncate(2);
-        Branch { partition: self.partition.or(other.partition), sort, is_loose }
+        let may_overlap = self.may_overlap || other.may_overlap || differ || sort.len() > 1;
+        sort.truncate(SORT_TESTS_MAX);
+        Branch { partition: self.partition.or(other.partition), sort, may_overlap }
     }
 }
 
@@ -113,7 +120,7 @@ pub(crate) fn branches<'a>(
     sort: Option<&KeyAttribute>,
 ) -> Result<Vec<Branch<'a>>> {
     let open = |all: &[Branch<'_>]| {
-        vec![Branch { is_loose: all.iter().any(|its| its.is_loose || !its.sort.is_empty()), ..Branch::default() }]
+        vec![Branch { may_overlap: all.iter().any(|its| its.may_overlap || !its.sort.is_empty()), ..Branch::default() }]
     };
     let mut stack: Vec<Vec<Branch<'a>>> = Vec::new();
     for step in &condition.0 {
@@ -157,6 +164,6 @@ fn of_test<'a>(
         }
         _ => of_one(KeyTest::new(operator, operands)).map(|branch| vec![branch]),
     };
-    let is_loose = || operands.iter().filter_map(Operand::path).any(|path| is_sort(path.attribute()));
-    branches.unwrap_or_else(|| vec![Branch { is_loose: is_loose(), ..Branch::default() }])
+    let may_overlap = || operands.iter().filter_map(Operand::path).any(|path| is_sort(path.attribute()));
+    branches.unwrap_or_else(|| vec![Branch { may_overlap: may_overlap(), ..Branch::default() }])
 }

@@ -21,7 +21,7 @@ use crate::{
     error::{Result, ensure},
     expression::{Condition, Path, Update},
     program::ReturnValues,
-    value::{Document, Literal, STORED_BYTES_MAX, TOO_LARGE, write_bytes},
+    value::{Document, ITEM_SIZE_MAX, Literal, STORED_BYTES_MAX, TOO_LARGE, write_bytes},
 };
 
 /// The characters of a statement.
@@ -92,6 +92,8 @@ impl Columns {
                 ensure!(out.len() <= STORED_BYTES_MAX, "{TOO_LARGE}");
             }
         }
-        Document::finish(out)
+        let row = Document::finish(out)?;
+        ensure!(row.size() <= ITEM_SIZE_MAX + STATEMENT_MAX, "{TOO_LARGE}");
+        Ok(row)
     }
 }

@@ -112,12 +112,15 @@ impl Parser<'_> {
             self.begin_right_side()?;
             operands.push(self.operand()?);
             self.expect("AND")?;
+            if self.token().kind == TokenKind::End {
+                return Err(malformed("Expected expression after AND"));
+            }
             operands.push(self.operand()?);
             ("BETWEEN", Operator::Between)
         } else if self.accept("IN") {
             self.begin_right_side()?;
             operands.extend(self.choices()?);
-            ("IN", if operands.len() == 2 { Operator::Equal } else { Operator::In })
+            ("IN", Operator::In)
         } else if let Some(comparator) = COMPARATORS.into_iter().find(|(sign, _)| !is_opposite && self.accept(sign)) {
             self.begin_right_side()?;
             operands.push(self.operand()?);

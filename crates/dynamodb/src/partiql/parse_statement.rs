@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     error::{Result, ensure, refuse},
-    expression::{Action, Condition, Operand, Path, Term, Update, checked_call},
+    expression::{Action, Condition, Operand, Operator, Path, Step, Term, Update, checked_call},
     program::ReturnValues,
     value::{Document, Literal, Type},
 };
@@ -62,7 +62,15 @@ impl Parser<'_> {
         self.expect("SELECT")?;
         let columns = if self.accept("*") { None } else { Some(Columns::new(self.list(Self::column)?)) };
         self.expect("FROM")?;
-        let ((table, index), condition, mut order) = (self.source()?, self.where_clause()?, Vec::new());
+        let ((table, index), mut condition, mut order) = (self.source()?, self.where_clause()?, Vec::new());
+        // In a read, `IN` with one value names a key as `=` does.
+        for step in &mut condition.0 {
+            if let Step::Test { operator: operator @ Operator::In, operands } = step
+                && operands.len() == 2
+            {
+                *operator = Operator::Equal;
+            }
+        }
         if self.accept("ORDER") {
             self.expect("BY")?;
             order = self.list(Self::order_term)?;

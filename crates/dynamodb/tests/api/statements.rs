@@ -110,6 +110,10 @@ fn a_select_with_its_partition_keys_makes_no_scan_and_pages_in_its_order() {
         }
     }
     assert!(!node.state().requests.iter().any(|its| matches!(its.action, Action::Scan { .. } | Action::Count)));
+    let narrow = "SELECT s FROM things WHERE p IN ['a', 'b'] AND s >= 0 AND s <= 9 AND s < 1 ORDER BY p, s DESC";
+    let page = node.ok(ONE, json!({"Statement": narrow, "Limit": 3, "ReturnConsumedCapacity": "TOTAL"}));
+    assert_eq!(page["Items"], json!([{"s": {"N": "0"}}, {"s": {"N": "0"}}]));
+    assert_eq!(page["ConsumedCapacity"]["CapacityUnits"], 1.0);
 
     let node = indexed();
     (0..6).for_each(|number| node.put(item(number, ["even", "odd"][number % 2])));
@@ -167,6 +171,7 @@ fn a_wrong_statement_writes_nothing() {
         ("INSERT INTO things VALUE {'p': 'x', 's': 1, 'v': <<1, 'a'>>}", "Unsupported data type in Bag"),
         ("DELETE FROM things", "mandatory equality"),
         ("DELETE FROM things WHERE p = 'a' AND s = 1 OR i = 1", "mandatory equality"),
+        ("DELETE FROM things WHERE p = 'a' AND s IN [1]", "mandatory equality"),
         ("DELETE FROM things WHERE p = 'a' AND NOT s = 1", "mandatory equality"),
         (&format!("DELETE FROM things {key} AND s = 2"), "Multiple conditions on same key s"),
         (&format!("DELETE FROM things {key} RETURNING ALL NEW *"), "Invalid returning clause"),
@@ -198,11 +203,14 @@ fn each_statement_of_a_batch_has_its_own_outcome() {
     ];
     let expected = "ok DuplicateItem ConditionalCheckFailed ResourceNotFound InternalServerError ValidationError";
     assert_eq!(codes(&node.ok(BATCH, several(&writes))).join(" "), expected);
+    node.refuses(BATCH, several(&writes[4..5]), "ServiceUnavailable");
     let reads = ["s = 9", "s = 8", "s > 1"].map(|test| format!("SELECT s FROM things WHERE p = 'a' AND {test}"));
     let answer = node.ok(BATCH, several(&reads.each_ref().map(String::as_str)));
     assert_eq!(codes(&answer), ["ok", "ok", "ValidationError"]);
     assert_eq!(answer["Responses"][0], json!({"TableName": "things", "Item": {"s": {"N": "9"}}}));
     assert_eq!(answer["Responses"][1], json!({"TableName": "things"}));
+    let unfit = with(statement(writes[0]), json!({"Parameters": [{"SS": []}]}));
+    assert_eq!(codes(&node.ok(BATCH, json!({"Statements": [unfit, statement(&reads[0])]}))), ["ValidationError", "ok"]);
     node.refuses(BATCH, several(&[writes[2], &reads[0]]), "Read and write requests together");
     node.refuses(BATCH, several(&[writes[2], writes[2]]), "contains duplicates");
     node.refuses(BATCH, several(&[writes[5]; 26]), "less than or equal to 25");

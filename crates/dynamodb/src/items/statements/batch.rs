@@ -48,15 +48,25 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
     let is_mixed = 0 < reads && reads < names.iter().flatten().count();
     ensure!(!is_mixed, "Read and write requests together in the same batch is not supported.");
 
-    let mut plans = Vec::new();
-    for statement in statements {
-        plans.push(plan(context, statement).await);
+    let mut plans: Vec<Result<(Arc<Table>, Single)>> = Vec::new();
+    for (statement, name) in statements.into_iter().zip(&names) {
+        // Each lookup of a table that fails may take a whole deadline.
+        let earlier = plans.iter().zip(&names).find(|(_, its)| *its == name).and_then(|(plan, _)| plan.as_ref().err());
+        match earlier.filter(|error| is_passing(error)).cloned() {
+            Some(error) => plans.push(Err(error)),
+            None => plans.push(plan(context, statement).await),
+        }
     }
     check_distinct(&plans)?;
     let runs = plans.into_iter().zip(&inputs).map(|(plan, input)| run(context, plan, input, detail));
     let mut results = join_all(Vec::from_iter(runs)).await;
 
-    // The call must not fail from here on, because it would be repeated with all its writes.
+    // SDKs repeat a call that fails, with all its writes. So it fails only if none of them has happened.
+    if results.iter().all(|result| result.as_ref().is_err_and(is_passing))
+        && let Some(Err(error)) = results.pop()
+    {
+        return Err(error);
+    }
     let is_suspect = |result: &Result<Done>| result.as_ref().is_err_and(ApiError::may_be_outdated);
     if results.iter().any(is_suspect) {
         let is_outdated = context.refresh().boxed().await;
@@ -74,10 +84,14 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
     Ok(answer(&results, &names, detail))
 }
 
+fn is_passing(error: &ApiError) -> bool {
+    matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Throttling)
+}
+
 async fn plan(context: &mut Context<'_>, statement: Result<Statement>) -> Result<(Arc<Table>, Single)> {
     let statement = statement?;
     let table = context.table(Some(&statement.table), access_of(&statement)).await?;
-    let single = Single::untyped(statement, &table.schema, "BatchExecuteStatement")?;
+    let single = Single::find(statement, &table.schema, context.call.operation)?;
     single.check_types(&table.schema).map(|()| (table, single))
 }
 

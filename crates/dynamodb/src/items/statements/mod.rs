@@ -15,7 +15,7 @@ use super::capacity::{Consumed, Detail};
 use crate::{
     api::Context,
     error::{Result, ensure},
-    parameters::{Clipped, List, all, check_bounds, check_list, check_text, one_of, parse, required, within},
+    parameters::{Clipped, Deferred, List, all, check_bounds, check_list, check_text, one_of, parse, required, within},
     partiql::{STATEMENT_MAX, Statement, Verb},
     rights::Access,
     value::{Document, JsonWriter, Literal},
@@ -28,7 +28,7 @@ const ONLY_IN_TRANSACTIONS: &str = "EXISTS can only be used in ExecuteTransactio
 #[serde(rename_all = "PascalCase")]
 struct StatementInput {
     statement: Option<String>,
-    parameters: Option<List<Literal, STATEMENT_MAX>>,
+    parameters: Option<Deferred<List<Literal, STATEMENT_MAX>>>,
     consistent_read: Option<bool>,
     return_values_on_condition_check_failure: Option<String>,
     limit: Option<i64>,
@@ -41,7 +41,7 @@ impl StatementInput {
     fn checks(&self, at: &str) -> [Result<()>; 3] {
         let [on_failure, statement, parameters] =
             ["returnValuesOnConditionCheckFailure", "statement", "parameters"].map(|member| format!("{at}{member}"));
-        let is_empty = self.parameters.as_ref().is_some_and(|parameters| parameters.is_empty());
+        let is_empty = self.parameters.is_some() && self.values().is_ok_and(<[_]>::is_empty);
         [
             one_of(self.return_values_on_condition_check_failure.as_deref(), &on_failure, &["ALL_OLD", "NONE"])
                 .map(drop),
@@ -55,13 +55,13 @@ impl StatementInput {
         self.statement.as_deref().unwrap_or_default()
     }
 
-    fn values(&self) -> &[Literal] {
-        self.parameters.as_deref().unwrap_or_default()
+    fn values(&self) -> Result<&[Literal]> {
+        self.parameters.as_ref().map_or(Ok(&[]), |Deferred(values)| values.as_deref().map_err(Clone::clone))
     }
 
     /// The input has passed its [checks](Self::checks).
     fn parse(&self) -> Result<Statement> {
-        Statement::parse(self.text(), self.values())
+        Statement::parse(self.text(), self.values()?)
     }
 
     /// Parses a statement that is not part of a transaction.
@@ -103,7 +103,9 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
         return select::select(context, &table, statement, &input, detail).await;
     }
     ensure!(input.next_token.is_none(), "NextToken is only valid on a SELECT statement");
-    let written = Single::new(statement, &table.schema)?.write(context, &table, &input, detail).await?;
+    let single = Single::find(statement, &table.schema, context.call.operation)?;
+    single.check_types(&table.schema)?;
+    let written = single.write(context, &table, &input, detail).await?;
 
     let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
     consumed.add_write(&written.units);

@@ -16,7 +16,7 @@ use crate::{
     items::{
         capacity::Detail,
         page::{Page, Selection},
-        query::{pass, range, read_range, sort_attribute, start_place},
+        query::{is_empty, pass, range, read_ranges, sort_attribute, start_place},
         scan::read_partitions,
         transact::hash_of,
     },
@@ -82,7 +82,7 @@ fn check_index(table: &Table, name: Option<&str>, is_consistent: bool) -> Result
 fn fingerprint(input: &StatementInput) -> [u8; 16] {
     let mut request = Vec::new();
     Bytes::copy_from_slice(input.text().as_bytes()).put(&mut request);
-    input.values().iter().for_each(|value| value.put(&mut request));
+    input.values().into_iter().flatten().for_each(|value| value.put(&mut request));
     hash_of(&request).to_be_bytes()
 }
 
@@ -130,7 +130,7 @@ impl Plan {
         let has_several = ranges.iter().any(|range| range.partition_key != ranges[0].partition_key);
         let (mut ranges, have_overlapped) = joined(ranges);
         ensure!(
-            !have_overlapped || branches.iter().any(|branch| branch.is_loose),
+            !have_overlapped || branches.iter().any(|branch| branch.may_overlap),
             "Overlapping conditions with range keys are not supported in where clause"
         );
         ensure!(
@@ -148,22 +148,17 @@ impl Plan {
         Ok(Some(Plan { ranges, is_descending }))
     }
 
-    async fn read(self, context: &Context<'_>, start: Option<&Document>, page: &mut Page<'_>) -> Result<()> {
-        let start = start.map(|start| start_place(start, page)).transpose()?;
-        for mut range in self.ranges {
-            if let Some(start) = &start {
-                match turned(range.partition_key.cmp(&start.partition_key), self.is_descending) {
-                    Ordering::Less => continue,
-                    Ordering::Equal => pass(&start.sort_key, &mut range),
-                    Ordering::Greater => {}
+    async fn read(mut self, context: &Context<'_>, start: Option<&Document>, page: &mut Page<'_>) -> Result<()> {
+        if let Some(start) = start.map(|start| start_place(start, page)).transpose()? {
+            self.ranges.retain_mut(|range| {
+                let place = turned(range.partition_key.cmp(&start.partition_key), self.is_descending);
+                if place.is_eq() {
+                    pass(&start.sort_key, range);
                 }
-            }
-            read_range(context, range, page).await?;
-            if page.is_full() {
-                break;
-            }
+                place.is_ge() && !is_empty(range)
+            });
         }
-        Ok(())
+        read_ranges(context, self.ranges, page).await
     }
 }
 
@@ -191,7 +186,7 @@ fn range_of(
 
 /// Joins the ranges that overlap, and returns whether any did.
 fn joined(mut ranges: Vec<Query>) -> (Vec<Query>, bool) {
-    ranges.retain(|range| range.until.as_ref().is_none_or(|until| range.from < until));
+    ranges.retain(|range| !is_empty(range));
     ranges.sort_by(|one, other| (&one.partition_key, &one.from).cmp(&(&other.partition_key, &other.from)));
     let before = ranges.len();
     ranges.dedup_by(|next, kept| {

@@ -2,6 +2,7 @@
 
 use super::StatementInput;
 use crate::{
+    Operation,
     api::Context,
     definition::Table,
     error::{Result, ensure, refuse},
@@ -23,19 +24,14 @@ pub(super) struct Single {
 }
 
 impl Single {
-    /// Finds the item of a write, and checks the types of its key.
-    pub fn new(statement: Statement, schema: &Schema) -> Result<Single> {
-        let single = Self::untyped(statement, schema, "")?;
-        single.check_types(schema).map(|()| single)
-    }
-
-    /// Finds the item. Its key may still have other types than the table's. `operation` is the call of a `SELECT`.
-    pub fn untyped(statement: Statement, schema: &Schema, operation: &str) -> Result<Single> {
+    /// Finds the statement's item. Its key may still have other types than the table's.
+    pub fn find(statement: Statement, schema: &Schema, operation: Operation) -> Result<Single> {
         let subject = match (&statement.verb, keys::key_values(&statement.condition, schema)) {
             (Verb::Insert(item), _) => item.clone(),
             (Verb::Select { .. }, values) => {
                 let is_exact = statement.index.is_none() && keys::is_only_about_key(&statement.condition, schema);
                 let Some(values) = values.ok().flatten().filter(|_| is_exact) else {
+                    let operation = operation.name();
                     refuse!("Select statements within {operation} must specify the primary key in the where clause.");
                 };
                 keys::key_document(&values, schema)?
@@ -44,6 +40,10 @@ impl Single {
                 let Some(values) = values? else {
                     refuse!("Where clause does not contain a mandatory equality on all key attributes");
                 };
+                schema
+                    .key_attributes()
+                    .zip(&values)
+                    .try_for_each(|(its, value)| keys::check_scalar(its, value.kind))?;
                 keys::key_document(&values, schema)?
             }
         };
@@ -84,7 +84,7 @@ impl Single {
     }
 }
 
-/// The clause has the key's equalities, so it does not hold for a missing item.
+/// The write that a statement means. Its clause has the key's equalities, and so fails for a missing item.
 pub(super) fn to_write<'a>(
     subject: &'a Document,
     statement: Statement,
@@ -101,6 +101,7 @@ pub(super) fn to_write<'a>(
             (steps, item_on_failure) = (vec![is_missing], false);
             WriteKind::Put
         }
+        // Deleting a missing item succeeds, whatever the clause is.
         Verb::Delete => {
             steps.extend([is_missing, Step::Or]);
             WriteKind::Delete

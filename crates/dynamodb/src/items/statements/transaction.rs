@@ -38,6 +38,7 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
     let members = checks_of_list(input.transact_statements.as_ref(), "transactStatements");
     all([checked_token(token).map(drop)].into_iter().chain(members).chain([detail.clone().map(drop)]))?;
     let (inputs, detail) = (input.transact_statements.as_ref().map_or(&[][..], |list| &list.0), detail?);
+    inputs.iter().try_for_each(|input| input.values().map(drop))?;
     let statements = inputs.iter().enumerate().map(|(at, input)| parsed(input).map_err(|error| placed(error, at)));
     let statements = statements.collect::<Result<Vec<_>>>()?;
     let is_read = statements[0].is_read();
@@ -91,7 +92,7 @@ async fn plan(context: &mut Context<'_>, statements: Vec<Statement>) -> Result<V
     for (at, statement) in statements.into_iter().enumerate() {
         plans.push(match context.table(Some(&statement.table), access_of(&statement)).await {
             Ok(table) => {
-                let single = Single::untyped(statement, &table.schema, "ExecuteTransaction");
+                let single = Single::find(statement, &table.schema, context.call.operation);
                 Some((table, single.map_err(|error| placed(error, at))?))
             }
             Err(error) if error.kind == ErrorKind::NotFound => None,

@@ -154,6 +154,16 @@ def exports():
     later = lines.replace(b'"TableClass"', b'"Novelty"', 1)
     dynamo("import --table Later", stdin=later, code=2, says="does not know the table setting Novelty")
 
+    by_text = {"IndexName": "by_text", "KeySchema": [{"AttributeName": "text", "KeyType": "HASH"}]}
+    units = {"ProvisionedThroughput": {"ReadCapacityUnits": 1, "WriteCapacityUnits": 1}}
+    other.update_table(
+        TableName="Copy",
+        AttributeDefinitions=[{"AttributeName": "text", "AttributeType": "S"}],
+        GlobalSecondaryIndexUpdates=[{"Create": by_text | units | {"Projection": {"ProjectionType": "ALL"}}}],
+    )
+    misfit = json.dumps({"Item": order("new", 1, text={"N": "1"})}).encode()
+    dynamo("import --table Copy", there, stdin=misfit, says="a global index leaves out 1 item of the table")
+
 
 def backups():
     db, orders, other, there = two_clusters()

@@ -83,6 +83,12 @@ impl ItemFormat {
         Ok((key, index_keys))
     }
 
+    /// Why a global index leaves out a stored item that has attributes of its key.
+    pub fn misfit(&self, value: &Bytes) -> Option<ApiError> {
+        let item = self.schema.globals.first().and_then(|_| Document::open(value.clone()).ok())?;
+        self.schema.globals.iter().find_map(|index| index.check(&item, Origin::Put, |_| true).err())
+    }
+
     /// A key for a message, such as `user="ann", order=7`.
     pub fn show_key(&self, key: &Key) -> String {
         let parts = self.schema.key_attributes().zip([&key.partition_key, &key.sort_key]);

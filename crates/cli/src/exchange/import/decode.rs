@@ -41,6 +41,8 @@ pub struct Decoder<'a> {
     keys: BTreeSet<[u8; 12]>,
     /// The first line that repeats a key, for a message.
     first_repeat: Option<String>,
+    /// The items that a global index leaves out: how many, and the first one's fault.
+    misfits: Option<(u64, String)>,
     digest: u64,
     /// Several exports may follow each other.
     headers: u64,
@@ -60,6 +62,7 @@ impl<'a> Decoder<'a> {
             is_full_export,
             keys,
             first_repeat: None,
+            misfits: None,
             digest: 0,
             headers: 0,
             ends: 0,
@@ -94,7 +97,10 @@ impl<'a> Decoder<'a> {
         };
         *if record.is_ok() { &mut self.good } else { &mut self.bad } += 1;
         match record {
-            Ok(Some(record)) => Ok(Ok(Some(Entry { is_repeat: self.note_key(place, &record)?, record }))),
+            Ok(Some(record)) => {
+                self.note_misfit(place, &record);
+                Ok(Ok(Some(Entry { is_repeat: self.note_key(place, &record)?, record })))
+            }
             other => Ok(other.map(|_| None)),
         }
     }
@@ -117,8 +123,22 @@ impl<'a> Decoder<'a> {
         Ok(true)
     }
 
-    /// What to tell the user if lines have repeated a key.
-    pub fn repeat_warning(&self, lines: u64) -> Option<String> {
+    fn note_misfit(&mut self, place: &Place, record: &Record) {
+        if let Some(fault) = self.target.format.as_ref().and_then(|format| format.misfit(record.values.first()?)) {
+            self.misfits.get_or_insert_with(|| (0, format!("{place}: {}", fault.message()))).0 += 1;
+        }
+    }
+
+    /// What to tell the user about lines that are imported all the same. `repeated` lines had an earlier line's key.
+    pub fn warnings(&self, repeated: u64) -> impl Iterator<Item = String> {
+        let misfits = self.misfits.as_ref().map(|(items, first)| {
+            let items = counted(*items, "item");
+            format!("warning: a global index leaves out {items} of the table, because a key does not fit it: {first}")
+        });
+        self.repeat_warning(repeated).into_iter().chain(misfits)
+    }
+
+    fn repeat_warning(&self, lines: u64) -> Option<String> {
         let (first, lines) = (self.first_repeat.as_ref()?, counted(lines, "line"));
         let stays = if self.import.winner == Some(Winner::File) { "last" } else { "first" };
         let advice = self

@@ -154,7 +154,7 @@ impl Import {
                 ));
             }
         }
-        decoder.repeat_warning(counts.repeated).filter(|_| self.dry_run).into_iter().for_each(|its| progress.note(its));
+        decoder.warnings(counts.repeated).filter(|_| self.dry_run).for_each(|its| progress.note(its));
         Ok((counts, decoder.digest()))
     }
 
@@ -179,7 +179,7 @@ impl Import {
             writer.send().await?;
         }
         writer.drain().await?;
-        decoder.repeat_warning(writer.counts.repeated).into_iter().for_each(|warning| progress.note(warning));
+        decoder.warnings(writer.counts.repeated).for_each(|warning| progress.note(warning));
         let read = read.and_then(|()| writer.finish(decoder.digest())).and_then(|()| decoder.check_end(&source.name));
         let advice = "The records up to there are imported. It is safe to run the import again";
         read.map_err(|why| explained(Failure::Told(Exit::NotFound, why), advice))?;

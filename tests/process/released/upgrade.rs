@@ -100,6 +100,22 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
         assert!(!output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stderr).contains("node-6 runs a release without global indexes")
     });
+
+    // The release takes neither a copy of that table, nor a disk of that cluster.
+    build.ok("export --table Indexed indexed.jsonl");
+    let refused = release.run("import indexed.jsonl --table Copied");
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("global secondary indexes are not supported"),
+        "{refused:?}"
+    );
+    assert!(!refused.status.success() && nodes.terminate("node-1").0.success());
+    nodes.set_program("node-1", old);
+    let log = nodes.refuses_to_start("node-1");
+    assert!(log.contains("has format 6, newer than this version reads"), "{log}");
+    nodes.set_program("node-1", new);
+    nodes.restart("node-1");
+    tables::until_caught_up(&nodes);
+    sample::check(&build, &api);
 }
 
 fn indexed_table() -> Value {

@@ -2,7 +2,12 @@
 
 use bytes::Bytes;
 use dynamo_dynamodb::evaluate;
-use dynamo_item::{Action, Decision, Item, Key, Mutation, Stamp, TableId};
+use dynamo_item::{
+    Action, Decision, Item, Key, Mutation, Stamp, TableId,
+    codec::Codec,
+    log::{self, Copying, Cursor, Cursors, Entry, Head},
+    transaction::{Attempt, Decided, Lock, Pending, Reason, Verdict},
+};
 
 use crate::support::*;
 
@@ -130,4 +135,53 @@ fn an_entry_of_a_global_index_has_this_key() {
     node.ok("Scan", json!({"IndexName": "by_g"}));
     let key = Key { partition_key: bytes("41 00ff 0000 42 0000"), sort_key: bytes("43 0000 50 0000 51 0000") };
     assert!(node.state().items.values().any(|items| items.contains_key(&key)));
+}
+
+#[test]
+fn the_records_of_a_log_have_these_bytes() {
+    let (consumer, key) = (TableId(7), || Key { partition_key: "p".into(), sort_key: "s".into() });
+    let cursor = |copying| Cursor { consumer, position: 2, copying };
+    let list = vec![cursor(Copying::After(Some(key()))), cursor(Copying::Ended(3))];
+    let (id, key_hex) = ("0000000000000007", "00000001 70 00000001 73");
+    for (record, hex) in [
+        (Head { last: 5, is_on: true }.encode(), "0000000000000005 01".to_owned()),
+        (
+            Cursors { trimmed: 1, is_new: false, list }.encode(),
+            format!(
+                "0000000000000001 00 00000002  {id} 0000000000000002 01 01 {key_hex}
+                {id} 0000000000000002 02 0000000000000003"
+            ),
+        ),
+        (
+            Entry::Changed { key: key(), old: None, new: Some("v".into()) }.encode(),
+            format!("01 {key_hex} 00 01 00000001 76"),
+        ),
+        (
+            Entry::Copied { consumer, key: key(), value: None, suspect: Some(key()) }.encode(),
+            format!("02 {id} {key_hex} 00 01 {key_hex}"),
+        ),
+        (Entry::Listed { consumer, keys: vec![key()] }.encode(), format!("03 {id} 00000001 {key_hex}")),
+    ] {
+        assert_eq!(record, bytes(&hex));
+    }
+    let place = Key { partition_key: bytes("0000000000000001"), sort_key: bytes("0000000000000102") };
+    assert_eq!(log::entry_key(258), place);
+}
+
+#[test]
+fn locks_and_decisions_have_these_bytes() {
+    let attempt = || Attempt { name: "t".into(), id: 1, began_ms: 2, request_hash: 3 };
+    let attempt_hex = "00000001 74 0000000000000001 0000000000000002 00000000000000000000000000000003";
+    let put = Pending::Put { value: "v".into(), index_keys: Vec::new() };
+    for (pending, hex) in [(Pending::Keep, "01"), (Pending::Delete, "02"), (put, "03 00000001 76 00000000")] {
+        let lock = Lock { table: TableId(7), attempt: attempt(), pending };
+        assert_eq!(lock.encode(), bytes(&format!("0000000000000007 {attempt_hex} {hex}")));
+    }
+    let reasons = vec![Reason::None, Reason::Conflict, Reason::Refused("a".into())];
+    for (verdict, hex) in [
+        (Verdict::Commit(vec![(9, Stamp::default())]), format!("01 00000001 0009 {}", "00".repeat(24))),
+        (Verdict::Abort(reasons), "02 00000003 01 02 03 00000001 61".to_owned()),
+    ] {
+        assert_eq!(Decided { attempt: attempt(), verdict }.encode(), bytes(&format!("{attempt_hex} {hex}")));
+    }
 }

@@ -273,6 +273,10 @@ impl TaskBackend for Memory {
         Some(Leadership { partition, chosen: state.ballot.at(state.counter) })
     }
 
+    fn bytes_per_s(&self) -> u64 {
+        1 << 20
+    }
+
     fn full_partitions(&self) -> Vec<u16> {
         if self.0.lock().is_full { (0..PARTITIONS).collect() } else { Vec::new() }
     }

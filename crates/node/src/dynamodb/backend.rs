@@ -209,6 +209,10 @@ impl TaskBackend for Background<'_> {
         self.0.node.tables.look(|tables| tables.leadership(partition))
     }
 
+    fn bytes_per_s(&self) -> u64 {
+        self.0.node.scans.bytes_per_s()
+    }
+
     fn full_partitions(&self) -> Vec<u16> {
         self.0.node.tables.look(Tables::full_partitions)
     }

@@ -107,6 +107,11 @@ impl Throttle {
         (allowance.bytes > 0.0).then(|| allowance.yields(now))
     }
 
+    /// The present rate.
+    pub(crate) fn bytes_per_s(&self) -> u64 {
+        self.allowance.lock().rate(Instant::now())
+    }
+
     /// This many bytes were read for a page.
     pub(crate) fn charge(&self, bytes: usize) {
         let mut allowance = self.allowance.lock();
@@ -131,10 +136,14 @@ impl Allowance {
         (self.stores_until..self.clients_until).contains(&now)
     }
 
+    fn rate(&self, now: Instant) -> u64 {
+        if self.yields(now) { self.share } else { self.highest }
+    }
+
     /// Adds what was earned since the last call. Returns the time.
     fn refill(&mut self) -> Instant {
         let now = Instant::now();
-        let rate = if self.yields(now) { self.share } else { self.highest };
+        let rate = self.rate(now);
         self.bytes = (self.bytes + rate as f64 * (now - self.refilled).as_secs_f64()).min(self.reserve);
         self.refilled = now;
         now

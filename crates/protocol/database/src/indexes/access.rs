@@ -1,24 +1,23 @@
 //! Reads the log of a table in one partition, and changes it. A read shows only chosen entries.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Error, Key, PageSize, Query, Request, Response, TableId,
+    Action, Ballot, Error, Item, Key, PageSize, Query, Request, Response, TableId,
     codec::Codec,
     log::{self, CURSORS, Entry, GROUP, HEAD, LogAction, LogState},
 };
-use futures_util::{StreamExt, future::BoxFuture, stream};
+use futures_util::future::BoxFuture;
 
-use crate::{
-    Backend,
-    backend::{CONCURRENCY, ResponseExt},
-    definition::Definition,
-    error::Result,
-    tasks::TaskBackend,
-};
+use crate::{Backend, backend::ResponseExt, definition::Definition, error::Result, tasks::TaskBackend};
 
-/// A page ends with the group of entries that reaches either of these.
-const PAGE_ENTRIES: usize = 2048;
-const PAGE_BYTES: usize = 1 << 20;
+/// The size of one response, and of a usual page of entries.
+pub(super) const PAGE_BYTES: usize = 1 << 20;
+/// A page has no more entries than one with entries of this size.
+const ENTRY_BYTES_MIN: usize = 512;
+/// A leader reads up to this many entries one by one. It has just written them, and a range would bypass its cache.
+const GETS_MAX: u64 = 16;
 
 /// How requests reach the partition.
 #[derive(Clone, Copy)]
@@ -80,44 +79,65 @@ impl<'a> LogAccess<'a> {
         self.change(LogAction::Subscribe(consumers)).await
     }
 
-    /// The first entries behind a position, up to a chosen one. With `only`, it may leave out those for other
-    /// consumers.
+    /// The first entries behind a position, up to a chosen one. It stops soon after it has `bytes`. With `only`, it may
+    /// leave out the entries for other consumers.
     ///
     /// An entry is missing if it is trimmed, and then all targets have it. Otherwise disks were lost, and the indexes
     /// are built again. So the reader passes over a gap.
-    pub(super) async fn entries(self, after: u64, last: u64, only: Option<TableId>) -> Result<Entries> {
+    pub(super) async fn entries(self, after: u64, last: u64, only: Option<TableId>, bytes: usize) -> Result<Entries> {
         let mut entries = Entries { end: after, ..Entries::default() };
-        while entries.end < last && !entries.is_full() {
+        while entries.end < last && !entries.is_full(bytes) {
             let first = entries.end + 1;
-            let upto = last.min(first - first % GROUP + GROUP - 1);
-            let (records, is_all) = self.query(log::entry_key(first), Some((upto + 1).encode()), GROUP).await.page()?;
-            for (key, record) in records {
-                entries.end = u64::decode(key.sort_key).ok_or(Error::NewerFormat)?;
+            let (records, end) = self.records(first, last).await?;
+            for (position, record) in records {
+                entries.end = position;
                 entries.bytes += record.value.len();
                 match log::decode(record)? {
                     Entry::Listed { consumer, .. } if only.is_some_and(|only| only != consumer) => {}
                     Entry::Listed { consumer, keys } => {
                         self.add_copies(consumer, keys, &mut entries).await?;
-                        if entries.is_full() {
+                        if entries.is_full(bytes) {
                             return Ok(entries);
                         }
                     }
                     entry => entries.list.push((entries.end, entry)),
                 }
             }
-            if is_all {
-                entries.end = upto;
-            }
+            entries.end = end;
         }
         Ok(entries)
     }
 
+    /// The records of some positions from `first` on, and the last of these positions.
+    async fn records(self, first: u64, last: u64) -> Result<(Vec<(u64, Item)>, u64)> {
+        if last - first < GETS_MAX && matches!(self.way, Way::Leading(..)) {
+            let record = self.request(self.table.log(), Action::Get(log::entry_key(first))).await.item()?;
+            return Ok((Vec::from_iter(record.map(|record| (first, record))), first));
+        }
+        let upto = last.min(first - first % GROUP + GROUP - 1);
+        let (page, is_all) = self.query(log::entry_key(first), Some((upto + 1).encode()), GROUP).await.page()?;
+        let placed = page.into_iter().map(|(key, record)| Some((u64::decode(key.sort_key)?, record)));
+        let records = placed.collect::<Option<Vec<_>>>().ok_or(Error::NewerFormat)?;
+        let end = records.last().filter(|_| !is_all).map_or(upto, |(position, _)| *position);
+        Ok((records, end))
+    }
+
     /// Reads the values for an [`Entry::Listed`]. They are at least as new as the entry, because that is chosen.
     async fn add_copies(self, consumer: TableId, keys: Vec<Key>, entries: &mut Entries) -> Result<()> {
-        let read = |key: Key| async move { (self.request(self.table, Action::Get(key.clone())).await, key) };
-        let mut responses = stream::iter(keys).map(read).buffer_unordered(CONCURRENCY).boxed();
-        while let Some((response, key)) = responses.next().await {
-            let value = response.item()?.map(|item| item.value);
+        // The keys were neighbours, so one scan finds most of them.
+        let mut scanned = BTreeMap::new();
+        if let [first, others @ ..] = &keys[..]
+            && !others.is_empty()
+        {
+            let size = PageSize { items: others.len() as u32, bytes: PAGE_BYTES as u32 };
+            scanned.extend(self.request(self.table, Action::Scan { after: Some(first.clone()), size }).await.page()?.0);
+        }
+        for key in keys {
+            let item = match scanned.remove(&key) {
+                Some(item) => Some(item),
+                None => self.request(self.table, Action::Get(key.clone())).await.item()?,
+            };
+            let value = item.map(|item| item.value);
             entries.bytes += value.as_ref().map_or(0, Bytes::len);
             entries.list.push((entries.end, Entry::Copied { consumer, key, value, suspect: None }));
         }
@@ -126,7 +146,7 @@ impl<'a> LogAccess<'a> {
 }
 
 impl Entries {
-    fn is_full(&self) -> bool {
-        self.list.len() >= PAGE_ENTRIES || self.bytes >= PAGE_BYTES
+    fn is_full(&self, bytes: usize) -> bool {
+        self.list.len() >= bytes / ENTRY_BYTES_MIN || self.bytes >= bytes
     }
 }

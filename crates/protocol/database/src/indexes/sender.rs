@@ -18,7 +18,7 @@ use futures_util::{StreamExt, stream};
 
 use super::{
     FeedId, Work,
-    access::{Entries, LogAccess, Way},
+    access::{Entries, LogAccess, PAGE_BYTES, Way},
     feed::{Feed, Sending},
     shipping::{Cargo, Packer, send},
     waiting::while_answered,
@@ -31,7 +31,7 @@ const ENTRY_BYTES: usize = 256;
 const WRITES_IN_FLIGHT: usize = 128;
 /// After a round the sender pauses this long for each entry. So a single write is sent at once, and many share writes.
 const PAUSE_PER_ENTRY_MS: u64 = 2;
-const PAUSE_MAX_MS: u64 = 80;
+const PAUSE_MAX_MS: u64 = 30;
 /// A round goes on without the partitions that stay silent this long. The time doubles with each round that does so,
 /// or a target that is only slow would never get anything. It halves after `CALM_MS` without such a round.
 const PATIENCE_MS: std::ops::RangeInclusive<u64> = 200..=6400;
@@ -53,6 +53,23 @@ struct Turn<S> {
     has_more: bool,
     shipments: Vec<(u16, Shipment)>,
     targets: BTreeSet<u16>,
+}
+
+/// How much a round reads.
+struct Room {
+    taken: AtomicUsize,
+    /// Of one log. Few logs get large pages, because a target stores a position for each log in each write.
+    page_bytes: usize,
+}
+
+impl Room {
+    fn new(logs: usize) -> Room {
+        Room { taken: AtomicUsize::new(0), page_bytes: (ROUND_BYTES / logs).clamp(PAGE_BYTES, ROUND_BYTES / 2) }
+    }
+
+    fn is_left(&self) -> bool {
+        self.taken.load(Ordering::Relaxed) < ROUND_BYTES
+    }
 }
 
 impl<S: TableSchema> Work<'_, S> {
@@ -88,9 +105,9 @@ impl<S: TableSchema> Work<'_, S> {
         if due.is_empty() {
             return (0, true);
         }
-        let (bytes, wanted) = (AtomicUsize::new(0), due.len());
-        let reads = stream::iter(due).take_while(|_| ready(bytes.load(Ordering::Relaxed) < ROUND_BYTES));
-        let reads = reads.map(|id| self.read(id, &down, &bytes)).buffer_unordered(CONCURRENCY).boxed();
+        let (room, wanted) = (Room::new(due.len()), due.len());
+        let reads = stream::iter(due).take_while(|_| ready(room.is_left()));
+        let reads = reads.map(|id| self.read(id, &down, &room)).buffer_unordered(CONCURRENCY).boxed();
         let (turns, all_read) = while_answered(self.backend, patience_ms, reads).await;
         let mut has_more = turns.len() < wanted;
         let (mut turns, mut cargo): (Vec<_>, _) = (turns.into_iter().flatten().collect(), Cargo::new());
@@ -142,7 +159,7 @@ impl<S: TableSchema> Work<'_, S> {
         self.indexes.state.lock().feeds.get_mut(&id).filter(|feed| feed.ballot == ballot).map(change)
     }
 
-    async fn read(&self, id: FeedId, down: &BTreeSet<u16>, bytes: &AtomicUsize) -> Option<Turn<S>> {
+    async fn read(&self, id: FeedId, down: &BTreeSet<u16>, room: &Room) -> Option<Turn<S>> {
         let now_ms = self.backend.now_ms();
         let (ballot, sending, is_unsure) = {
             let mut state = self.indexes.state.lock();
@@ -154,7 +171,7 @@ impl<S: TableSchema> Work<'_, S> {
         };
         let turn = async {
             let Some((sending, last)) = self.prepare(id, ballot, sending, is_unsure).await? else { return Ok(None) };
-            self.pack(id, ballot, sending, last, down, bytes).await.map(Some)
+            self.pack(id, ballot, sending, last, down, room).await.map(Some)
         };
         turn.await.unwrap_or_else(|problem| {
             self.with_feed(id, ballot, |feed| feed.problem = Some(problem));
@@ -204,12 +221,12 @@ impl<S: TableSchema> Work<'_, S> {
         sending: Sending<S>,
         last: u64,
         down: &BTreeSet<u16>,
-        round_bytes: &AtomicUsize,
+        room: &Room,
     ) -> Result<Turn<S>> {
         let access = LogAccess { way: Way::Leading(self.backend, ballot), partition, table: sending.table.id };
-        let mut page = access.entries(sending.start(down), last, None).await?;
+        let mut page = access.entries(sending.start(down), last, None, room.page_bytes).await?;
         // The reads that were under way when the round got full. Packing may multiply their size.
-        if round_bytes.load(Ordering::Relaxed) >= ROUND_BYTES {
+        if !room.is_left() {
             page = Entries { end: sending.start(down), ..Entries::default() };
         }
         let (mut shipments, mut targets, partitions) = (Vec::new(), BTreeSet::new(), self.backend.partitions());
@@ -224,7 +241,7 @@ impl<S: TableSchema> Work<'_, S> {
             }
         }
         let shipped: usize = shipments.iter().map(|(_, shipment)| shipment.bytes() + ENTRY_BYTES).sum();
-        round_bytes.fetch_add(page.bytes + shipped, Ordering::Relaxed);
+        room.taken.fetch_add(page.bytes + shipped, Ordering::Relaxed);
         let (end, entries) = (page.end, page.list.len());
         Ok(Turn { id, ballot, sending, end, entries, has_more: end < last, shipments, targets })
     }

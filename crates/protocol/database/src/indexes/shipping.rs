@@ -9,7 +9,7 @@ use dynamo_item::{
 };
 use dynamo_ring::PartitionCount;
 
-use super::access::{LogAccess, Way};
+use super::access::{LogAccess, PAGE_BYTES, Way};
 use crate::{
     Backend, DatabaseError, TableSchema,
     backend::eventual,
@@ -96,7 +96,7 @@ pub(super) async fn load_missing<S: TableSchema>(
     let Some(position) = position.or((state.cursors.is_new && consumer.is_original).then_some(0)) else {
         return Ok((Vec::new(), false));
     };
-    let entries = log.entries(position, state.head.last, Some(consumer.id)).await?;
+    let entries = log.entries(position, state.head.last, Some(consumer.id), PAGE_BYTES).await?;
     let packer = Packer { schema: &table.schema, partitions: backend.partitions(), consumer, from };
     let shipments = entries.list.iter().flat_map(|(position, entry)| packer.pack(*position, entry)).collect();
     Ok((shipments, entries.end >= state.head.last))

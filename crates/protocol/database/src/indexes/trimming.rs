@@ -21,6 +21,10 @@ use crate::{TableSchema, backend::CONCURRENCY, definition::Table, error::Result}
 
 const EVERY_MS: u64 = 1000;
 const PATIENCE_MS: u64 = 2000;
+/// A trimming costs as much as a client's write. So a log in use with fewer entries than this is trimmed only in every
+/// `SELDOM`th pass. Even with the largest items, it then stays below its limit.
+const FEW_ENTRIES: u64 = 32;
+const SELDOM: u64 = 4;
 
 /// What has to change in one log.
 struct Trim<S> {
@@ -34,12 +38,12 @@ struct Trim<S> {
 
 impl<S: TableSchema> Work<'_, S> {
     pub async fn trim(&self) {
-        loop {
+        for pass in 0.. {
             self.backend.sleep(EVERY_MS).await;
             if self.indexes.state.lock().feeds.is_empty() {
                 continue;
             }
-            let trims = self.review();
+            let trims = self.review(pass);
             // Also for the feeds whose pause after a failure has ended.
             self.indexes.has_news.raise();
             let results = stream::iter(trims).map(|trim| self.carry_out(trim)).buffer_unordered(CONCURRENCY).boxed();
@@ -47,7 +51,7 @@ impl<S: TableSchema> Work<'_, S> {
         }
     }
 
-    fn review(&self) -> Vec<Trim<S>> {
+    fn review(&self, pass: u64) -> Vec<Trim<S>> {
         let led: BTreeSet<_> =
             self.backend.leaderships().iter().map(|its| (its.partition, its.chosen.ballot)).collect();
         let tables = self.catalog.pick(|_| true).into_iter();
@@ -62,7 +66,9 @@ impl<S: TableSchema> Work<'_, S> {
             feed.is_outdated |= versions.get(&table.id) != Some(&table.version);
             let trim = plan(*id, feed);
             let stays = is_used || trim.is_some() || feed.backlog(0).0 > 0;
-            trims.extend(trim);
+            let has_few = feed.last.saturating_sub(feed.stored.cursors.trimmed) < FEW_ENTRIES;
+            let can_wait = is_used && has_few && !(pass + u64::from(id.0)).is_multiple_of(SELDOM);
+            trims.extend(trim.filter(|_| !can_wait));
             stays
         });
         trims

@@ -20,6 +20,9 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
+/// A step of the copy takes what the background rate allows in half a second, within these numbers of pages. Large steps
+/// cost less for each item, but clients would notice them. The rate is low when they do.
+const PAGES: std::ops::RangeInclusive<u64> = 1..=8;
 /// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
 const LAG_MAX_MS: u64 = 500;
 /// How soon a task looks again whether others have got on.
@@ -77,7 +80,9 @@ impl<S: TableSchema> Fill<S> {
         if turn.indexes.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
-        let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size: PAGE }).await.page()?;
+        let pages = (turn.backend.bytes_per_s() / 2 / u64::from(PAGE.bytes)).clamp(*PAGES.start(), *PAGES.end()) as u32;
+        let size = PageSize { items: pages * PAGE.items, bytes: pages * PAGE.bytes };
+        let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size }).await.page()?;
         let bytes = items.iter().map(|(key, item)| key.bytes() + item.value.len()).sum();
         let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();
         let copied = self.copied + keys.len() as u64;

@@ -19,6 +19,9 @@ pub trait TaskBackend: Backend {
     /// Those of them that take only deletions, because most of their homes' disks are full.
     fn full_partitions(&self) -> Vec<u16>;
 
+    /// The rate that background work may have at present.
+    fn bytes_per_s(&self) -> u64;
+
     /// Serves a request here, and only while the node leads under this ballot. Otherwise it fails at once.
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
 }

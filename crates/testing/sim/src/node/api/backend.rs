@@ -151,6 +151,10 @@ impl TaskBackend for SimBackend {
         self.0.lock().leaderships.iter().copied().find(|its| its.partition == partition)
     }
 
+    fn bytes_per_s(&self) -> u64 {
+        1 << 20
+    }
+
     fn full_partitions(&self) -> Vec<u16> {
         self.0.lock().full.clone()
     }

@@ -2,12 +2,14 @@
 """Measures what global indexes and transactions cost on three local nodes.
 
     cargo build --profile dist -p dynamo-cli
-    docs/bench/features.py [--rounds 3] [--seconds 10] [--items 1000000] [--dynamo PROGRAM]
+    docs/bench/features.py [--rounds 3] [--seconds 10] [--items 1000000] [--dynamo PROGRAM] [--etcd]
 
 Items have 1 KiB, and the index projects all of it under a random key. Each round makes plain writes, transactions of 2
 and of 10 items, and writes to a table with an index. It counts the nodes' CPU for each item, until the logs are
-trimmed. The lag is the time from a write's answer until another node shows it in the index, at half of the highest
-rate. Last it imports items into a table, and adds an index to that. It needs Linux.
+trimmed and the compactions have ended. The lag is the time from a write's answer until another node shows it in the
+index, at half of the highest rate. Last it imports items into a table, and adds an index to that. It needs Linux.
+
+With --etcd it first makes the same plain writes and transactions on etcd. That needs grpcio, and Go or ETCD_BIN.
 """
 
 import argparse
@@ -32,6 +34,7 @@ HEAD = (
     "POST / HTTP/1.1\r\nhost: bench\r\nx-amz-date: 20260101T000000Z\r\nauthorization: AWS4-HMAC-SHA256 "
     "SignedHeaders=host, Signature=0, Credential=bench/20260101/local/dynamodb/aws4_request\r\n"
 )
+KEYS = {"KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}], "BillingMode": "PAY_PER_REQUEST"}
 INDEX = {
     "IndexName": "by_g",
     "KeySchema": [{"AttributeName": "g", "KeyType": "HASH"}],
@@ -79,6 +82,32 @@ def backlog() -> float:
     return sum(float(line.split()[-1]) for line in lines if line.startswith("dynamo_dynamodb_index_backlog"))
 
 
+def cpu_seconds(pids: list[int]) -> float:
+    fields = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids]
+    return sum(int(its[11]) + int(its[12]) for its in fields) / os.sysconf("SC_CLK_TCK")
+
+
+def report(name: str, written: int, seconds: float, costs: list[float]) -> None:
+    cost = f"{costs[-1] * 1e6:.0f} us each, {costs[-1] / costs[0]:.2f} times"
+    print(f"{name}: {written / seconds:,.0f} items a second, {cost}", flush=True)
+
+
+def etcd_writes(chosen: argparse.Namespace) -> None:
+    from etcd_transactions import cluster, write
+
+    cluster("start")
+    try:
+        pids = [int(pid) for pid in cluster("pids").split(",")]
+        for _ in range(chosen.rounds):
+            costs = []
+            for together in [1, 2, 10]:
+                before, written = cpu_seconds(pids), asyncio.run(write(WRITERS, chosen.seconds, together))
+                costs.append((cpu_seconds(pids) - before) / written)
+                report(f"etcd by {together}", written, chosen.seconds, costs)
+    finally:
+        cluster("wipe")
+
+
 class Bench:
     def __init__(self, chosen: argparse.Namespace, nodes: list[Json]) -> None:
         self.chosen, self.nodes = chosen, nodes
@@ -91,8 +120,7 @@ class Bench:
             connection.close()
 
     def cpu_seconds(self) -> float:
-        fields = [Path(f"/proc/{node['pid']}/stat").read_text().rpartition(")")[2].split() for node in self.nodes]
-        return sum(int(its[11]) + int(its[12]) for its in fields) / os.sysconf("SC_CLK_TCK")
+        return cpu_seconds([node["pid"] for node in self.nodes])
 
     def anonymous_mib(self) -> int:
         """Of the node that has most."""
@@ -100,10 +128,13 @@ class Bench:
         return max(int(its.partition("RssAnon:")[2].split()[0]) for its in status) >> 10
 
     async def settle(self) -> None:
-        """Waits until the logs are delivered and trimmed. The metric is sampled every two seconds."""
-        await asyncio.sleep(3)
-        while backlog():
-            await asyncio.sleep(3)
+        """Waits for the work that writes leave behind, so that the next kind of writes does not pay for it."""
+        await asyncio.sleep(2)
+        while True:
+            before = self.cpu_seconds()
+            await asyncio.sleep(1)
+            if not backlog() and self.cpu_seconds() - before < 0.3:
+                return
 
     async def write(self, table: str, together: int = 1, rate: float | None = None) -> int:
         """Puts new items, alone or in transactions, as fast as possible or at this rate. Returns how many."""
@@ -144,10 +175,9 @@ class Bench:
         return lags
 
     async def writes(self) -> None:
-        keys = {"KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}], "BillingMode": "PAY_PER_REQUEST"}
-        await self.call("CreateTable", TableName="plain", AttributeDefinitions=attributes("p"), **keys)
+        await self.call("CreateTable", TableName="plain", AttributeDefinitions=attributes("p"), **KEYS)
         indexed = {"AttributeDefinitions": attributes("pg"), "GlobalSecondaryIndexes": [INDEX]}
-        await self.call("CreateTable", TableName="indexed", **indexed, **keys)
+        await self.call("CreateTable", TableName="indexed", **indexed, **KEYS)
         rates: list[float] = []
         lags: list[float] = []
         for _ in range(self.chosen.rounds):
@@ -156,9 +186,8 @@ class Bench:
                 before, written = self.cpu_seconds(), await self.write(table, together)
                 await self.settle()
                 costs.append((self.cpu_seconds() - before) / written)
-                rate, cost = written / self.chosen.seconds, f"{costs[-1] * 1e6:.0f} us each"
-                print(f"{table} by {together}: {rate:,.0f} items a second, {cost}, {costs[-1] / costs[0]:.2f} times")
-            rates.append(rate)
+                report(f"{table} by {together}", written, self.chosen.seconds, costs)
+            rates.append(written / self.chosen.seconds)
         for _ in range(self.chosen.rounds):
             load = asyncio.create_task(self.write("indexed", rate=statistics.median(rates) / 2))
             lags += itertools.chain(*await asyncio.gather(*(self.probe(load) for _ in range(PROBES))))
@@ -169,18 +198,21 @@ class Bench:
         with file.open("w") as lines:
             lines.writelines(f"{{{item()}}}\n" for _ in range(self.chosen.items))
         command = [self.chosen.dynamo, "import", str(file), "--table", "full", "--partition-key", "p:S"]
-        began = time.monotonic()
+        began, before = time.monotonic(), self.cpu_seconds()
         command += ["--endpoint", self.nodes[0]["endpoint"]]
         await asyncio.to_thread(subprocess.run, command, check=True, capture_output=True)
-        print(f"import: {time.monotonic() - began:.0f} s, then {self.anonymous_mib()} MiB", flush=True)
-        began, most, index = time.monotonic(), 0, {"IndexStatus": ""}
+        took = f"{time.monotonic() - began:.0f} s ({self.cpu_seconds() - before:.0f} s of the nodes' CPU)"
+        print(f"import: {took}, then {self.anonymous_mib()} MiB", flush=True)
+        await self.settle()
+        began, before, most, index = time.monotonic(), self.cpu_seconds(), 0, {"IndexStatus": ""}
         create = {"AttributeDefinitions": attributes("g"), "GlobalSecondaryIndexUpdates": [{"Create": INDEX}]}
         await self.call("UpdateTable", TableName="full", **create)
         while index["IndexStatus"] != "ACTIVE":
             await asyncio.sleep(1)
             most = max(most, self.anonymous_mib())
             index = (await self.call("DescribeTable", TableName="full"))["Table"]["GlobalSecondaryIndexes"][0]
-        print(f"fill: {time.monotonic() - began:.0f} s for {index['ItemCount']} items, at most {most} MiB")
+        took = f"{time.monotonic() - began:.0f} s ({self.cpu_seconds() - before:.0f} s of the nodes' CPU)"
+        print(f"fill: {took} for {index['ItemCount']} items, at most {most} MiB")
 
 
 def main() -> None:
@@ -189,7 +221,10 @@ def main() -> None:
     arguments.add_argument("--seconds", type=float, default=10)
     arguments.add_argument("--items", type=int, default=1_000_000)
     arguments.add_argument("--dynamo", default=os.environ.get("CARGO_TARGET_DIR", "target") + "/dist/dynamo")
+    arguments.add_argument("--etcd", action="store_true")
     chosen = arguments.parse_args()
+    if chosen.etcd:
+        etcd_writes(chosen)
     with tempfile.TemporaryDirectory() as work:
         listing = Path(work, "cluster", "cluster.json")
         start = [chosen.dynamo, "local", "--nodes", "3", "--dir", str(listing.parent), "--port", str(PORT)]

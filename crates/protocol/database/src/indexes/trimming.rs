@@ -68,7 +68,8 @@ impl<S: TableSchema> Work<'_, S> {
             let stays = is_used || trim.is_some() || feed.backlog(0).0 > 0;
             let has_few = feed.last.saturating_sub(feed.stored.cursors.trimmed) < FEW_ENTRIES;
             let can_wait = is_used && has_few && !(pass + u64::from(id.0)).is_multiple_of(SELDOM);
-            trims.extend(trim.filter(|_| !can_wait));
+            // An index is filled only when its cursors say so.
+            trims.extend(trim.filter(|trim| !can_wait || trim.table.definition.filling().next().is_some()));
             stays
         });
         trims

@@ -20,8 +20,8 @@ const UPDATE: &str = "SET n = n + :1, l[1] = list_append(l, :l) ADD ss :bc REMOV
 const TOKENS: &str = "(SET n=|REMOVE |n=)?( |n|l|m|:1|:l|#|:|é|[-+.,()=<>]|\\[1?\\]| AND | IN |NOT |size\\(){0,12}";
 
 const STATEMENTS: [&str; 5] = [
-    "SELECT m . x , l [ 1 ] FROM things . by_i WHERE p IN [ 'a' , ? ] AND ( i BETWEEN 1 AND 2.5e1 OR NOT size ( l ) > - 1 ) \
-     ORDER BY p DESC , i ;",
+    "SELECT m . x , l [ 1 ] FROM things . by_i WHERE p IN [ 'a' , ? ] AND ( i BETWEEN 1 AND 2.5e1 \
+     OR NOT size ( l ) > - 1 ) ORDER BY p DESC , i ;",
     "INSERT INTO \"things\" VALUE { 'p' : ? , 's' : 1 , 'l' : [ TRUE , NULL , << 1 , 2 >> , { 'é' : '' } ] }",
     "UPDATE things SET n = n + 1 , l = list_append ( l , [ ? ] ) SET ss = set_add ( ss , << 'z' >> ) REMOVE m . x \
      WHERE p = 'a' AND s = 1 RETURNING MODIFIED NEW *",

@@ -58,7 +58,8 @@ fn codes(answer: &Json) -> Vec<&str> {
 fn an_insert_stores_each_kind_of_value_and_never_replaces_an_item() {
     let node = Node::with_table("N");
     let text = "insert into \"things\" value { -- a comment
-        's': -1.50e1, 'p': 'it''s', /* another */ 'l': [TRUE, null, ?, {'z': .5, ?: []}], 'ns': <<2, +1>>, 'bs': <<?>>};";
+        's': -1.50e1, 'p': 'it''s', /* another */
+        'l': [TRUE, null, ?, {'z': .5, ?: []}], 'ns': <<2, +1>>, 'bs': <<?>>};";
     let parameters = json!({"Parameters": [{"M": {}}, {"S": "k"}, {"B": "AP8="}]});
     assert_eq!(node.ok(ONE, with(statement(text), parameters.clone())), json!({"Items": []}));
     let inner = json!({"M": {"k": {"L": []}, "z": {"N": "0.5"}}});
@@ -137,14 +138,15 @@ proptest! {
     #[test]
     fn the_ranges_of_a_clause_give_what_a_scan_gives(clause in clause(), limit in 1..5usize, index in "(\\.by_i)?") {
         let (node, select) = (grid(), format!("SELECT * FROM things{index} WHERE"));
-        let sorted = |text: String| {
+        let sorted = |clause: &str| {
+            let text = format!("{select} {clause}");
             let mut keys: Vec<_> = found(&node, &text, limit).split(' ').map(str::to_owned).collect();
             keys.sort();
             keys
         };
         for clause in [format!("p IN ['a', 'b'] AND {clause}"), clause.clone()] {
             match node.call(ONE, statement(&format!("{select} {clause}"))) {
-                Ok(_) => assert_eq!(sorted(format!("{select} {clause}")), sorted(format!("{select} NOT (NOT ({clause}))"))),
+                Ok(_) => assert_eq!(sorted(&clause), sorted(&format!("NOT (NOT ({clause}))"))),
                 Err(error) => assert!(error.message().starts_with("Overlapping conditions"), "{error}"),
             }
         }

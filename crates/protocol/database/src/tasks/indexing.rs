@@ -20,8 +20,8 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
-/// A step of the copy takes what the background rate allows in half a second, within these numbers of pages. Large steps
-/// cost less for each item, but clients would notice them. The rate is low when they do.
+/// A step of the copy takes what the background rate allows in half a second, within these numbers of pages. Large
+/// steps cost less for each item. The rate falls if they slow clients down.
 const PAGES: std::ops::RangeInclusive<u64> = 1..=8;
 /// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
 const LAG_MAX_MS: u64 = 500;

@@ -100,6 +100,7 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
         assert!(!output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stderr).contains("node-6 runs a release without global indexes")
     });
+    nodes.kill("node-6");
 
     // The release takes neither a copy of that table, nor a disk of that cluster.
     build.ok("export --table Indexed indexed.jsonl");

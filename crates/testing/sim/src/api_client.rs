@@ -148,6 +148,9 @@ impl Kernel {
     /// Records the beginning of a call, and returns its number and body. Until it is answered, its outcome is unknown.
     pub fn api_call(&mut self, call: ApiCall) -> Option<(usize, Operation, Bytes)> {
         let (clients, now) = (&mut self.api_clients, self.now);
+        if let Some(create) = self.shape.plan.calls.iter().find(|its| its.what == CallKind::CreateBank) {
+            clients.bank.accounts = clients.bank.accounts.max(create.item);
+        }
         let (operation, mut body, command) = clients.compose(call, now);
         if command.is_some_and(Command::is_write) && clients.is_crowded(call.item, now) {
             return None;

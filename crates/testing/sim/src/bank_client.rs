@@ -23,7 +23,8 @@ pub struct BankClients {
     pub history: Vec<Transaction>,
     /// The sum of the balances in each audit.
     pub sums: Vec<i64>,
-    accounts: u16,
+    /// As the plan has them. An audit needs all, also if no node was up for the first `CreateBank`.
+    pub accounts: u16,
     /// For each call: its place in the history.
     calls: BTreeMap<usize, usize>,
     /// The places and bodies of the transfers.

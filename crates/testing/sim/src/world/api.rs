@@ -14,6 +14,7 @@ use crate::{
     api_client::Called,
     api_plan::{ApiCall, BANK, CallKind, TAGGED},
     check::{check_catalog, check_expiry, check_indexes},
+    fault::Fault,
     history::Violation,
 };
 
@@ -91,7 +92,11 @@ impl World {
     /// No request has met the last locks, so the leaders must have ended them by themselves.
     fn check_bank(&mut self) -> Option<Violation> {
         self.run_until(self.kernel.now + TASKS_US);
-        let is_left = |table: &TableId| table.is_locks() || *table == TableId::DECISIONS;
+        // No other clock outvotes that of a single node. Its decisions stay until the time has caught up.
+        let plan = &self.kernel.shape.plan;
+        let was_ahead = plan.faults.iter().any(|its| matches!(its.what, Fault::Clock { by_ms: 1.., .. }));
+        let may_keep = plan.cluster.nodes == 1 && was_ahead;
+        let is_left = |table: &TableId| table.is_locks() || *table == TableId::DECISIONS && !may_keep;
         let left = self.tables_by_partition().find(|(_, tables)| tables.keys().any(is_left));
         let left = left.map(|(partition, _)| format!("p{partition} keeps locks or decisions"));
         let accounts = self.kernel.shape.plan.calls.iter().map(|call| call.item + 1).max().unwrap_or(0);

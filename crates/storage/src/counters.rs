@@ -159,6 +159,7 @@ pub struct Counters {
     pub(crate) hint_bytes: AtomicU64,
     pub(crate) corrupt: AtomicU64,
     pub(crate) syncs: AtomicU64,
+    pub(crate) long_reads: AtomicU64,
     pub(crate) free: AtomicU64,
     pub(crate) disk: AtomicU64,
     pub(crate) exhausted: AtomicBool,
@@ -219,6 +220,11 @@ impl Counters {
     /// Syncs of the disk since the store was opened.
     pub fn syncs(&self) -> u64 {
         self.syncs.load(Ordering::Relaxed)
+    }
+
+    /// Reads that have met many deleted keys, and moved to the thread for long reads.
+    pub fn long_reads(&self) -> u64 {
+        self.long_reads.load(Ordering::Relaxed)
     }
 
     /// Free bytes on the disk at the last check.

@@ -13,6 +13,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use parking_lot::Mutex;
 use rustix::{fs::FlockOperation, io::Errno};
 
 use crate::error::StoreError;
@@ -21,12 +22,16 @@ use crate::error::StoreError;
 pub const DIRECTORY_FORMAT: u32 = 2;
 /// The same layout with the items of tables. A directory gets it only when it needs it, so that an earlier release can
 /// open it until then.
-const TABLES_FORMAT: u32 = 3;
+pub(crate) const TABLES_FORMAT: u32 = 3;
+/// The engine compresses its files, and keeps large values apart. A directory gets it once all nodes know it.
+pub(crate) const COMPRESSED_FORMAT: u32 = 4;
 
 /// A data directory that is locked by this process. Dropping it releases the lock.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
+    /// Two threads raise it.
+    format: Mutex<u32>,
     _lock: File,
 }
 
@@ -48,8 +53,8 @@ impl DataDir {
             Err(Errno::WOULDBLOCK) => return Err(StoreError::InUse(path)),
             Err(error) => return Err(StoreError::unusable(&lock_path, &error.into())),
         }
-        check_format(&path)?;
-        Ok(DataDir { path, _lock: lock })
+        let format = Mutex::new(check_format(&path)?);
+        Ok(DataDir { path, format, _lock: lock })
     }
 
     /// The directory's path.
@@ -64,15 +69,27 @@ impl DataDir {
     pub(crate) fn high_water_path(&self) -> PathBuf {
         self.path.join("HIGHWATER")
     }
+
+    pub(crate) fn format(&self) -> u32 {
+        *self.format.lock()
+    }
+
+    /// Gives the directory at least this format, durably.
+    pub(crate) fn raise_format(&self, to: u32) -> io::Result<()> {
+        let mut format = self.format.lock();
+        if *format < to {
+            write_format(&self.path, to)?;
+            *format = to;
+        }
+        Ok(())
+    }
 }
 
-/// Marks the directory as one with tables.
-pub(crate) fn allow_tables(path: &Path) -> io::Result<()> {
-    let (format_path, text) = (path.join("FORMAT"), format!("dynamo storage {TABLES_FORMAT}\n"));
-    if fs::read_to_string(&format_path)? == text { Ok(()) } else { write_whole(&format_path, text.as_bytes()) }
+fn write_format(path: &Path, format: u32) -> io::Result<()> {
+    write_whole(&path.join("FORMAT"), format!("dynamo storage {format}\n").as_bytes())
 }
 
-fn check_format(path: &Path) -> Result<(), StoreError> {
+fn check_format(path: &Path) -> Result<u32, StoreError> {
     let format_path = path.join("FORMAT");
     let text = match fs::read_to_string(&format_path) {
         Ok(text) => text,
@@ -84,16 +101,16 @@ fn check_format(path: &Path) -> Result<(), StoreError> {
                     what: format!("{} is missing, though this directory was in use before", format_path.display()),
                 });
             }
-            return write_whole(&format_path, format!("dynamo storage {DIRECTORY_FORMAT}\n").as_bytes())
-                .map_err(|error| StoreError::unusable(&format_path, &error));
+            write_format(path, DIRECTORY_FORMAT).map_err(|error| StoreError::unusable(&format_path, &error))?;
+            return Ok(DIRECTORY_FORMAT);
         }
         Err(error) => return Err(StoreError::unusable(&format_path, &error)),
     };
     let found = text.trim().strip_prefix("dynamo storage ").and_then(|number| number.parse::<u32>().ok());
     match found {
-        Some(DIRECTORY_FORMAT | TABLES_FORMAT) => Ok(()),
-        Some(found) if found > TABLES_FORMAT => {
-            Err(StoreError::NewerFormat { path: path.to_path_buf(), found, known: TABLES_FORMAT })
+        Some(found @ DIRECTORY_FORMAT..=COMPRESSED_FORMAT) => Ok(found),
+        Some(found) if found > COMPRESSED_FORMAT => {
+            Err(StoreError::NewerFormat { path: path.to_path_buf(), found, known: COMPRESSED_FORMAT })
         }
         // No released version has written these formats.
         Some(found) if found > 0 => {

@@ -136,7 +136,7 @@ impl StoreError {
             EngineError::NoSpace => StoreError::Unusable { path, what: "no space left on the disk".into() },
             EngineError::Broken => StoreError::Unusable { path, what: "the engine is closed".into() },
             EngineError::Io(error) => StoreError::unusable(path, &error),
-            EngineError::NoHandle => StoreError::Unusable { path, what: error.to_string() },
+            EngineError::NoHandle | EngineError::GaveUp => StoreError::Unusable { path, what: error.to_string() },
         }
     }
 

@@ -2,10 +2,11 @@
 //!
 //! [`journal`](super::journal), `preallocate`, `new_journal`, `gradual_sync`, `presence` and `stored_settings` work
 //! directly on fjall's files. Another version of fjall could change these files without changing its interface, and
-//! nodes would then lose acknowledged writes. So `Cargo.toml` names exact versions. To upgrade:
+//! nodes would then lose acknowledged writes. `compaction` and `stretch` use calls that fjall hides. So
+//! `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
-//! 2. Run these tests and `tests/storage/{recovery,memtable_size}.rs`.
+//! 2. Run these tests and `tests/storage/{recovery,memtable_size,compaction,conversion}.rs`.
 //! 3. Change the versions in `Cargo.toml` and here together.
 //!
 //! Two more assumptions are tested where they are used: the format of a journal
@@ -15,9 +16,16 @@
 use std::{
     path::{Path, PathBuf},
     process::Command,
+    sync::Arc,
 };
 
-use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use fjall::{
+    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, Readable,
+    compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict},
+};
+use lsm_tree::compaction::PullDown;
+
+use super::{compaction::merge, database::flush, stored_settings};
 
 /// The versions whose source was read.
 const READ: [(&str, &str); 2] = [("fjall", "3.1.13"), ("lsm-tree", "3.1.10")];
@@ -25,7 +33,7 @@ const READ: [(&str, &str); 2] = [("fjall", "3.1.13"), ("lsm-tree", "3.1.10")];
 const MIB: usize = 1 << 20;
 
 fn database(folder: &Path) -> (Keyspace, Database) {
-    let database = Database::builder(folder).open().unwrap();
+    let database = Database::builder(folder).journal_compression(CompressionType::None).open().unwrap();
     (database.keyspace("records", KeyspaceCreateOptions::default).unwrap(), database)
 }
 
@@ -126,4 +134,147 @@ fn a_journal_is_synced_in_full_before_it_has_a_successor() {
         !after.contains("write /0.jnl") && after.contains("write /1.jnl"),
         "the successor is the one that is written"
     );
+}
+
+fn tables_by_level(keyspace: &Keyspace) -> Vec<usize> {
+    keyspace.tree.current_version().iter_levels().map(|level| level.table_count()).collect()
+}
+
+/// A tree with two keys in the last level, and in level 0 the marker of one of them.
+fn one_deleted(keyspace: &Keyspace, database: &Database) {
+    write(keyspace, 0..2);
+    flush(database, keyspace).unwrap();
+    (0..6).for_each(|level| merge(database, keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
+    keyspace.remove(0usize.to_be_bytes()).unwrap();
+    flush(database, keyspace).unwrap();
+    assert_eq!(tables_by_level(keyspace), [1, 0, 0, 0, 0, 0, 1]);
+}
+
+fn tree(folder: &Path, filter: Option<Arc<dyn Factory>>) -> (Keyspace, Database) {
+    let builder = Database::builder(folder).with_compaction_filter_factories(Arc::new(move |_| filter.clone()));
+    let database = builder.open().unwrap();
+    (database.keyspace("records", KeyspaceCreateOptions::default).unwrap(), database)
+}
+
+/// `compaction` merges level by level for this reason, and flushes after each merge. In lsm-tree:
+/// `compaction/worker.rs`, `evict_tombstones`; in fjall: `Keyspace::inner_rotate_memtable`.
+#[test]
+fn markers_go_in_the_last_level_and_old_files_at_the_next_flush_without_an_older_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let (keyspace, database) = tree(dir.path(), None);
+    one_deleted(&keyspace, &database);
+    let last = keyspace.tree.current_version().iter_tables().last().unwrap().path.clone();
+    let snapshot = database.snapshot();
+    for level in 0..6 {
+        assert_eq!(keyspace.tree.tombstone_count(), 1);
+        merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap();
+    }
+    assert_eq!((keyspace.tree.tombstone_count(), tables_by_level(&keyspace)), (0, vec![0, 0, 0, 0, 0, 0, 1]));
+    flush(&database, &keyspace).unwrap();
+    assert!(last.exists() && snapshot.contains_key(&keyspace, 1usize.to_be_bytes()).unwrap());
+    drop(snapshot);
+    flush(&database, &keyspace).unwrap();
+    assert!(!last.exists());
+}
+
+thread_local! {
+    static IN_FILTER: std::cell::Cell<Option<Box<dyn FnOnce() -> bool>>> = const { std::cell::Cell::new(None) };
+}
+
+struct Calls;
+
+impl Factory for Calls {
+    fn name(&self) -> &str {
+        "calls"
+    }
+
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        Box::new(Calls)
+    }
+}
+
+impl CompactionFilter for Calls {
+    fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
+        let goes_on = IN_FILTER.take().is_none_or(|call| call());
+        if goes_on { Ok(Verdict::Keep) } else { Err(std::io::Error::other("stop").into()) }
+    }
+}
+
+/// The checkpoints of `compaction`. In lsm-tree: `compaction/worker.rs`, `merge_tables`.
+#[test]
+fn a_filter_runs_on_the_merging_thread_without_locks_and_its_error_only_ends_the_merge() {
+    let dir = tempfile::tempdir().unwrap();
+    let (keyspace, database) = tree(dir.path(), Some(Arc::new(Calls)));
+    one_deleted(&keyspace, &database);
+    let (inner, inner_database) = (keyspace.clone(), database.clone());
+    IN_FILTER.set(Some(Box::new(move || {
+        merge(&inner_database, &inner, Arc::new(PullDown(0, 1))).unwrap();
+        merge(&inner_database, &inner, Arc::new(PullDown(5, 6))).expect("it declines files that are being merged");
+        false
+    })));
+    merge(&database, &keyspace, Arc::new(PullDown(5, 6))).unwrap_err();
+    assert_eq!(tables_by_level(&keyspace), [0, 1, 0, 0, 0, 0, 1]);
+    keyspace.insert("still", "writable").unwrap();
+    let files = || names(&dir.path().join("keyspaces/1/tables")).len();
+    assert!(files() > 2, "an unfinished file stays");
+    drop((keyspace, database));
+    let (keyspace, _database) = tree(dir.path(), None);
+    assert_eq!(files(), keyspace.table_count(), "until the next opening");
+}
+
+/// Why `Open::snapshot` may wait for a commit. In lsm-tree: `SuperVersions::upgrade_version`.
+#[test]
+fn a_merge_makes_all_earlier_sequence_numbers_visible() {
+    let dir = tempfile::tempdir().unwrap();
+    let (keyspace, database) = tree(dir.path(), None);
+    one_deleted(&keyspace, &database);
+    let of_unfinished_batch = database.supervisor.seqno.next();
+    assert!(database.snapshot().seqno() <= of_unfinished_batch);
+    merge(&database, &keyspace, Arc::new(PullDown(0, 1))).unwrap();
+    assert!(database.snapshot().seqno() > of_unfinished_batch);
+}
+
+/// `stored_settings` writes this option. In fjall: `keyspace/config/compression.rs`.
+#[test]
+fn compression_is_switched_on_by_the_stored_option_and_old_files_stay_readable() {
+    let dir = tempfile::tempdir().unwrap();
+    {
+        let (keyspace, database) = tree(dir.path(), None);
+        write(&keyspace, 0..2);
+        flush(&database, &keyspace).unwrap();
+    }
+    stored_settings::set(dir.path(), 64 << 20, true).unwrap();
+    let (keyspace, database) = tree(dir.path(), None);
+    assert_eq!(*keyspace.config.data_block_compression_policy, [CompressionType::None, CompressionType::Lz4]);
+    assert!(keyspace.disk_space() > 2 * MIB as u64);
+    (0..6).for_each(|level| merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
+    assert!(keyspace.disk_space() < MIB as u64);
+    assert_eq!(*keyspace.get(1usize.to_be_bytes()).unwrap().unwrap(), vec![7; MIB]);
+}
+
+/// `gradual_sync` follows the blob files, and `compaction` repeats the last merge. In lsm-tree: `compaction/flavour.rs`.
+#[test]
+fn a_blob_file_goes_one_merge_after_its_values() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_, database) = database(dir.path());
+    let options = || KeyspaceCreateOptions::default().with_kv_separation(Some(KvSeparationOptions::default()));
+    let keyspace = database.keyspace("large", options).unwrap();
+    one_deleted(&keyspace, &database);
+    keyspace.remove(1usize.to_be_bytes()).unwrap();
+    flush(&database, &keyspace).unwrap();
+    assert_eq!(names(&dir.path().join("keyspaces/2/blobs")), ["0"]);
+    (0..6).for_each(|level| merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
+    assert_eq!((keyspace.blob_file_count(), keyspace.fragmented_blob_bytes() > 0), (1, true));
+    merge(&database, &keyspace, Arc::new(PullDown(6, 6))).unwrap();
+    assert_eq!((keyspace.blob_file_count(), keyspace.fragmented_blob_bytes()), (0, 0));
+}
+
+/// `database::wait_for_flush` counts on it. In lsm-tree: `Tree::rotate_memtable`.
+#[test]
+fn memtables_are_numbered_without_gaps() {
+    let dir = tempfile::tempdir().unwrap();
+    let (keyspace, database) = database(dir.path());
+    let first = keyspace.tree.active_memtable().id();
+    (0..3).for_each(|_| flush(&database, &keyspace).unwrap());
+    assert_eq!(keyspace.tree.active_memtable().id(), first + 3);
 }

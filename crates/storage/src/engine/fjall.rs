@@ -1,28 +1,7 @@
-//! The engine on disk, built on fjall.
-//!
-//! One fjall keyspace holds all spaces. The first byte of a key tells them apart. So a batch touches one memtable and
-//! one tree, memory has one bound, and no idle keyspace keeps old journals alive.
-//!
-//! The engine relies on these facts from fjall's source (3.1):
-//!
-//! - A batch commit ends with a `write(2)` of the whole batch (`PersistMode::Buffer`), unless journals are persisted
-//!   manually. We keep this default, so a kill -9 after `commit` loses nothing.
-//! - `persist(SyncData)` runs `fdatasync` while it holds the journal lock, so every commit would wait. We sync the
-//!   journal through our own file handle instead ([`super::journal`]), and commits go on meanwhile.
-//! - After a failed journal write, the database refuses all further writes, but still reads. The only way back is to
-//!   drop every handle and open it again. [`FjallEngine::reopen`] does this.
-//! - When a memtable is full, a worker syncs the journal while it holds the journal lock. Beyond 64 MB it also creates
-//!   the next journal. Commits wait for as long, which causes most of the latency at p99.9. Our own frequent syncs
-//!   leave the worker less to do.
-//! - All changes of a batch get one sequence number, so a batch must not change a key twice.
-//! - While four memtables wait to be flushed, a commit sleeps in steps of 100 ms, even if a full disk has stopped the
-//!   flusher for good. The committing thread would hang. So [`FjallEngine`] waits before the commit, where it can
-//!   notice this and give up.
+//! The engine on disk, built on fjall. This module opens, reopens and closes the [database](super::database).
 
 use std::{
-    ops::Bound,
-    panic::AssertUnwindSafe,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -31,31 +10,18 @@ use std::{
 };
 
 use bytes::Bytes;
-use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, compaction::Leveled};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 
 use super::{
-    Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space,
-    gradual_sync::GradualSync,
-    journal::{self, JournalSync},
-    new_journal, presence, stored_settings,
-};
-use crate::{
-    directory::sync_folder,
-    space::{SpaceProbe, disk_probe},
+    Batch, Engine, EngineError, EngineStats, Files, Pace, Page, Reading, Scan, Space, compaction,
+    database::{Open, check_writable, has_room_to_flush},
+    journal,
+    view::View,
 };
 
-/// One keyspace for all spaces. See the module's documentation.
-const KEYSPACE: &str = "records";
-/// fjall itself sleeps at 4. A flush that was already requested can still add one after our check.
-const FLUSHES_WAITING_MAX: usize = 2;
-/// fjall slows commits down from 20 runs on, and stops them at 30.
-const LEVEL_0_RUNS_MAX: usize = 24;
-/// This many flushed memtables are merged at once, together with all tables that they overlap. For random keys, these
-/// are all tables. A higher number means that each record is rewritten less often, but a read checks the filters of
-/// more tables. 12 takes 3 % less CPU than 8, and 20 gains nothing more.
-const LEVEL_0_RUNS_MERGED: u8 = 12;
-const PRESSURE_POLL: Duration = Duration::from_millis(2);
+/// How long a reload waits for fjall's compactions to end. Closing waits for them, too, but reads stop meanwhile.
+const QUIET_POLLS: usize = 1000;
+const QUIET_POLL: Duration = Duration::from_millis(10);
 
 /// Sizes of the engine on disk.
 #[derive(Clone, Debug)]
@@ -83,6 +49,9 @@ pub struct FjallSettings {
     /// A sync had failed when the database was last open. Its journal is then rewritten before anything is appended to
     /// it.
     pub sync_failed_before: bool,
+    /// Compresses files, and keeps large values apart. An existing database is converted if the disk has room. Release
+    /// 0.2.0 can't read the result.
+    pub compressed: bool,
 }
 
 impl FjallSettings {
@@ -97,31 +66,25 @@ impl FjallSettings {
             files_open_max: 512,
             must_exist: false,
             sync_failed_before: false,
+            compressed: false,
         }
     }
 }
 
-struct Open {
-    // Fields are dropped in this order. The handles must go before the database, whose drop waits for its threads.
-    _gradual_sync: GradualSync,
-    keyspace: Keyspace,
-    journal: JournalSync,
-    database: Database,
-}
-
-/// The engine on disk. See the module's documentation.
-pub struct FjallEngine {
-    settings: FjallSettings,
-    shared: Arc<Shared>,
-    /// A sync has failed, and the journal was not rewritten since.
-    to_rewrite: AtomicBool,
-}
+/// The engine on disk. Its clones are the same engine.
+#[derive(Clone)]
+pub struct FjallEngine(Arc<Shared>);
 
 struct Shared {
-    /// `None` once closed. Each read holds the read lock for one call. Only `reopen` and `close` take the write lock.
-    open: RwLock<Option<Open>>,
+    settings: Mutex<FjallSettings>,
+    /// `None` once closed. Each read holds the read lock for one call. Only reopening and closing take the write lock.
+    open: RwLock<Option<Arc<Open>>>,
+    /// Held by a compaction, which has handles of the database but not the read lock.
+    compacting: Mutex<()>,
     /// Counts reopenings. A snapshot from before a reopening can't be used any more.
     generation: AtomicU64,
+    /// A sync has failed, and the journal was not rewritten since.
+    to_rewrite: AtomicBool,
 }
 
 impl FjallEngine {
@@ -129,310 +92,190 @@ impl FjallEngine {
     ///
     /// If a journal's end is damaged, it is first cut back to its last complete batch, because fjall refuses some such
     /// journals. The caller's own counters show whether anything was lost by that.
-    pub fn open(mut settings: FjallSettings) -> Result<FjallEngine, EngineError> {
+    pub fn open(settings: FjallSettings) -> Result<FjallEngine, EngineError> {
         if settings.sync_failed_before {
             journal::rewrite_active(&settings.path)?;
         }
-        let open = open(&settings)?;
-        settings.must_exist = true;
-        let shared = Shared { open: RwLock::new(Some(open)), generation: AtomicU64::new(0) };
-        Ok(FjallEngine { settings, shared: Arc::new(shared), to_rewrite: AtomicBool::new(false) })
+        Ok(FjallEngine(Arc::new(Shared {
+            open: RwLock::new(Some(Arc::new(Open::new(&settings)?))),
+            settings: Mutex::new(FjallSettings { must_exist: true, ..settings }),
+            compacting: Mutex::default(),
+            generation: AtomicU64::new(0),
+            to_rewrite: AtomicBool::new(false),
+        })))
+    }
+
+    /// The sizes of the files. All are 0 while the engine is closed.
+    pub fn files(&self) -> Files {
+        self.with(|open| Ok(compaction::files(open))).unwrap_or_default()
+    }
+
+    /// Rewrites the files without what was deleted, and returns when the old ones are gone. Reads and commits go on
+    /// meanwhile. `pace` is asked every few milliseconds, with the progress in percent.
+    ///
+    /// # Errors
+    /// It was stopped, or the disk failed. Nothing is lost. Unfinished files stay until [`FjallEngine::reload`].
+    pub fn compact(&self, pace: impl Fn(u8) -> Pace + 'static) -> Result<(), EngineError> {
+        let (open, _compacting) = self.with(|open| Ok((open.clone(), self.0.compacting.lock())))?;
+        let compacted = compaction::compact(&open, pace);
+        drop(open);
+        compacted
+    }
+
+    /// Converts the database to [`FjallSettings::compressed`], by a reload. Returns false if it has to wait, because
+    /// a snapshot is in use or the disk is full.
+    ///
+    /// # Errors
+    /// As for [`FjallEngine::reload`].
+    pub fn compress(&self) -> Result<bool, EngineError> {
+        let is_read = |open: &Open| open.database.supervisor.snapshot_tracker.open_snapshots() > 0;
+        if !has_room_to_flush(&self.0.settings.lock())? || self.with(|open| Ok(is_read(open)))? {
+            return Ok(false);
+        }
+        self.0.settings.lock().compressed = true;
+        match (self.reload_unless(is_read)?, self.files().is_compressed) {
+            (true, false) => Err(EngineError::NoSpace),
+            (_, is_compressed) => Ok(is_compressed),
+        }
+    }
+
+    /// Opens a healthy engine again, which deletes unfinished files. Its content stays the same. Reads and commits wait
+    /// meanwhile, and snapshots end.
+    ///
+    /// # Errors
+    /// The disk failed. The engine may then need [`Engine::reopen`].
+    pub fn reload(&self) -> Result<(), EngineError> {
+        self.reload_unless(|_| false).map(|_| ())
+    }
+
+    /// Returns whether it has reloaded.
+    fn reload_unless(&self, must_stay: impl Fn(&Open) -> bool) -> Result<bool, EngineError> {
+        for _ in 0..QUIET_POLLS {
+            if self.with(|open| Ok(open.database.active_compactions() == 0))? {
+                break;
+            }
+            std::thread::sleep(QUIET_POLL);
+        }
+        let slot = self.0.open.write();
+        let open = slot.as_ref().ok_or(EngineError::Broken)?;
+        if must_stay(open) {
+            return Ok(false);
+        }
+        check_writable(&open.database)?;
+        open.journal.sync()?;
+        self.open_again(slot).map(|()| true)
+    }
+
+    fn open_again(&self, mut slot: RwLockWriteGuard<'_, Option<Arc<Open>>>) -> Result<(), EngineError> {
+        if slot.as_ref().is_some_and(|open| open.journal.failed()) {
+            self.0.to_rewrite.store(true, Ordering::Release);
+        }
+        self.drop_database(&mut slot);
+        let settings = self.0.settings.lock().clone();
+        // If the rewrite fails, the next attempt has to do it.
+        if self.0.to_rewrite.load(Ordering::Acquire) {
+            journal::rewrite_active(&settings.path)?;
+            self.0.to_rewrite.store(false, Ordering::Release);
+        }
+        *slot = Some(Arc::new(Open::new(&settings)?));
+        Ok(())
+    }
+
+    fn drop_database(&self, slot: &mut Option<Arc<Open>>) {
+        self.0.generation.fetch_add(1, Ordering::AcqRel);
+        if let Some(open) = slot.take() {
+            open.is_closing.store(true, Ordering::Release);
+            drop(self.0.compacting.lock());
+        }
+    }
+
+    fn with<T>(&self, act: impl FnOnce(&Arc<Open>) -> Result<T, EngineError>) -> Result<T, EngineError> {
+        self.0.open.read().as_ref().ok_or(EngineError::Broken).and_then(act)
     }
 
     /// Acts as if the disk had refused an `fdatasync`.
     #[cfg(test)]
     pub(super) fn fail_sync(&self) {
-        self.shared.open.read().as_ref().expect("open").journal.fail();
+        self.0.open.read().as_ref().expect("open").journal.fail();
     }
 }
 
-impl Shared {
-    fn with<T>(&self, act: impl FnOnce(&Open) -> Result<T, EngineError>) -> Result<T, EngineError> {
-        match &*self.open.read() {
-            Some(open) => act(open),
-            None => Err(EngineError::Broken),
-        }
-    }
-}
-
-/// fjall uses `expect` on what it reads from disk. Such a panic means a damaged file, and must not end the node.
-fn open(settings: &FjallSettings) -> Result<Open, EngineError> {
-    std::panic::catch_unwind(AssertUnwindSafe(|| open_checked(settings))).unwrap_or_else(|_| {
-        Err(EngineError::Damaged(format!("the files in {} make no sense to the engine", settings.path.display())))
-    })
-}
-
-fn open_checked(settings: &FjallSettings) -> Result<Open, EngineError> {
-    if settings.must_exist {
-        presence::check(&settings.path)?;
-    }
-    let was_there = journal::mend(&settings.path)?;
-    let memtable_bytes = settings.memtable_bytes.max(1 << 20);
-    // A node with a full disk has to start all the same. fjall reports damage by itself.
-    if let Err(error) = stored_settings::set_memtable_size(&settings.path, memtable_bytes) {
-        tracing::warn!(%error, "the size of memtables could not be set: it may stay as it was until the next start");
-    }
-    let database = Database::builder(&settings.path)
-        .cache_size(settings.cache_bytes)
-        .max_journaling_size(settings.journal_bytes_max.max(64 << 20))
-        .max_cached_files(Some((settings.files_open_max / 2).max(8)))
-        .worker_threads(settings.worker_threads.max(1))
-        .open()
-        .map_err(|error| damaged_at(&settings.path, error))?;
-    if settings.must_exist && !database.keyspace_exists(KEYSPACE) {
-        let what = format!("the engine's list of trees in {} lacks {KEYSPACE:?}", settings.path.display());
-        return Err(EngineError::Damaged(what));
-    }
-    let keyspace = database
-        .keyspace(KEYSPACE, || {
-            let merging = Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED);
-            KeyspaceCreateOptions::default().max_memtable_size(memtable_bytes).compaction_strategy(Arc::new(merging))
-        })
-        .map_err(|error| damaged_at(&settings.path, error))?;
-    if !settings.must_exist {
-        // fjall syncs the content of the tree's folder, but not the entry that names the folder.
-        sync_folder(keyspace.path())?;
-    }
-    let gradual_sync =
-        GradualSync::follow([settings.path.clone(), keyspace.path().join("tables")], settings.files_open_max / 8)?;
-    let open = Open { _gradual_sync: gradual_sync, keyspace, journal: JournalSync::new(&settings.path), database };
-    if was_there && open.may_flush(settings)? {
-        new_journal::begin_new_journal(&settings.path, &open.keyspace)
-            .map_err(|error| damaged_at(&settings.path, error))?;
-    }
-    Ok(open)
-}
-
-impl Open {
-    /// Whether the disk has room for a flush. If a flush runs out of space, the database must be opened again. So on a
-    /// full disk an existing database is only read.
-    fn may_flush(&self, settings: &FjallSettings) -> Result<bool, EngineError> {
-        let free = disk_probe(&settings.path).free_bytes()?;
-        let for_journal_and_table = (64 << 20) + 2 * settings.memtable_bytes;
-        Ok(free > for_journal_and_table && self.flushes_left().is_some())
-    }
-
-    /// How many more memtables can be flushed before commits have to wait. None if they have to wait now.
-    fn flushes_left(&self) -> Option<usize> {
-        let waiting = FLUSHES_WAITING_MAX.checked_sub(self.keyspace.sealed_memtable_count())?;
-        Some(waiting.min(LEVEL_0_RUNS_MAX.checked_sub(self.keyspace.tree.l0_run_count())?))
-    }
-
-    /// Waits while flushes or compactions are behind. The module's documentation says why this is not left to fjall.
-    fn wait_for_flushes(&self) -> Result<(), EngineError> {
-        while self.flushes_left().is_none() {
-            // This is the only way to ask whether the database still takes writes. It writes nothing if the buffer is
-            // empty.
-            self.database.persist(PersistMode::Buffer).map_err(engine_error)?;
-            std::thread::sleep(PRESSURE_POLL);
-        }
-        Ok(())
-    }
-}
-
-fn tagged(space: Space, key: &[u8]) -> Vec<u8> {
-    let mut tagged = Vec::with_capacity(1 + key.len());
-    tagged.push(space as u8);
-    tagged.extend_from_slice(key);
-    tagged
-}
-
-fn collect(iter: impl Iterator<Item = fjall::Guard>, scan: &Scan<'_>) -> Result<Page, EngineError> {
-    let mut page = Page::default();
-    let mut bytes = 0;
-    for guard in iter {
-        if page.entries.len() >= scan.limit || (bytes >= scan.bytes_max && !page.entries.is_empty()) {
-            return Ok(page);
-        }
-        let (key, value) = guard.into_inner().map_err(engine_error)?;
-        bytes += key.len() + value.len();
-        page.entries.push((Bytes::from(key).slice(1..), value.into()));
-    }
-    page.end = true;
-    Ok(page)
-}
-
-fn collect_from(
-    snapshot: &fjall::Snapshot,
-    keyspace: &Keyspace,
-    scan: &Scan<'_>,
-    from: &[u8],
-    backward: bool,
-) -> Result<Page, EngineError> {
-    let ((start, end), from) = (range_of(scan), tagged(scan.space, from));
-    let start = match (&start, &end) {
-        (_, Bound::Excluded(end)) if *end <= from => return Ok(Page { entries: Vec::new(), end: true }),
-        (Bound::Included(first) | Bound::Excluded(first), _) if *first >= from => start,
-        _ => Bound::Included(from),
-    };
-    let entries = snapshot.range(keyspace, (start, end));
-    if backward { collect(entries.rev(), scan) } else { collect(entries, scan) }
-}
-
-/// The range of a scan in tagged keys: those that begin with the prefix, are greater than `after` and less than
-/// `until`.
-fn range_of(scan: &Scan<'_>) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
-    let prefix = tagged(scan.space, scan.prefix);
-    let mut end = end_of_prefix(&prefix);
-    if let Some(until) = scan.until {
-        end = end.min(tagged(scan.space, until));
-    }
-    let after = scan.after.filter(|after| *after >= scan.prefix).map(|after| tagged(scan.space, after));
-    // A start behind the end would be an invalid range. Such a scan is empty.
-    if after.as_ref().unwrap_or(&prefix) >= &end {
-        return (Bound::Included(end.clone()), Bound::Excluded(end));
-    }
-    (after.map_or(Bound::Included(prefix), Bound::Excluded), Bound::Excluded(end))
-}
-
-/// The first key behind all that begin with `prefix`. It exists because the tag byte is never 0xFF.
-fn end_of_prefix(prefix: &[u8]) -> Vec<u8> {
-    let mut end = prefix.to_vec();
-    while end.last() == Some(&u8::MAX) {
-        end.pop();
-    }
-    *end.last_mut().expect("a tag byte is below 0xFF") += 1;
-    end
-}
-
-/// A snapshot that holds no handle of the database. A handle that outlives a reopening would keep the old journal
-/// writer alive. Dropping that writer would flush old bytes into a file that is in use again.
 struct FjallView {
-    shared: Arc<Shared>,
+    engine: FjallEngine,
     generation: u64,
-    snapshot: fjall::Snapshot,
+    view: View,
 }
 
 impl FjallView {
     fn with<T>(&self, act: impl FnOnce(&Open) -> Result<T, EngineError>) -> Result<T, EngineError> {
-        self.shared.with(|open| {
-            if self.shared.generation.load(Ordering::Acquire) == self.generation {
-                act(open)
-            } else {
-                Err(EngineError::Broken)
-            }
-        })
+        let is_current = || self.engine.0.generation.load(Ordering::Acquire) == self.generation;
+        self.engine.with(|open| if is_current() { act(open) } else { Err(EngineError::Broken) })
     }
 }
 
 impl Reading for FjallView {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.with(|open| {
-            Ok(self.snapshot.get(&open.keyspace, tagged(space, key)).map_err(engine_error)?.map(Bytes::from))
-        })
+        self.with(|open| self.view.get(open, space, key))
     }
 
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
-        self.with(|open| collect(self.snapshot.range(&open.keyspace, range_of(&scan)), &scan))
+        self.range(scan, &[], false)
     }
 
     fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
-        self.with(|open| collect_from(&self.snapshot, &open.keyspace, &scan, from, backward))
+        self.with(|open| self.view.range(open, &scan, from, backward))
     }
 }
 
 impl Reading for FjallEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.shared.with(|open| Ok(open.keyspace.get(tagged(space, key)).map_err(engine_error)?.map(Bytes::from)))
+        self.with(|open| open.get(space, key))
     }
 
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
-        // Reads through a snapshot, because fjall's plain range can see half of a batch that is being applied.
-        self.shared.with(|open| collect(open.database.snapshot().range(&open.keyspace, range_of(&scan)), &scan))
+        self.range(scan, &[], false)
     }
 
     fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
-        self.shared.with(|open| collect_from(&open.database.snapshot(), &open.keyspace, &scan, from, backward))
+        // Reads through a snapshot, because fjall's plain range can see half of a batch that is being applied.
+        self.with(|open| View::take(open).range(open, &scan, from, backward))
     }
 }
 
 impl Engine for FjallEngine {
     fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        self.shared.with(|open| {
-            if open.journal.failed() {
-                return Err(EngineError::Broken);
-            }
-            open.wait_for_flushes()?;
-            let _alone = open.journal.prepare(batch.bytes());
-            let mut writing = fjall::OwnedWriteBatch::with_capacity(open.database.clone(), batch.len())
-                .durability(Some(PersistMode::Buffer));
-            for change in batch.into_changes() {
-                let key = tagged(change.space, &change.key);
-                match change.value {
-                    Some(value) => writing.insert(&open.keyspace, key, value),
-                    None => writing.remove(&open.keyspace, key),
-                }
-            }
-            writing.commit().map_err(engine_error)
-        })
+        self.with(|open| open.commit(batch))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.shared.with(|open| open.journal.sync())
+        self.with(|open| open.journal.sync())
     }
 
     fn is_behind(&self) -> bool {
-        // Reports it one flush early, because a memtable may become full at any time.
-        self.shared.open.read().as_ref().is_none_or(|open| open.flushes_left().is_none_or(|left| left == 0))
+        self.with(|open| Ok(open.is_behind())).unwrap_or(true)
     }
 
     fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
-        self.shared.with(|open| {
-            let generation = self.shared.generation.load(Ordering::Acquire);
-            let view = FjallView { shared: self.shared.clone(), generation, snapshot: open.database.snapshot() };
-            Ok(Box::new(view) as Box<dyn Reading>)
+        self.with(|open| {
+            let generation = self.0.generation.load(Ordering::Acquire);
+            Ok(Box::new(FjallView { engine: self.clone(), generation, view: View::take(open) }) as Box<dyn Reading>)
         })
     }
 
     fn reopen(&self) -> Result<(), EngineError> {
-        let mut slot = self.shared.open.write();
-        if slot.as_ref().is_some_and(|open| open.journal.failed()) {
-            self.to_rewrite.store(true, Ordering::Release);
-        }
-        *slot = None;
-        self.shared.generation.fetch_add(1, Ordering::AcqRel);
-        // If the rewrite fails, the next attempt has to do it.
-        if self.to_rewrite.load(Ordering::Acquire) {
-            journal::rewrite_active(&self.settings.path)?;
-            self.to_rewrite.store(false, Ordering::Release);
-        }
-        *slot = Some(open(&self.settings)?);
-        Ok(())
+        self.open_again(self.0.open.write())
     }
 
     fn stats(&self) -> EngineStats {
-        match &*self.shared.open.read() {
-            Some(open) => EngineStats {
-                bytes: open.database.disk_space().unwrap_or(0),
-                flushes_waiting: open.keyspace.sealed_memtable_count(),
-                journals: open.database.journal_count(),
-            },
-            None => EngineStats::default(),
-        }
+        let stats = |open: &Arc<Open>| EngineStats {
+            bytes: open.database.disk_space().unwrap_or(0),
+            flushes_waiting: open.keyspaces().map(|keyspace| keyspace.sealed_memtable_count()).sum(),
+            journals: open.database.journal_count(),
+        };
+        self.with(|open| Ok(stats(open))).unwrap_or_default()
     }
 
     fn close(&self) {
-        *self.shared.open.write() = None;
-    }
-}
-
-fn damaged_at(path: &Path, error: fjall::Error) -> EngineError {
-    match engine_error(error) {
-        EngineError::Damaged(what) => EngineError::Damaged(format!("{what} (in {})", path.display())),
-        EngineError::Io(error)
-            if error.kind() == std::io::ErrorKind::NotFound || error.kind() == std::io::ErrorKind::UnexpectedEof =>
-        {
-            EngineError::Damaged(format!("a file is missing or cut short: {error} (in {})", path.display()))
-        }
-        other => other,
-    }
-}
-
-fn engine_error(error: fjall::Error) -> EngineError {
-    match error {
-        fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => error.into(),
-        fjall::Error::Poisoned => EngineError::Broken,
-        fjall::Error::Locked => EngineError::InUse,
-        other => EngineError::Damaged(other.to_string()),
+        self.drop_database(&mut self.0.open.write());
     }
 }

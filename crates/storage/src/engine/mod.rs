@@ -10,19 +10,28 @@
 
 #[cfg(test)]
 mod assumptions;
+mod compaction;
+mod database;
+mod effort;
 mod fjall;
+mod gaps;
 mod gradual_sync;
 mod journal;
+mod large_values;
 mod memory;
 mod new_journal;
 mod preallocate;
 mod presence;
 mod record_cache;
 mod stored_settings;
+mod stretch;
+mod view;
 
 use std::io;
 
 use bytes::Bytes;
+pub use compaction::{Files, Pace};
+pub use effort::Effort;
 pub use fjall::{FjallEngine, FjallSettings};
 pub use memory::MemoryEngine;
 pub(crate) use presence::clear_unfinished;
@@ -178,6 +187,9 @@ pub enum EngineError {
     /// Another process uses the files.
     #[error("in use by another process")]
     InUse,
+    /// A read has used up its [`Effort`], or a compaction was stopped.
+    #[error("it was given up")]
+    GaveUp,
 }
 
 impl From<io::Error> for EngineError {

@@ -13,12 +13,13 @@ use std::{fs::OpenOptions, io, os::unix::fs::FileExt, path::Path};
 use fjall::Keyspace;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::journal::{self, MAGIC, SEALED_LENGTH_MIN};
+use super::{
+    database::NOBODYS_KEY,
+    journal::{self, MAGIC, SEALED_LENGTH_MIN},
+};
 
 /// The size of the hole in one filling batch. A reader of the journal has one batch at a time in memory.
 const HOLE: usize = 1 << 20;
-/// A key that belongs to no space, so nothing writes or reads it.
-const NOBODYS_KEY: [u8; 1] = [0];
 
 /// Call this on a database that was just opened, before anything else writes to it. After an error, nothing may write
 /// to it until it is opened again.

@@ -4,15 +4,18 @@
 //! right before the first batch, and silent data loss after it. So the store says which case it is: it writes its
 //! high-water file only after the first opening has ended.
 //!
-//! The data tree gets the lowest free number: 1, or a higher one if an earlier first opening was interrupted. So the
-//! only number that this module relies on is 0, fjall's own list of trees.
+//! The tree of the records gets the lowest free number: 1, or a higher one if an earlier first opening was interrupted.
+//! So the only number that this module relies on is 0, fjall's own list of trees. The tree of the large values comes
+//! later, and has a higher number. A file of ours says that its creation has ended.
 
 use std::{
+    collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
 };
 
 use super::{EngineError, journal};
+use crate::directory::write_whole;
 
 /// The folder of the trees.
 const TREES: &str = "keyspaces";
@@ -20,6 +23,16 @@ const TREES: &str = "keyspaces";
 const LIST_OF_TREES: u64 = 0;
 /// A file in each tree's folder. If it is missing, fjall believes that the tree's creation was interrupted.
 const MANIFEST: &str = "current";
+/// An empty file, written when the tree of the large values has its first table, and no value yet.
+const LARGE_VALUES: &str = "large-values";
+
+pub(super) fn has_large_values(folder: &Path) -> bool {
+    folder.join(LARGE_VALUES).exists()
+}
+
+pub(super) fn note_large_values(folder: &Path) -> io::Result<()> {
+    write_whole(&folder.join(LARGE_VALUES), &[])
+}
 
 /// Returns an error that names the missing file, if a database that was in use has lost one.
 pub(super) fn check(folder: &Path) -> Result<(), EngineError> {
@@ -30,9 +43,13 @@ pub(super) fn check(folder: &Path) -> Result<(), EngineError> {
     present(folder.join("version"))?;
     let trees = folder.join(TREES);
     present(trees.join(LIST_OF_TREES.to_string()).join(MANIFEST))?;
-    let others = data_trees(folder)?;
-    if others.is_empty() {
-        return Err(EngineError::Damaged(format!("{} has no data, though this database was in use", trees.display())));
+    let mut others = data_trees(folder)?;
+    if others.len() <= usize::from(has_large_values(folder)) {
+        let what = format!("{} lacks a tree, though this database was in use", trees.display());
+        return Err(EngineError::Damaged(what));
+    }
+    if others.len() > 1 && !has_large_values(folder) && !has_tables(&others[others.len() - 1])? {
+        others.pop();
     }
     others.into_iter().try_for_each(|tree| present(tree.join(MANIFEST)))
 }
@@ -64,17 +81,22 @@ fn holds_nothing(folder: &Path) -> io::Result<bool> {
         return Ok(false);
     }
     for tree in data_trees(folder)? {
-        if names(&tree.join("tables"))?.next().is_some() {
+        if has_tables(&tree)? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
+fn has_tables(tree: &Path) -> io::Result<bool> {
+    Ok(names(&tree.join("tables"))?.next().is_some())
+}
+
+/// Oldest first.
 fn data_trees(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let trees = folder.join(TREES);
-    let numbers = names(&trees)?.filter_map(|name| name.to_str()?.parse().ok());
-    Ok(numbers.filter(|number: &u64| *number != LIST_OF_TREES).map(|number| trees.join(number.to_string())).collect())
+    let numbers: BTreeSet<u64> = names(&trees)?.filter_map(|name| name.to_str()?.parse().ok()).collect();
+    Ok(numbers.range(LIST_OF_TREES + 1..).map(|number| trees.join(number.to_string())).collect())
 }
 
 /// The names in a folder. None if the folder does not exist.

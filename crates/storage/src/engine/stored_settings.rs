@@ -1,10 +1,11 @@
-//! Changes the size of the memtables of an existing database.
+//! Changes the size of the memtables of an existing database, and switches its compression on.
 //!
 //! fjall stores the options of a keyspace when it creates the keyspace, and ignores those of later openings. It has no
-//! call to change them. So this module changes the option in fjall's own tree, before fjall opens it. The tree goes
-//! from one state to the next atomically, so a crash leaves the old size or the new one.
+//! call to change them. So this module changes the options in fjall's own tree, before fjall opens it. The tree goes
+//! from one state to the next atomically, so a crash leaves the old options or the new ones. Each file names its own
+//! compression, so the old files stay readable.
 //!
-//! The compaction strategy and the formats of blocks are stored there, too. No setting of ours changes them, and all
+//! The compaction strategy and the sizes of blocks are stored there, too. No setting of ours changes them, and all
 //! releases have used the same. The sizes of the cache and the journals, and the threads, are not stored.
 
 use std::{fs::File, path::Path};
@@ -17,37 +18,42 @@ use super::presence;
 const OPTIONS: &[u8] = b"c";
 /// The value is a little-endian `u64`. In fjall: `keyspace/options.rs`.
 const MEMTABLE_SIZE: &[u8] = b"max_memtable_size";
+/// The value is the number of levels that it names, and a tag for each. In fjall: `keyspace/config/compression.rs`.
+const COMPRESSION: &[u8] = b"data_block_compression_policy";
+/// None in level 0, whose files are merged again soon, and lz4 from level 1 on.
+const LZ4_FROM_LEVEL_1: &[u8] = &[2, 0, 1];
 const TABLE_BYTES: u64 = 64 << 20;
 
-/// Writes nothing if the database is new, is in use, or has this size already.
-pub(super) fn set_memtable_size(folder: &Path, bytes: u64) -> lsm_tree::Result<()> {
+/// Writes nothing if the database is new, is in use, or has these options already.
+pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_tree::Result<()> {
     let Some(list_of_trees) = presence::list_of_trees(folder) else { return Ok(()) };
     let lock = File::open(folder.join("lock"))?;
     if lock.try_lock().is_err() {
         return Ok(());
     }
-    let changed = change(&list_of_trees, &bytes.to_le_bytes());
+    let size = memtable_bytes.to_le_bytes();
+    let wanted = [(MEMTABLE_SIZE, &size[..]), (COMPRESSION, LZ4_FROM_LEVEL_1)];
+    let changed = change(&list_of_trees, &wanted[..if compressed { 2 } else { 1 }]);
     // Closing the file is not enough, because a process that is being started may have a copy of its handle.
     lock.unlock()?;
     changed
 }
 
-fn change(list_of_trees: &Path, size: &[u8]) -> lsm_tree::Result<()> {
+fn change(list_of_trees: &Path, wanted: &[(&[u8], &[u8])]) -> lsm_tree::Result<()> {
     let numbers = SequenceNumberCounter::default();
     let tree = Config::new(list_of_trees, numbers.clone(), SequenceNumberCounter::default()).open()?;
     numbers.set(tree.get_highest_seqno().map_or(0, |highest| highest + 1));
     let mut outdated = Vec::new();
     for option in tree.prefix(OPTIONS, SeqNo::MAX, None) {
         let (key, value) = option.into_inner()?;
-        if key.ends_with(MEMTABLE_SIZE) && *value != *size {
-            outdated.push(key);
-        }
+        let differing = wanted.iter().find(|(name, wanted)| key.ends_with(name) && *value != **wanted);
+        outdated.extend(differing.map(|(_, wanted)| (key, *wanted)));
     }
     if outdated.is_empty() {
         return Ok(());
     }
-    for key in outdated {
-        tree.insert(key, size, numbers.next());
+    for (key, value) in outdated {
+        tree.insert(key, value, numbers.next());
     }
     tree.flush_active_memtable(0)?;
     // Otherwise each change would leave one more file.

@@ -6,7 +6,8 @@
 //! - One applies operations: it makes one batch of all that wait, and commits it.
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
 //!   and every operation waits for it, the applying thread syncs by itself.
-//! - A few read.
+//! - A few read, and one more takes the reads that meet many deleted keys.
+//! - One compacts the files after many deletions.
 //!
 //! What happens when a queue is full:
 //!
@@ -15,8 +16,10 @@
 //! - The queue of batches between the applying and the syncing thread is limited, too. When it is full, the applying
 //!   thread waits for the disk, and `ops` fills up behind it.
 
+mod compactor;
 mod op;
 mod open;
+mod peak;
 mod reader;
 mod syncer;
 mod writer;
@@ -30,6 +33,7 @@ use std::{
     time::Duration,
 };
 
+pub use compactor::{CompactionPhase, CompactionStatus};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use flume::{Sender, TrySendError};
@@ -95,6 +99,7 @@ struct Shared {
     /// How long a sync took recently, microseconds.
     sync_us: AtomicU64,
     high_water: Option<Mutex<HighWaterFile>>,
+    compaction: compactor::Control,
 }
 
 #[expect(clippy::large_enum_variant, reason = "almost every command is an operation")]
@@ -120,8 +125,10 @@ struct Threads {
     writer: JoinHandle<bool>,
     syncer: JoinHandle<()>,
     readers: Vec<JoinHandle<()>>,
+    long_reader: JoinHandle<()>,
+    compactor: Option<JoinHandle<()>>,
     // Dropped last, when no thread uses the directory any more.
-    _directory: Option<DataDir>,
+    _directory: Option<Arc<DataDir>>,
 }
 
 impl<C: Completion> Store<C> {
@@ -212,6 +219,23 @@ impl<C: Completion> Store<C> {
         self.shared.live.engine.stats()
     }
 
+    /// The compactions that the store starts by itself. Never waits.
+    pub fn compaction(&self) -> CompactionStatus {
+        *self.shared.compaction.status.lock()
+    }
+
+    /// Gives the store the turn to compact, or takes it away, which pauses a compaction. The turn ends with the
+    /// compaction.
+    pub fn allow_compaction(&self, allowed: bool) {
+        self.shared.compaction.has_turn.store(allowed, Ordering::Release);
+    }
+
+    /// Lets the store convert its directory to compressed files, which release 0.2.0 can't read. A large store waits
+    /// for its turn. Call it in each run, once all nodes know the format. Never waits.
+    pub fn allow_compression(&self) {
+        self.shared.compaction.may_compress.store(true, Ordering::Release);
+    }
+
     /// From the next batch on, mints dots under another incarnation. The node calls it when it finds that its disk is
     /// an old copy.
     pub fn set_incarnation(&self, incarnation: u64) {
@@ -237,11 +261,15 @@ impl<C: Completion> Store<C> {
         while self.shared.submitting.load(Ordering::SeqCst) > 0 {
             std::thread::yield_now();
         }
+        if let Some(compactor) = threads.compactor {
+            compactor.thread().unpark();
+            let _ = compactor.join();
+        }
         for _ in &threads.readers {
             let _ = self.reads.send(Question::Close);
         }
         let _ = self.ops.send(Command::Close);
-        for reader in threads.readers {
+        for reader in threads.readers.into_iter().chain([threads.long_reader]) {
             let _ = reader.join();
         }
         let healthy = threads.writer.join().unwrap_or(false);

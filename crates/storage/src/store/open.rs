@@ -7,6 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, AtomicUsize},
     },
+    time::Duration,
 };
 
 use dynamo_merkle::Shape;
@@ -16,13 +17,15 @@ use tracing::{info, warn};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
-    Completion, Durability, Identity, Shared, Store, Threads, reader,
+    Completion, Durability, Identity, Shared, Store, Threads,
+    compactor::Compactor,
+    reader,
     syncer::{self, BATCHES_WAITING_MAX},
     writer::{Health, Held, Writer},
 };
 use crate::{
     core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
-    directory::DataDir,
+    directory::{COMPRESSED_FORMAT, DataDir},
     engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Recent, clear_unfinished},
     error::StoreError,
     highwater::{HighWater, HighWaterFile},
@@ -65,6 +68,8 @@ pub struct Settings {
     pub read_threads: usize,
     /// How many files the engine may have open, roughly.
     pub files_open_max: usize,
+    /// A compaction begins when deletions have paused for this long.
+    pub compaction_delay: Duration,
 }
 
 impl Default for Settings {
@@ -85,6 +90,7 @@ impl Default for Settings {
             batch_bytes_max: 2 << 20,
             read_threads: 2,
             files_open_max: 512,
+            compaction_delay: Duration::from_secs(5),
         }
     }
 }
@@ -138,12 +144,13 @@ impl<C: Completion> Store<C> {
             files_open_max: settings.files_open_max,
             must_exist: high_water.is_some(),
             sync_failed_before: high_water.is_some_and(|state| state.sync_failed),
+            compressed: dir.format() == COMPRESSED_FORMAT,
             ..FjallSettings::new(path)
         })
         .map_err(|error| StoreError::opening(dir.path(), error))?;
         let file = Some((file, high_water));
-        let engine = Recent::of_records(engine, settings.records_bytes);
-        start(Arc::new(engine), Some(dir), file, settings, identity, Box::new(probe))
+        let cached = Recent::of_records(engine.clone(), settings.records_bytes);
+        start(Arc::new(cached), Some((Arc::new(dir), engine)), file, settings, identity, Box::new(probe))
     }
 
     /// Opens a store over an engine in memory. All data is lost with the engine.
@@ -178,17 +185,18 @@ fn open_high_water(dir: &DataDir) -> Result<(HighWaterFile, Option<HighWater>), 
     })
 }
 
+type OnDisk = (Arc<DataDir>, FjallEngine);
 type HighWaterFound = (HighWaterFile, Option<HighWater>);
 
 fn start<C: Completion>(
     engine: Arc<dyn Engine>,
-    directory: Option<DataDir>,
+    on_disk: Option<OnDisk>,
     high_water: Option<HighWaterFound>,
     settings: Settings,
     identity: Identity,
     probe: Box<dyn SpaceProbe>,
 ) -> Result<(Store<C>, Opened), StoreError> {
-    let place = directory.as_ref().map_or_else(|| PathBuf::from("(memory)"), |dir| dir.path().to_path_buf());
+    let place = on_disk.as_ref().map_or_else(|| PathBuf::from("(memory)"), |(dir, _)| dir.path().to_path_buf());
     let (file, facts) = match high_water {
         Some((file, Some(state))) => (Some(file), OpenFacts::Found(state)),
         Some((file, None)) => (Some(file), OpenFacts::Missing),
@@ -220,14 +228,15 @@ fn start<C: Completion>(
         closing: AtomicBool::new(false),
         sync_us: AtomicU64::new(0),
         high_water,
+        compaction: Default::default(),
     });
-    let store = spawn(shared, directory, core, probe).map_err(|error| StoreError::unusable(&place, &error))?;
+    let store = spawn(shared, on_disk, core, probe).map_err(|error| StoreError::unusable(&place, &error))?;
     Ok((store, opened))
 }
 
 fn spawn<C: Completion>(
     shared: Arc<Shared>,
-    directory: Option<DataDir>,
+    on_disk: Option<OnDisk>,
     core: Core,
     probe: Box<dyn SpaceProbe>,
 ) -> io::Result<Store<C>> {
@@ -235,6 +244,7 @@ fn spawn<C: Completion>(
     let (reads, reads_rx) = bounded(shared.settings.queue_ops);
     let (unsynced, unsynced_rx) = bounded(BATCHES_WAITING_MAX);
     let named = |name: &str| std::thread::Builder::new().name(name.into());
+    let directory = on_disk.as_ref().map(|(directory, _)| directory.clone());
     let writer = Writer {
         shared: shared.clone(),
         ops: ops_rx,
@@ -242,19 +252,26 @@ fn spawn<C: Completion>(
         core,
         health: Health::new(probe),
         held: Held::default(),
-        unmarked: directory.as_ref().map(|directory| directory.path().to_owned()),
+        unmarked: directory.clone(),
     };
     let writer = named("store-apply").spawn(move || writer.run())?;
     let syncer = named("store-sync").spawn({
         let shared = shared.clone();
         move || syncer::run(shared, unsynced_rx)
     })?;
+    let (long, long_rx) = bounded(shared.settings.queue_ops);
     let mut readers = Vec::new();
     for _ in 0..shared.settings.read_threads {
-        let (shared, questions) = (shared.clone(), reads_rx.clone());
-        readers.push(named("store-read").spawn(move || reader::run(shared, questions))?);
+        let (shared, questions, long) = (shared.clone(), reads_rx.clone(), long.clone());
+        readers.push(named("store-read").spawn(move || reader::run(shared, questions, long))?);
     }
-    let threads = Threads { writer, syncer, readers, _directory: directory };
+    let long_reader = named("store-read-long").spawn({
+        let shared = shared.clone();
+        move || reader::run_long(shared, long_rx)
+    })?;
+    let compactor = on_disk.map(|(directory, engine)| Compactor::new(shared.clone(), engine, directory));
+    let compactor = compactor.map(|compactor| named("store-compact").spawn(|| compactor.run())).transpose()?;
+    let threads = Threads { writer, syncer, readers, long_reader, compactor, _directory: directory };
     Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })
 }
 

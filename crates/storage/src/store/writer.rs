@@ -5,7 +5,6 @@
 //! reopens a broken engine, because no other thread commits.
 
 use std::{
-    path::PathBuf,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -20,7 +19,7 @@ use super::{
 use crate::{
     core::{Core, Uncommitted},
     counters::DiskState,
-    directory,
+    directory::{DataDir, TABLES_FORMAT},
     engine::EngineError,
     error::StoreError,
     highwater::HighWater,
@@ -51,7 +50,7 @@ pub(super) struct Writer<C: Completion> {
     pub health: Health,
     pub held: Held<C>,
     /// The data directory, until its format is known to allow tables.
-    pub unmarked: Option<PathBuf>,
+    pub unmarked: Option<Arc<DataDir>>,
 }
 
 /// Operations that are committed, and wait for a sync by this thread.
@@ -145,10 +144,10 @@ impl<C: Completion> Writer<C> {
 
     /// Raises the directory's format before the first operation on tables.
     fn mark_for_tables(&mut self, ops: &[Op]) -> Result<(), StoreError> {
-        if let Some(path) = &self.unmarked
+        if let Some(directory) = &self.unmarked
             && ops.iter().any(|op| matches!(op, Op::Table(..)))
         {
-            directory::allow_tables(path).map_err(|error| StoreError::running(&error.into()))?;
+            directory.raise_format(TABLES_FORMAT).map_err(|error| StoreError::running(&error.into()))?;
             self.unmarked = None;
         }
         Ok(())

@@ -21,6 +21,7 @@ fn on_each(test: impl Fn(&dyn Engine)) {
     for cached in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let engine = fjall(dir.path());
+        assert!(!cached || engine.compress().unwrap());
         if cached { test(&Recent::new(engine, 1 << 20)) } else { test(&engine) }
     }
 }

@@ -2,7 +2,10 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
+mod compaction;
+mod conversion;
 mod core_behaviour;
+mod deleted_keys;
 mod engine_suite;
 mod equal_values;
 mod full_disk;

@@ -29,9 +29,9 @@ fn durability(name: &str) -> Durability {
     }
 }
 
-/// The value of the n-th key. Its length varies, and its content can be checked.
+/// The value of the n-th key. Its content can be checked. A third are so large that a converted store keeps them apart.
 fn value(n: u64) -> String {
-    format!("{n}:{}", "abcdefgh".repeat((n * 37 % 400) as usize))
+    format!("{n}:{}", "abcdefgh".repeat((n * 37 % 768) as usize))
 }
 
 struct Print(u64, SyncSender<()>);
@@ -94,8 +94,15 @@ fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknow
     child.wait().unwrap();
 }
 
-fn kill_at_random_moments(name: &str) {
+/// A new data directory that is converted from the start, so that it has both keyspaces.
+fn converted() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("FORMAT"), "dynamo storage 4\n").unwrap();
+    dir
+}
+
+fn kill_at_random_moments(name: &str) {
+    let dir = if name == "one-fsync" { tempfile::tempdir().unwrap() } else { converted() };
     let mut acknowledged = BTreeSet::new();
     for _ in 0..3 {
         let from = acknowledged.last().map_or(0, |last| last + 1_000);
@@ -138,29 +145,9 @@ fn a_first_opening_that_was_cut_short_can_be_repeated() {
     applied(&store, put(key("a"), "1"));
 }
 
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            fs::copy(entry.path(), &target).unwrap();
-        }
-    }
-}
-
-fn files(of: &Path, into: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(of).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() { files(&path, into) } else { into.push(path) }
-    }
-}
-
 /// A copy of the data directory after `count` acknowledged writes, while the store is still open.
 fn image(count: u64) -> tempfile::TempDir {
-    let (dir, copied) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, copied) = (converted(), tempfile::tempdir().unwrap());
     let (store, _) = open(dir.path(), settings(Durability::Fsync));
     for n in 0..count {
         applied(&store, put(key(&n.to_string()), &value(n)));
@@ -262,7 +249,9 @@ fn a_cut_file_of_any_kind_is_noticed_or_harmless() {
     let image = image(1_200);
     let mut all = Vec::new();
     files(image.path(), &mut all);
-    assert!(all.iter().any(|path| path.to_str().unwrap().contains("tables")), "there are tables to cut");
+    for kind in ["1/tables", "2/tables", "2/blobs"] {
+        assert!(all.iter().any(|path| path.to_str().unwrap().contains(kind)), "there are no {kind} to cut");
+    }
     for path in all {
         let name = path.strip_prefix(image.path()).unwrap();
         if fs::metadata(&path).unwrap().len() == 0 {
@@ -281,7 +270,7 @@ fn a_cut_file_of_any_kind_is_noticed_or_harmless() {
         println!("{}: {found:?}", name.display());
         // Some files are not needed any more, such as an old manifest. Cutting them does no harm, as `examine` has
         // checked.
-        let counts = name.to_str().is_some_and(|name| name.contains("tables") || name.ends_with(".jnl"));
+        let counts = ["tables", "blobs", ".jnl"].iter().any(|kind| name.to_str().unwrap().contains(kind));
         assert!(!counts || found != Found::All, "{} was cut from {length} to {keep} bytes", name.display());
     }
 }
@@ -304,17 +293,65 @@ fn a_file_that_is_missing_is_noticed() {
     }
 }
 
+/// The records are flushed and the large values are not. The store's last commit is then there, without its value.
+#[test]
+fn a_cut_journal_is_noticed_if_only_the_large_values_needed_it() {
+    let dir = converted();
+    let (store, _) = open(dir.path(), small());
+    let old = applied(&store, put(key("large"), &"a".repeat(5_000)));
+    let before = written(&journal(dir.path()));
+    let context = set_of(&(old.set, old.digest)).causality().clone();
+    applied(&store, put_over(key("large"), &"b".repeat(5_000), context));
+    drop(store);
+    let cut = journal(dir.path());
+    {
+        let database = fjall::Database::builder(dir.path().join("engine")).open().unwrap();
+        database.keyspace("records", Default::default).unwrap().rotate_memtable_and_wait().unwrap();
+    }
+    fs::write(cut, before).unwrap();
+    let refused = Store::<Tell>::open(DataDir::take(dir.path()).unwrap(), small(), ME).map(|_| ()).unwrap_err();
+    assert!(refused.to_string().contains("the large values have 1 batches and their keys 2"), "{refused}");
+}
+
+#[test]
+fn a_missing_tree_of_large_values_is_noticed() {
+    let image = image(1_200);
+    fs::remove_dir_all(image.path().join("engine/keyspaces/2")).unwrap();
+    assert_eq!(examine(image.path(), 1_200), Found::Refused);
+    fs::remove_file(image.path().join("engine/large-values")).unwrap();
+    assert_eq!(examine(image.path(), 1_200), Found::Refused, "an empty one does not take its place");
+}
+
+#[test]
+fn a_damaged_large_value_is_a_damaged_record_that_can_be_mended() {
+    let image = image(1_200);
+    let blobs = fs::read_dir(image.path().join("engine/keyspaces/2/blobs")).unwrap();
+    let blobs = blobs.map(|file| file.unwrap().path()).min().unwrap();
+    let mut bytes = fs::read(&blobs).unwrap();
+    bytes[100] ^= 1;
+    fs::write(blobs, bytes).unwrap();
+    let (store, _) = open(image.path(), small());
+    let read = |n: u64| store.read_now(&question(key(&n.to_string()), &[]));
+    let failed: Vec<_> = (0..1_200).filter_map(|n| read(n).err().map(|error| (n, error))).collect();
+    let [(n, StoreError::Corrupt { record: Some(damaged), .. })] = &failed[..] else { panic!("{failed:?}") };
+    run(&store, Op::Mend { key: damaged.clone() }).unwrap();
+    applied(&store, put(damaged.clone(), &value(*n)));
+    assert_eq!(stored(&store, &n.to_string()), [value(*n)]);
+}
+
 /// This is the state after an incomplete copy.
 #[test]
 fn nothing_is_deleted_of_a_tree_that_lacks_its_manifest_where_the_high_water_file_is_missing_too() {
-    let image = image(1_200);
-    let tree = image.path().join("engine/keyspaces/1");
-    fs::remove_file(image.path().join("HIGHWATER")).unwrap();
-    fs::remove_file(tree.join("current")).unwrap();
-    let mut left = Vec::new();
-    files(&tree, &mut left);
-    assert_eq!(examine(image.path(), 1_200), Found::Refused);
-    assert!(!left.is_empty() && left.iter().all(|file| file.exists()), "{left:?}");
+    for tree in ["engine/keyspaces/1", "engine/keyspaces/2"] {
+        let image = image(1_200);
+        let tree = image.path().join(tree);
+        fs::remove_file(image.path().join("HIGHWATER")).unwrap();
+        fs::remove_file(tree.join("current")).unwrap();
+        let mut left = Vec::new();
+        files(&tree, &mut left);
+        assert_eq!(examine(image.path(), 1_200), Found::Refused);
+        assert!(!left.is_empty() && left.iter().all(|file| file.exists()), "{left:?}");
+    }
 }
 
 proptest! {

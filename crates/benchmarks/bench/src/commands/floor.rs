@@ -101,7 +101,7 @@ impl Command {
     /// The CPU time of a get, and of a synced put.
     fn engine(&self) -> Result<(f64, f64)> {
         let dir = tempfile::tempdir_in(self.dir.clone().unwrap_or_else(std::env::temp_dir))?;
-        let database = Database::builder(dir.path()).open()?;
+        let database = Database::builder(dir.path()).journal_compression(fjall::CompressionType::None).open()?;
         let records = database.keyspace("records", KeyspaceCreateOptions::default)?;
         let (keys, values, mut draws) = (self.keys.count, Values::new(VALUE_BYTES), Draws::new(1));
         for number in 0..keys {

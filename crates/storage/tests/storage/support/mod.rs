@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
-use dynamo_storage::engine::MemoryEngine;
+use dynamo_storage::engine::{Batch, Engine, FjallEngine, FjallSettings, MemoryEngine, Scan, Space};
 use dynamo_storage::{
     Applied, Completion, DataDir, Identity, Op, Opened, Outcome, Read, RecordKey, Settings, Store, StoreError,
 };
 use dynamo_version::{Causality, Mode, Payload, SiblingSet, Timestamp};
+use rand::prelude::*;
 use smallvec::SmallVec;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
@@ -201,4 +202,69 @@ pub fn on_both(settings: Settings, test: impl Fn(&Store<Tell>)) {
     let (store, _) = open(dir.path(), settings);
     test(&store);
     store.close();
+}
+
+/// A compressed engine with small memtables, so that its files and levels change during a test.
+pub fn busy_engine(path: &Path) -> FjallEngine {
+    let settings = FjallSettings { memtable_bytes: 1 << 20, compressed: true, ..FjallSettings::new(path) };
+    FjallEngine::open(settings).unwrap()
+}
+
+/// The key of a number. Their order is the same.
+pub fn slot(number: u32) -> Bytes {
+    Bytes::copy_from_slice(&number.to_be_bytes())
+}
+
+/// Bytes that can't be compressed. They are the same for the same seed.
+pub fn noise(seed: u64, length: usize) -> Bytes {
+    let mut bytes = vec![0; length];
+    StdRng::seed_from_u64(seed).fill_bytes(&mut bytes);
+    bytes.into()
+}
+
+/// Commits changes of records, in batches of 200.
+pub fn change(engine: &dyn Engine, changes: impl IntoIterator<Item = (u32, Option<Bytes>)>) {
+    let changes: Vec<_> = changes.into_iter().collect();
+    for changes in changes.chunks(200) {
+        let mut batch = Batch::new();
+        for (number, value) in changes {
+            match value {
+                Some(value) => batch.put(Space::Data, slot(*number), value.clone()),
+                None => batch.delete(Space::Data, slot(*number)),
+            }
+        }
+        engine.commit(batch).unwrap();
+    }
+}
+
+pub fn first(limit: usize) -> Scan<'static> {
+    Scan { space: Space::Data, prefix: &[], after: None, until: None, limit, bytes_max: usize::MAX }
+}
+
+pub fn copy(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap() {
+        let entry = entry.unwrap();
+        let target = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), &target).unwrap();
+        }
+    }
+}
+
+pub fn files(of: &Path, into: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(of).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() { files(&path, into) } else { into.push(path) }
+    }
+}
+
+/// The bytes of all files below a folder, without the journals.
+pub fn bytes_in(folder: &Path) -> u64 {
+    let mut all = Vec::new();
+    files(folder, &mut all);
+    all.retain(|path| path.extension().is_none_or(|extension| extension != "jnl"));
+    all.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
 }

@@ -1,0 +1,315 @@
+//! An open database of fjall: its keyspaces, and how a batch gets into them.
+//!
+//! One keyspace holds all spaces. The first byte of a key tells them apart. So a batch of small records touches one
+//! memtable and one tree. Only [large values](super::large_values) have a second keyspace.
+//!
+//! The engine relies on these facts from fjall's source (3.1):
+//!
+//! - A batch commit ends with a `write(2)` of the whole batch (`PersistMode::Buffer`), unless journals are persisted
+//!   manually. We keep this default, so a kill -9 after `commit` loses nothing.
+//! - `persist(SyncData)` runs `fdatasync` while it holds the journal lock, so every commit would wait. We sync the
+//!   journal through our own file handle instead ([`super::journal`]), and commits go on meanwhile.
+//! - After a failed journal write, the database refuses all further writes, but still reads. The only way back is to
+//!   drop every handle and open it again.
+//! - When a memtable is full, a worker syncs the journal while it holds the journal lock. Beyond 64 MB it also creates
+//!   the next journal. Commits wait for as long, which causes most of the latency at p99.9. Our own frequent syncs
+//!   leave the worker less to do.
+//! - All changes of a batch get one sequence number, so a batch must not change a key twice.
+//! - While four memtables wait to be flushed, a commit sleeps in steps of 100 ms, even if a full disk has stopped the
+//!   flusher for good. The committing thread would hang. So we wait before the commit, where we can notice this and
+//!   give up.
+
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use fjall::{
+    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode, Snapshot,
+    compaction::Leveled, config::CompressionPolicy,
+};
+use parking_lot::Mutex;
+
+use super::{
+    Batch, EngineError, FjallSettings, Space, compaction,
+    gaps::{Gaps, Watch},
+    gradual_sync::GradualSync,
+    journal::{self, JournalSync},
+    large_values::{self, LargeValues},
+    new_journal, presence, stored_settings,
+    stretch::Memtables,
+    view::View,
+};
+use crate::{
+    directory::sync_folder,
+    space::{SpaceProbe, disk_probe},
+};
+
+const KEYSPACE: &str = "records";
+/// A key that belongs to no space, so no read finds it.
+pub(super) const NOBODYS_KEY: [u8; 1] = [0];
+/// fjall itself sleeps at 4. A flush that was already requested can still add one after our check.
+const FLUSHES_WAITING_MAX: usize = 2;
+/// fjall slows commits down from 20 runs on, and stops them at 30.
+const LEVEL_0_RUNS_MAX: usize = 24;
+/// This many flushed memtables are merged at once, together with all tables that they overlap. For random keys, these
+/// are all tables. A higher number means that each record is rewritten less often, but a read checks the filters of
+/// more tables. 12 takes 3 % less CPU than 8, and 20 gains nothing more.
+pub(super) const LEVEL_0_RUNS_MERGED: u8 = 12;
+const PRESSURE_POLL: Duration = Duration::from_millis(2);
+
+pub(super) struct Open {
+    // Fields are dropped in this order. The handles must go before the database, whose drop waits for its threads.
+    _gradual_sync: GradualSync,
+    pub records: Keyspace,
+    pub large_values: Option<LargeValues>,
+    pub memtables: Memtables,
+    pub gaps: Mutex<Gaps>,
+    pub journal: JournalSync,
+    /// Held during a commit.
+    committing: Mutex<()>,
+    /// The batch that is being committed has at least this sequence number. `u64::MAX` if there is none.
+    committing_from: AtomicU64,
+    /// A compaction of ours has to stop, and drop its handles.
+    pub is_closing: AtomicBool,
+    pub database: Database,
+}
+
+pub(super) fn leveled() -> Leveled {
+    Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED)
+}
+
+impl Open {
+    /// fjall uses `expect` on what it reads from disk. Such a panic means a damaged file, and must not end the node.
+    pub(super) fn new(settings: &FjallSettings) -> Result<Open, EngineError> {
+        let path = settings.path.display();
+        std::panic::catch_unwind(|| Open::checked(settings))
+            .unwrap_or_else(|_| Err(EngineError::Damaged(format!("the files in {path} make no sense to the engine"))))
+    }
+
+    fn checked(settings: &FjallSettings) -> Result<Open, EngineError> {
+        let path = &settings.path;
+        let damaged = |error| damaged_at(path, engine_error(error));
+        if settings.must_exist {
+            presence::check(path)?;
+        }
+        let was_there = journal::mend(path)?;
+        let memtable_bytes = settings.memtable_bytes.max(1 << 20);
+        // A node with a full disk has to start all the same. fjall reports damage by itself.
+        let changed = stored_settings::set(path, memtable_bytes, settings.compressed)
+            .inspect_err(|error| tracing::warn!(%error, "the engine keeps its settings until the next start"));
+        let database = Database::builder(path)
+            .cache_size(settings.cache_bytes)
+            .max_journaling_size(settings.journal_bytes_max.max(64 << 20))
+            .max_cached_files(Some((settings.files_open_max / 2).max(8)))
+            .worker_threads(settings.worker_threads.max(1))
+            // Earlier releases could not read it, and `journal` can't check it.
+            .journal_compression(CompressionType::None)
+            .with_compaction_filter_factories(Arc::new(|_| Some(Arc::new(compaction::Checkpoints))))
+            .open()
+            .map_err(damaged)?;
+        if settings.must_exist && !database.keyspace_exists(KEYSPACE) {
+            let what = format!("the engine's list of trees in {} lacks {KEYSPACE:?}", path.display());
+            return Err(EngineError::Damaged(what));
+        }
+        let options = || {
+            let deeper = if settings.compressed { &[CompressionType::Lz4][..] } else { &[] };
+            KeyspaceCreateOptions::default()
+                .max_memtable_size(memtable_bytes)
+                .compaction_strategy(Arc::new(leveled()))
+                .data_block_compression_policy(CompressionPolicy::new([&[CompressionType::None], deeper].concat()))
+        };
+        let records = database.keyspace(KEYSPACE, options).map_err(damaged)?;
+        if !settings.must_exist {
+            // fjall syncs the content of the tree's folder, but not the entry that names the folder.
+            sync_folder(records.path())?;
+        }
+        let may_flush = has_room_to_flush(settings)? && flushes_left(&records).is_some();
+        if was_there && may_flush {
+            new_journal::begin_new_journal(path, &records).map_err(damaged)?;
+        }
+        let creates = settings.compressed && may_flush && changed.is_ok();
+        let large_values = (creates || presence::has_large_values(path) || database.keyspace_count() > 1)
+            .then(|| LargeValues::open(&database, &records, path, memtable_bytes))
+            .transpose()
+            .map_err(|error| damaged_at(path, error))?;
+        let mut folders = vec![path.clone(), records.path().join("tables")];
+        if let Some(large) = &large_values {
+            folders.extend(["tables", "blobs"].map(|name| large.keyspace.path().join(name)));
+        }
+        Ok(Open {
+            _gradual_sync: GradualSync::follow(folders, settings.files_open_max / 16)?,
+            records,
+            large_values,
+            memtables: Memtables::default(),
+            gaps: Mutex::default(),
+            journal: JournalSync::new(path),
+            committing: Mutex::default(),
+            committing_from: AtomicU64::new(u64::MAX),
+            is_closing: AtomicBool::new(false),
+            database,
+        })
+    }
+
+    pub(super) fn keyspaces(&self) -> impl Iterator<Item = &Keyspace> {
+        std::iter::once(&self.records).chain(self.large_values.iter().map(|large| &large.keyspace))
+    }
+
+    pub(super) fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let tagged = [&[space as u8], key].concat();
+        match (self.records.get(&tagged).map_err(engine_error)?, &self.large_values) {
+            (Some(stored), Some(large)) if large_values::may_be_stub(&tagged, &stored) => {
+                match large_values::found(large.keyspace.get(&tagged))? {
+                    Some(value) => Ok(Some(value)),
+                    // A commit may have come between the two reads.
+                    None => View::take(self).get(self, space, key),
+                }
+            }
+            (stored, _) => Ok(stored.map(Bytes::from)),
+        }
+    }
+
+    /// A snapshot that has each batch whole, or not at all.
+    pub(super) fn snapshot(&self) -> Snapshot {
+        let snapshot = self.database.snapshot();
+        // The end of a flush takes a sequence number, too, and publishes it at once. That uncovers a batch with a lower
+        // one, which may be only half in the memtable.
+        if self.committing_from.load(Ordering::SeqCst) < snapshot.seqno() {
+            drop(self.committing.lock());
+        }
+        snapshot
+    }
+
+    pub(super) fn watch(&self) -> Watch {
+        let _no_commit = self.committing.lock();
+        self.gaps.lock().watch()
+    }
+
+    pub(super) fn commit(&self, batch: Batch) -> Result<(), EngineError> {
+        if self.journal.failed() {
+            return Err(EngineError::Broken);
+        }
+        self.wait_for_flushes()?;
+        let _alone = self.journal.prepare(batch.bytes());
+        let mut writing =
+            OwnedWriteBatch::with_capacity(self.database.clone(), batch.len()).durability(Some(PersistMode::Buffer));
+        let with_tag = |change: super::Change| (tagged(change.space, &change.key), change.value);
+        let mut changes: Vec<_> = batch.into_changes().into_iter().map(with_tag).collect();
+        if let Some(large) = &self.large_values {
+            large.separate(&mut changes, &mut writing);
+        }
+        self.memtables.remember_active(&self.records);
+        let _committing = self.committing.lock();
+        self.gaps.lock().on_storing(changes.iter().filter(|(_, value)| value.is_some()).map(|(key, _)| key));
+        for (key, value) in changes {
+            match value {
+                Some(value) => writing.insert(&self.records, key, value),
+                None => writing.remove(&self.records, key),
+            }
+        }
+        self.committing_from.store(self.database.supervisor.seqno.get(), Ordering::SeqCst);
+        let committed = writing.commit();
+        self.committing_from.store(u64::MAX, Ordering::SeqCst);
+        committed.map_err(engine_error)
+    }
+
+    /// Flushes a memtable, even an empty one. fjall then also deletes the files that no snapshot needs any more.
+    pub(super) fn flush(&self, keyspace: &Keyspace) -> Result<(), EngineError> {
+        if self.journal.failed() {
+            return Err(EngineError::Broken);
+        }
+        self.wait_for_flushes()?;
+        let alone = self.journal.prepare(0);
+        begin_flush(keyspace)?;
+        drop(alone);
+        wait_for_flush(&self.database, keyspace)
+    }
+
+    /// True one flush before commits have to wait, because a memtable may become full at any time.
+    pub(super) fn is_behind(&self) -> bool {
+        self.keyspaces().any(|keyspace| flushes_left(keyspace).is_none_or(|left| left == 0))
+    }
+
+    /// Waits while flushes or compactions are behind. The module's documentation says why this is not left to fjall.
+    fn wait_for_flushes(&self) -> Result<(), EngineError> {
+        while let Some(keyspace) = self.keyspaces().find(|keyspace| flushes_left(keyspace).is_none()) {
+            check_writable(&self.database)?;
+            // fjall looks for a compaction only after a flush. If the levels were busy then, none would come any more.
+            if keyspace.tree.l0_run_count() > LEVEL_0_RUNS_MAX {
+                compaction::merge(&self.database, keyspace, keyspace.config.compaction_strategy.clone())?;
+            }
+            std::thread::sleep(PRESSURE_POLL);
+        }
+        Ok(())
+    }
+}
+
+/// If a flush runs out of space, the database must be opened again. So on a full disk a database is only read.
+pub(super) fn has_room_to_flush(settings: &FjallSettings) -> Result<bool, EngineError> {
+    let for_journal_and_table = (64 << 20) + 2 * settings.memtable_bytes;
+    Ok(disk_probe(&settings.path).free_bytes()? > for_journal_and_table)
+}
+
+/// How many more memtables can be flushed before commits have to wait. None if they have to wait now.
+fn flushes_left(keyspace: &Keyspace) -> Option<usize> {
+    let waiting = FLUSHES_WAITING_MAX.checked_sub(keyspace.sealed_memtable_count())?;
+    Some(waiting.min(LEVEL_0_RUNS_MAX.checked_sub(keyspace.tree.l0_run_count())?))
+}
+
+/// This is the only way to ask whether the database still takes writes. It writes nothing if the buffer is empty.
+pub(super) fn check_writable(database: &Database) -> Result<(), EngineError> {
+    database.persist(PersistMode::Buffer).map_err(engine_error)
+}
+
+/// Writes a key, and flushes the memtable with it. Nothing else may append to the journal meanwhile.
+fn begin_flush(keyspace: &Keyspace) -> Result<(), EngineError> {
+    keyspace.insert(NOBODYS_KEY, []).and_then(|()| keyspace.rotate_memtable()).map(|_| ()).map_err(engine_error)
+}
+
+/// As [`Open::flush`], while the database is being opened.
+pub(super) fn flush(database: &Database, keyspace: &Keyspace) -> Result<(), EngineError> {
+    begin_flush(keyspace)?;
+    wait_for_flush(database, keyspace)
+}
+
+/// fjall's own call would wait forever after a failed flush.
+fn wait_for_flush(database: &Database, keyspace: &Keyspace) -> Result<(), EngineError> {
+    // Memtables are numbered in order, and flushed in order. Later ones may wait all the time.
+    let active = || keyspace.tree.active_memtable().id();
+    let next = active();
+    while keyspace.sealed_memtable_count() as u64 > active() - next {
+        check_writable(database)?;
+        std::thread::sleep(PRESSURE_POLL);
+    }
+    Ok(())
+}
+
+pub(super) fn tagged(space: Space, key: &[u8]) -> Bytes {
+    [&[space as u8], key].concat().into()
+}
+
+fn damaged_at(path: &Path, error: EngineError) -> EngineError {
+    match error {
+        EngineError::Damaged(what) => EngineError::Damaged(format!("{what} (in {})", path.display())),
+        EngineError::Io(error)
+            if error.kind() == std::io::ErrorKind::NotFound || error.kind() == std::io::ErrorKind::UnexpectedEof =>
+        {
+            EngineError::Damaged(format!("a file is missing or cut short: {error} (in {})", path.display()))
+        }
+        other => other,
+    }
+}
+
+pub(super) fn engine_error(error: fjall::Error) -> EngineError {
+    match error {
+        fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => error.into(),
+        fjall::Error::Poisoned => EngineError::Broken,
+        fjall::Error::Locked => EngineError::InUse,
+        other => EngineError::Damaged(other.to_string()),
+    }
+}

@@ -1,0 +1,127 @@
+//! Keeps large records in a second keyspace, whose compactions move only the keys. fjall writes the values once, into
+//! blob files, and copies a file's live values only when much of it is dead.
+//!
+//! Such a record leaves an empty value, its *stub*, among the other records. So one ordered read finds both kinds. A
+//! batch changes both keyspaces atomically. If a stub's value is missing or damaged, a read returns the stub. That is
+//! no valid record, so the store reports damage, and the node mends the record from its replicas.
+//!
+//! The keyspaces are flushed at different times. So a damaged journal can take a batch from one and not from the other,
+//! and the store's own count of commits would not show it. Both keyspaces count the batches that they share, and a
+//! database whose counts differ is not opened.
+
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use bytes::Bytes;
+use fjall::{
+    CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, OwnedWriteBatch, UserValue,
+};
+
+use super::{
+    EngineError, Space,
+    database::{engine_error, flush, leveled},
+    presence,
+};
+use crate::directory::sync_folder;
+
+const KEYSPACE: &str = "large-values";
+/// The key of the count. It belongs to no space. It is also the entry that lasts: fjall deletes a journal only if each
+/// keyspace's files have an entry that is as new, and compactions remove the markers of deleted keys.
+const COUNT_KEY: [u8; 2] = [0, 1];
+/// Smaller values would make so many keys that these no longer fit into one level. fjall then collects no blob files.
+const LARGE_BYTES: usize = 4096;
+const BLOB_FILE_BYTES: u64 = 32 << 20;
+/// A blob file is rewritten when this share of it is dead. A higher share takes more space and saves writes.
+const DEAD_SHARE: f32 = 0.35;
+/// One compaction rewrites this share of those files, rounded down. So the last one stays.
+const SHARE_AT_ONCE: f32 = 0.5;
+
+pub(super) struct LargeValues {
+    pub keyspace: Keyspace,
+    /// The batches that have changed this keyspace.
+    batches: AtomicU64,
+}
+
+impl LargeValues {
+    /// Opens the keyspace, or creates it. An interrupted creation is repeated.
+    pub(super) fn open(
+        database: &Database,
+        records: &Keyspace,
+        folder: &Path,
+        memtable_bytes: u64,
+    ) -> Result<LargeValues, EngineError> {
+        let is_new = !presence::has_large_values(folder);
+        if !is_new && !database.keyspace_exists(KEYSPACE) {
+            return Err(EngineError::Damaged(format!("the engine's list of trees lacks {KEYSPACE:?}")));
+        }
+        let options = || {
+            let blobs = KvSeparationOptions::default()
+                .compression(CompressionType::Lz4)
+                .file_target_size(BLOB_FILE_BYTES)
+                .staleness_threshold(DEAD_SHARE)
+                .age_cutoff(SHARE_AT_ONCE);
+            let options = KeyspaceCreateOptions::default().max_memtable_size(memtable_bytes);
+            options.compaction_strategy(Arc::new(leveled())).with_kv_separation(Some(blobs))
+        };
+        let keyspace = database.keyspace(KEYSPACE, options).map_err(engine_error)?;
+        let (batches, expected) = (count_in(&keyspace)?, count_in(records)?);
+        if batches != expected {
+            return Err(EngineError::Damaged(format!(
+                "the large values have {batches} batches and their keys {expected}: a journal is damaged or missing"
+            )));
+        }
+        if is_new {
+            sync_folder(keyspace.path())?;
+            flush(database, &keyspace)?;
+            presence::note_large_values(folder)?;
+        }
+        Ok(LargeValues { keyspace, batches: AtomicU64::new(batches) })
+    }
+
+    /// Adds to a batch what the changes mean for this keyspace, and replaces their large values by stubs.
+    pub(super) fn separate(&self, changes: &mut Vec<(Bytes, Option<Bytes>)>, batch: &mut OwnedWriteBatch) {
+        let before = self.batches.load(Ordering::Relaxed);
+        for (key, value) in changes.iter_mut().filter(|(key, _)| is_record(key)) {
+            if let Some(large) = value.as_mut().filter(|value| value.len() >= LARGE_BYTES) {
+                batch.insert(&self.keyspace, key.clone(), std::mem::take(large));
+            } else if before > 0 && self.keyspace.contains_key(&*key).unwrap_or(true) {
+                batch.remove(&self.keyspace, key.clone());
+            }
+        }
+        if !batch.is_empty() {
+            self.batches.store(before + 1, Ordering::Relaxed);
+            let count = Bytes::copy_from_slice(&(before + 1).to_le_bytes());
+            batch.insert(&self.keyspace, COUNT_KEY, count.clone());
+            changes.push((Bytes::from_static(&COUNT_KEY), Some(count)));
+        }
+    }
+}
+
+fn count_in(keyspace: &Keyspace) -> Result<u64, EngineError> {
+    let stored = keyspace.get(COUNT_KEY).map_err(engine_error)?;
+    Ok(stored.and_then(|count| count.first_chunk().copied()).map_or(0, u64::from_le_bytes))
+}
+
+fn is_record(key: &[u8]) -> bool {
+    key[0] == Space::Data as u8
+}
+
+pub(super) fn may_be_stub(key: &[u8], stored: &[u8]) -> bool {
+    stored.is_empty() && is_record(key)
+}
+
+/// The result of reading a large value. A damaged one counts as missing.
+pub(super) fn found(read: fjall::Result<Option<UserValue>>) -> Result<Option<Bytes>, EngineError> {
+    match read.map_err(engine_error) {
+        Err(EngineError::Damaged(what)) => {
+            tracing::error!(what, "a large value is damaged");
+            Ok(None)
+        }
+        other => other.map(|value| value.map(Bytes::from)),
+    }
+}

@@ -1,0 +1,236 @@
+//! The compactions that a store starts by itself: they give space back, hold up nothing, and lose nothing.
+
+use std::{
+    cell::Cell,
+    collections::BTreeMap,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use dynamo_ring::Partition;
+use dynamo_storage::{
+    CompactionPhase, DataDir, Op, RecordKey, Settings, Store,
+    engine::{Engine, EngineError, FjallEngine, Pace, Reading, Space},
+};
+use rand::prelude::*;
+
+use crate::support::*;
+
+const MIB: u64 = 1 << 20;
+
+fn assert_holds(engine: &dyn Reading, model: &BTreeMap<u32, Bytes>) {
+    let expected: Vec<_> = model.iter().map(|(number, value)| (slot(*number), value.clone())).collect();
+    assert!(engine.scan(first(usize::MAX)).unwrap().entries == expected, "the engine has other entries");
+}
+
+/// Stores 20 MiB, and deletes three of four values.
+fn mostly_deleted(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
+    let numbers = 0..(20 * MIB / length as u64) as u32;
+    change(engine, numbers.clone().map(|number| (number, Some(noise(number.into(), length)))));
+    change(engine, numbers.clone().filter(|number| number % 4 > 0).map(|number| (number, None)));
+    numbers.step_by(4).map(|number| (number, noise(number.into(), length))).collect()
+}
+
+#[test]
+fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
+    // The last blob file with dead values stays.
+    for (length, most) in [(1_000, 6 * MIB), (5_000, 10 * MIB)] {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = busy_engine(dir.path());
+        let kept = mostly_deleted(&engine, length);
+        engine.compact(|_| Pace::Rest(0)).unwrap();
+        let bytes = bytes_in(dir.path());
+        assert!((5 * MIB..most).contains(&bytes), "{bytes} bytes for 5 MiB in values of {length}");
+        assert_holds(&engine, &kept);
+        engine.reopen().unwrap();
+        assert_holds(&engine, &kept);
+    }
+}
+
+/// 40 memtables are more than level 0 takes.
+#[test]
+fn writes_go_on_while_any_merge_is_paused() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let mut model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 20))).collect();
+    change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
+    engine.compact(|_| Pace::Rest(0)).unwrap();
+    let (is_paused, has_written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    std::thread::scope(|scope| {
+        let (pauses, goes_on) = (is_paused.clone(), has_written.clone());
+        let pace = move |percent| {
+            pauses.fetch_or(percent > 0, Ordering::SeqCst);
+            if percent > 0 && !goes_on.load(Ordering::SeqCst) { Pace::Pause } else { Pace::Rest(0) }
+        };
+        let compaction = scope.spawn(|| engine.compact(pace));
+        until("the merge into the last level is paused", || is_paused.load(Ordering::SeqCst));
+        for number in (0..40_000).map(|number| number * 7) {
+            model.insert(number, noise(1, 1_000));
+        }
+        change(&engine, (0..40_000).map(|number| (number * 7, Some(noise(1, 1_000)))));
+        has_written.store(true, Ordering::SeqCst);
+        compaction.join().unwrap().unwrap();
+    });
+    assert_holds(&engine, &model);
+}
+
+#[test]
+fn a_compaction_that_is_stopped_loses_nothing_and_a_reload_deletes_its_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 50))).collect();
+    change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
+    engine.compact(|_| Pace::Rest(0)).unwrap();
+    let before = bytes_in(dir.path());
+    let stopped = engine.compact(|percent| if percent < 20 { Pace::Rest(0) } else { Pace::Stop });
+    assert!(matches!(stopped, Err(EngineError::GaveUp)), "{stopped:?}");
+    assert!(bytes_in(dir.path()) > before + MIB);
+    engine.reload().unwrap();
+    assert!(bytes_in(dir.path()) < before + MIB);
+    assert_holds(&engine, &model);
+}
+
+#[test]
+fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let kept = mostly_deleted(&engine, 5_000);
+    let snapshot = engine.snapshot().unwrap();
+    let asked = Arc::new(AtomicU64::new(0));
+    std::thread::scope(|scope| {
+        let counts = asked.clone();
+        let pace = move |_| Pace::Rest(counts.fetch_add(1, Ordering::SeqCst).min(1) as u32);
+        let compaction = scope.spawn(|| engine.compact(pace));
+        until("it waits", || asked.load(Ordering::SeqCst) > 5);
+        assert_holds(&*snapshot, &kept);
+        engine.reopen().unwrap();
+        assert!(matches!(compaction.join().unwrap(), Err(EngineError::GaveUp)));
+    });
+    assert_holds(&engine, &kept);
+}
+
+/// Values change between small and large, while fjall and the engine both compact.
+#[test]
+fn every_read_has_the_last_write_while_compactions_run() {
+    let (seed, dir) = (rand::random(), tempfile::tempdir().unwrap());
+    let (engine, mut random, mut model) = (busy_engine(dir.path()), StdRng::seed_from_u64(seed), BTreeMap::new());
+    let compactions = AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let turn = Cell::new(0);
+            while turn.replace(turn.get() + 1) < 20_000 || compactions.load(Ordering::SeqCst) < 3 {
+                let number = random.random_range(0..1_500);
+                let found = engine.get(Space::Data, &slot(number)).unwrap();
+                assert!(found == model.remove(&number), "seed {seed}");
+                let length = [None, Some(0), Some(2_000), Some(4_096), Some(9_000)].choose(&mut random).unwrap();
+                let value = length.map(|length| noise(turn.get(), length));
+                change(&engine, [(number, value.clone())]);
+                model.extend(value.map(|value| (number, value)));
+            }
+        });
+        while !writer.is_finished() {
+            engine.compact(|_| Pace::Rest(0)).unwrap();
+            compactions.fetch_add(1, Ordering::SeqCst);
+        }
+    });
+    engine.reopen().unwrap();
+    assert_holds(&engine, &model);
+}
+
+/// A value that changes between small and large is never seen as its stub.
+#[test]
+fn a_reader_beside_the_writer_always_finds_a_whole_value() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let write =
+        |turn: u32| change(&engine, (0..20).map(|number| (number, Some(noise(0, 9 + turn as usize % 2 * 5_000)))));
+    write(0);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| (1..1_000).for_each(write));
+        while !writer.is_finished() {
+            assert!(!engine.get(Space::Data, &slot(19)).unwrap().unwrap().is_empty());
+            let entries = engine.scan(first(99)).unwrap().entries;
+            assert!(entries.iter().all(|(_, value)| !value.is_empty() && *value == entries[0].1));
+        }
+    });
+}
+
+fn record(partition: u16, number: u32) -> RecordKey {
+    RecordKey::new(Partition(partition), b"bucket", &number.to_be_bytes(), None).unwrap()
+}
+
+fn open_with(path: &Path, free: &Arc<AtomicU64>) -> Store<Tell> {
+    let settings = Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: 8 * MIB, ..small() };
+    let free = free.clone();
+    let probe = move || Ok(free.load(Ordering::SeqCst));
+    Store::open_with_probe(DataDir::take(path).unwrap(), settings, ME, probe).unwrap().0
+}
+
+/// Stores 48 MiB in each of two partitions, and gives one of them up.
+fn give_away_half(store: &Store<Tell>) {
+    let value = "v".repeat(100_000);
+    for number in 0..500 {
+        (0..2).for_each(|partition| drop(applied(store, put(record(partition, number), &value))));
+    }
+    until("the store has seen its peak", || store.compaction().needs_bytes > 148 * MIB);
+    run(store, fence(&[Partition(1)], 9)).unwrap();
+    while store.counters().keys() > 500 {
+        run(store, Op::Forget { partition: Partition(1), epoch: 9, limit: 1_000 }).unwrap();
+    }
+}
+
+fn wait_for(store: &Store<Tell>, phase: CompactionPhase) {
+    until(&format!("{phase:?}"), || store.compaction().phase == phase);
+}
+
+#[test]
+fn a_store_that_has_shrunk_compacts_when_it_has_room_and_its_turn_even_after_a_restart() {
+    let (dir, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(1 << 40)));
+    let store = open_with(dir.path(), &free);
+    give_away_half(&store);
+    wait_for(&store, CompactionPhase::Waiting);
+    drop(store);
+
+    free.store(80 * MIB, Ordering::SeqCst);
+    let store = open_with(dir.path(), &free);
+    wait_for(&store, CompactionPhase::NoRoom);
+    let needs = store.compaction().needs_bytes;
+    assert!(needs < 256 * MIB, "a small compaction runs on a disk that refuses writes");
+    free.store(needs + 8 * MIB, Ordering::SeqCst);
+    wait_for(&store, CompactionPhase::Waiting);
+    assert!(bytes_in(dir.path()) > 70 * MIB);
+    store.allow_compaction(true);
+    until("it has compacted", || store.compaction().completed == 1);
+    wait_for(&store, CompactionPhase::Idle);
+    let status = store.compaction();
+    assert!(status.reclaimed_bytes > 30 * MIB && status.failed == 0, "{status:?}");
+    assert!(bytes_in(dir.path()) < 52 * MIB);
+    assert!((0..500).all(|number| state(&store, record(0, number)).is_some()));
+    until("the peak is forgotten", || !dir.path().join("PEAK").exists());
+}
+
+#[test]
+fn a_compaction_stops_when_the_disk_fills_up_and_runs_again_with_more_room() {
+    let (dir, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(1 << 40)));
+    let store = open_with(dir.path(), &free);
+    give_away_half(&store);
+    wait_for(&store, CompactionPhase::Waiting);
+    let holds_it_up = store.snapshot().unwrap();
+    store.allow_compaction(true);
+    wait_for(&store, CompactionPhase::Running);
+    free.store(MIB, Ordering::SeqCst);
+    until("it has stopped", || store.compaction().failed == 1);
+    drop(holds_it_up);
+    wait_for(&store, CompactionPhase::NoRoom);
+    assert!((0..500).all(|number| state(&store, record(0, number)).is_some()));
+    free.store(1 << 40, Ordering::SeqCst);
+    wait_for(&store, CompactionPhase::Waiting);
+    store.allow_compaction(true);
+    until("it has compacted", || store.compaction().completed == 1);
+    assert!(bytes_in(dir.path()) < 52 * MIB);
+}

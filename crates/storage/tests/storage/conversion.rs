@@ -1,0 +1,111 @@
+//! The conversion of a directory to compressed files, with large values apart.
+
+use std::{fs, path::Path, process::Command, time::Duration};
+
+use dynamo_storage::{CompactionPhase, Settings, Store};
+
+use crate::support::*;
+
+const CHILD: &str = "DYNAMO_CONVERSION_CHILD";
+
+fn settings() -> Settings {
+    Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: 4 << 20, ..small() }
+}
+
+fn format(dir: &Path) -> String {
+    fs::read_to_string(dir.join("FORMAT")).unwrap()
+}
+
+fn convert(store: &Store<Tell>) {
+    store.allow_compression();
+    until("the store is converted", || store.compaction().is_compressed);
+}
+
+fn text(number: u32, length: usize) -> String {
+    format!("{number:09} ").repeat(length / 10)
+}
+
+#[test]
+fn a_small_store_is_converted_only_when_it_may_and_while_writes_go_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path(), settings());
+    let write = |number: u32| applied(&store, put(key(&number.to_string()), &text(number, 5_000)));
+    (0..20).for_each(|number| drop(write(number)));
+    assert_eq!((&*format(dir.path()), store.compaction().is_compressed), ("dynamo storage 2\n", false));
+    store.allow_compression();
+    let converted_at = (20..).find(|number| write(*number).changed && store.compaction().is_compressed).unwrap();
+    write(converted_at + 1);
+    drop(store);
+    let (store, opened) = open(dir.path(), settings());
+    assert!(opened.clean && store.compaction().is_compressed && format(dir.path()) == "dynamo storage 4\n");
+    for number in 0..=converted_at + 1 {
+        assert_eq!(stored(&store, &number.to_string()), [text(number, 5_000)]);
+    }
+}
+
+#[test]
+fn a_large_store_waits_for_its_turn_and_then_compresses_its_old_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path(), settings());
+    (0..1_300).for_each(|number| drop(applied(&store, put(key(&number.to_string()), &text(number, 100_000)))));
+    store.allow_compression();
+    until("it waits", || store.compaction().phase == CompactionPhase::Waiting);
+    assert!(format(dir.path()) == "dynamo storage 2\n" && bytes_in(dir.path()) > 100 << 20);
+    until("it has compacted", || {
+        store.allow_compaction(true);
+        store.compaction().completed == 1
+    });
+    assert!(bytes_in(dir.path()) < 10 << 20);
+    assert!((0..1_300).all(|number| stored(&store, &number.to_string()) == [text(number, 100_000)]));
+}
+
+/// Not a test by itself: the process that is killed runs it. Without its environment variable it does nothing.
+#[test]
+fn child_converts() {
+    let Ok(dir) = std::env::var(CHILD) else { return };
+    let (store, _) = open(Path::new(&dir), settings());
+    convert(&store);
+    std::process::exit(0);
+}
+
+#[test]
+fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later() {
+    let (original, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let library = work.path().join("file_operations.so");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/support/file_operations.c");
+    let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).args([source, "-ldl"]).status();
+    assert!(built.unwrap().success(), "a C compiler is needed");
+    let (store, _) = open(original.path(), settings());
+    (0..20).for_each(|number| drop(applied(&store, put(key(&number.to_string()), &text(number, 10_000)))));
+    drop(store);
+    // Leaves out the zeroes behind the journal's data, which would make each copy slow.
+    let journal = original.path().join("engine/0.jnl");
+    let bytes = fs::read(&journal).unwrap();
+    fs::write(journal, &bytes[..=bytes.iter().rposition(|byte| *byte != 0).unwrap()]).unwrap();
+
+    let (dir, log) = (work.path().join("data"), work.path().join("log"));
+    let convert_until = |step: usize| {
+        let _ = (fs::remove_dir_all(&dir), fs::remove_file(&log));
+        copy(original.path(), &dir);
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        child.args(["--exact", "conversion::child_converts"]).env(CHILD, &dir).env("LD_PRELOAD", &library);
+        child.env("FILES_IN", &dir).env("FILES_LOG", &log).env("FILES_STOP_AT", step.to_string());
+        crate::processes::run_to_end(&mut child).status.success()
+    };
+    assert!(convert_until(0));
+    let steps = fs::read_to_string(&log).unwrap();
+    let steps: Vec<_> = steps.lines().filter(|line| !line.starts_with("sync ")).collect();
+    let first = steps.iter().position(|step| step.contains("FORMAT")).unwrap();
+    // The engine's opening fills a journal in many equal steps.
+    let tried = (first..steps.len()).filter(|step| !steps[*step].ends_with(".jnl") || steps[*step] != steps[step - 2]);
+    let tried: Vec<_> = tried.collect();
+    assert!(tried.len() > 30, "{steps:?}");
+    for step in tried {
+        convert_until(step + 1);
+        let (store, opened) = open(&dir, settings());
+        assert!(!opened.lost_tail, "at {}", steps[step]);
+        convert(&store);
+        applied(&store, put(key("20"), &text(20, 10_000)));
+        assert!((0..=20).all(|number| stored(&store, &number.to_string()) == [text(number, 10_000)]), "{step}");
+    }
+}

@@ -16,6 +16,7 @@
 //! Around the parts:
 //!
 //! - [`admin`]: answers to administrators of the ring.
+//! - [`compaction`]: which of the replicas may compact its store. The node drives this machine by itself.
 //! - [`driver`]: the decisions that the node and the simulator share when they drive maintenance.
 //! - [`store`]: disk operations in the terms of `dynamo_storage`.
 //! - [`message`]: what two nodes say to each other for maintenance.
@@ -28,6 +29,7 @@
 
 pub mod admin;
 mod cluster;
+pub mod compaction;
 pub mod consensus;
 pub mod driver;
 mod effect;

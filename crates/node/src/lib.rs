@@ -10,7 +10,7 @@
 //! | `requests`, `handoff` | drive the request path and hinted handoff |
 //! | `tables` | drives the replication of tables |
 //! | `records` | drives scans, and stores records: for listings, exports, backups and restores |
-//! | `cluster` | drives gossip, and keeps the view of ring, members and buckets |
+//! | `cluster` | drives gossip and the turns to compact, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
 //! | `telemetry` | log and metrics |

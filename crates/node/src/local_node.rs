@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use dynamo_maintenance::compaction::CompactionTurn;
 use dynamo_version::ContextCodec;
+use parking_lot::Mutex;
 
 use crate::{
     cluster::{Cluster, buckets::Buckets},
@@ -28,6 +30,8 @@ pub struct LocalNode {
     pub contexts: ContextCodec,
     /// This node's own store.
     pub store: Arc<LocalStore>,
+    /// Whether the store may compact its files.
+    pub compaction_turn: Mutex<CompactionTurn>,
     /// The requests that this node coordinates.
     pub requests: Requests,
     /// Its part in the tables.

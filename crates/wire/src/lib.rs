@@ -13,7 +13,9 @@ pub use tables::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, is_table_context};
 
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
-pub const PEER_PROTOCOL: u32 = 6;
+pub const PEER_PROTOCOL: u32 = 7;
+/// The first version whose nodes can open a compressed store, and take turns to compact.
+pub const PEER_PROTOCOL_COMPRESSION: u32 = 7;
 /// The first version whose tables have logs, and so global indexes.
 pub const PEER_PROTOCOL_LOGS: u32 = 6;
 /// The first version that reports possible losses.

@@ -2,6 +2,7 @@
 
 pub mod bucket_deletion;
 pub mod buckets;
+pub mod compaction;
 pub mod duplicate_name;
 pub mod features;
 pub mod gossip_wire;

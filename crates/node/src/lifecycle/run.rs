@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
 use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
-use dynamo_maintenance::driver::{Departure, Start, Verdict};
+use dynamo_maintenance::{
+    compaction::CompactionTurn,
+    driver::{Departure, Start, Verdict},
+};
 use dynamo_process::metrics::Metrics;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_table::Tables;
@@ -205,6 +208,7 @@ impl Assembly {
             buckets: Buckets::default(),
             contexts: ContextCodec::new(&secret(config), &config.cluster.name),
             store: store.clone(),
+            compaction_turn: CompactionTurn::new(id).into(),
             handoff: handoff_events,
             maintenance: maintenance_events.clone(),
             losses: NodeLosses::new(&config.node.data_dir),
@@ -280,6 +284,7 @@ impl Assembly {
         tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
         let interval = Duration::from_millis(config.gossip.interval_ms);
         tasks.spawn(membership.clone().run(interval, end.clone()));
+        tasks.spawn(membership.clone().run_compactions(end.clone()));
         tasks.spawn(upkeep(metrics.clone(), node.clone(), end.clone()));
         if let Some(tls) = &tls {
             let every = Duration::from_millis(config.tls.reload_ms);

@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use dynamo_gossip::{Creation, Detector, Disk, NodeInfo, PeerState, Phase};
 use dynamo_request::{Refused, buckets::BucketSettings};
+use dynamo_storage::CompactionPhase;
 use dynamo_version::Mode;
 use dynamo_wire::v1::{
-    CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse, DescribeRingResponse,
-    ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest, StatusResponse,
-    admin_server::Admin,
+    Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
+    DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest,
+    StatusResponse, admin_server::Admin,
 };
 use tonic::{Request, Response, Status};
 
 use crate::{
     cluster::{
+        compaction::phase_name,
         features::Feature,
         membership::{self, Membership},
     },
@@ -35,7 +37,7 @@ impl AdminService {
         Self { node, membership }
     }
 
-    fn node_status(&self, info: &NodeInfo, detector: &Detector) -> NodeStatus {
+    fn node_status(&self, info: &NodeInfo, detector: &Detector, own: &Compaction) -> NodeStatus {
         let me = info.id == self.node.cluster.me;
         let now = self.node.clock.now_us();
         let last_heard_ms = if me { 0 } else { now.saturating_sub(detector.heard_us()) / 1000 };
@@ -66,7 +68,25 @@ impl AdminService {
             refilling: info.refilling,
             leftovers: info.surrendered,
             given_up_files: if me { self.node.losses.files() } else { Vec::new() },
+            compaction: me.then(|| own.clone()),
         }
+    }
+}
+
+/// The state of this node's compactions.
+fn compaction(node: &LocalNode) -> Compaction {
+    let (status, view) = (node.store.compaction(), node.cluster.view());
+    let ahead = node.compaction_turn.lock().waits_for().and_then(|id| view.ring().member(id));
+    Compaction {
+        phase: phase_name(status.phase).to_owned(),
+        reclaimable_bytes: status.reclaimable_bytes,
+        needs_bytes: if status.phase == CompactionPhase::Idle { 0 } else { status.needs_bytes },
+        percent: if status.phase == CompactionPhase::Running { status.percent.into() } else { 0 },
+        waits_for: ahead.map(|member| member.name.clone()).unwrap_or_default(),
+        completed: status.completed,
+        failed: status.failed,
+        reclaimed_bytes: status.reclaimed_bytes,
+        compressed: status.is_compressed,
     }
 }
 
@@ -191,9 +211,10 @@ impl Admin for AdminService {
                 || view.ring().member(info.id).is_some()
                 || matches!(detector.state(), PeerState::Up | PeerState::Suspect)
         };
+        let compaction = compaction(&self.node);
         let mut nodes: Vec<NodeStatus> = self.membership.with(|machine| {
             let nodes = machine.members().filter(|(info, detector)| shown(info, detector));
-            nodes.map(|(info, detector)| self.node_status(info, detector)).collect()
+            nodes.map(|(info, detector)| self.node_status(info, detector, &compaction)).collect()
         });
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();

@@ -9,7 +9,7 @@ use dynamo_wire::{
     PEER_PROTOCOL_SCANS,
     v1::{GossipEnvelope, GossipReceipt, SyncBucketsResponse, bucket_sync_server::BucketSync, gossip_server::Gossip},
 };
-use tonic::{Request, Response, Status};
+use tonic::{Extensions, Request, Response, Status};
 
 use crate::{
     cluster::{
@@ -35,15 +35,7 @@ impl GossipService {
     /// Checks the sender, and returns its id and its message.
     async fn open(&self, request: Request<GossipEnvelope>) -> Result<(NodeId, Option<Message>), Status> {
         let (_, extensions, envelope) = request.into_parts();
-        if envelope.cluster != self.cluster {
-            return Err(Status::failed_precondition(format!(
-                "this node belongs to cluster {:?}, the caller to {:?}: nothing was taken; check the addresses",
-                self.cluster, envelope.cluster
-            )));
-        }
-        let from = gossip_wire::id_from_wire(&envelope.from)
-            .ok_or_else(|| Status::invalid_argument("the envelope names no sender"))?;
-        extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(&self.cluster, from))?;
+        let from = sender(&self.cluster, &extensions, &envelope.cluster, &envelope.from)?;
         Versions::said(envelope.protocol_lowest, envelope.protocol).common().map_err(Status::failed_precondition)?;
         self.membership.check_namesake(from, &envelope.from_address).await?;
         let message = membership::message_of(envelope.message);
@@ -53,6 +45,18 @@ impl GossipService {
             && !self.membership.with(|gossip| gossip.buckets().entries().all(Bucket::is_plain));
         Ok((from, message.filter(|_| !is_outdated)))
     }
+}
+
+/// The id of a caller that names its `cluster` and its `id`. It has to be of `ours`, and with TLS has to be that node.
+pub fn sender(ours: &str, extensions: &Extensions, cluster: &str, id: &[u8]) -> Result<NodeId, Status> {
+    if cluster != ours {
+        return Err(Status::failed_precondition(format!(
+            "this node belongs to cluster {ours:?}, the caller to {cluster:?}: nothing was taken; check the addresses"
+        )));
+    }
+    let from = gossip_wire::id_from_wire(id).ok_or_else(|| Status::invalid_argument("the envelope names no sender"))?;
+    extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(ours, from))?;
+    Ok(from)
 }
 
 #[tonic::async_trait]

@@ -3,6 +3,7 @@
 pub mod admin;
 pub mod buckets;
 pub mod cluster_check;
+pub mod compaction;
 pub mod gossip;
 pub mod http;
 pub mod kv;

@@ -5,8 +5,9 @@ use std::{sync::Arc, time::Duration};
 use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
-    gossip_server::GossipServer, kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer,
-    tables_server::TablesServer, tasks_server::TasksServer,
+    compaction_turns_server::CompactionTurnsServer, gossip_server::GossipServer, kv_server::KvServer,
+    losses_server::LossesServer, ring_admin_server::RingAdminServer, tables_server::TablesServer,
+    tasks_server::TasksServer,
 };
 use tokio::net::TcpListener;
 use tonic::transport::Server;
@@ -20,9 +21,9 @@ use crate::{
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
     records::{self, NodeRecords},
     service::{
-        admin::AdminService, buckets::BucketsService, cluster_check, gossip::GossipService, kv::KvService,
-        replica::ReplicaService, ring::RingService, session::SessionService, tables::TablesService,
-        tasks::TasksService,
+        admin::AdminService, buckets::BucketsService, cluster_check, compaction::CompactionService,
+        gossip::GossipService, kv::KvService, replica::ReplicaService, ring::RingService, session::SessionService,
+        tables::TablesService, tasks::TasksService,
     },
     system::files_open::FilesOpen,
     tls::{Acceptor, NodeTls, gated},
@@ -107,6 +108,7 @@ pub async fn serve_peers(
     server()
         .add_service(BucketSyncServer::new(GossipService::new(node.cluster.name.clone(), membership.clone())))
         .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
+        .add_service(CompactionTurnsServer::new(CompactionService(node)))
         .add_service(records::peer_service(records))
         .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames))
         .await

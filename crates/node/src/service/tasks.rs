@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use dynamo_database::tasks::{TaskKind, TaskReport};
+use dynamo_storage::{CompactionPhase, CompactionStatus};
 use dynamo_table::Tables;
 use dynamo_wire::v1::{ListTasksRequest, ListTasksResponse, Task, tasks_server::Tasks};
 use tonic::{Request, Response, Status};
@@ -40,6 +41,7 @@ impl Tasks for TasksService {
         if !status.collecting.stage.is_empty() {
             tasks.push(Task { note: status.collecting.stage.to_owned(), ..task("tombstones", Some((0, 0)), "") });
         }
+        tasks.extend(compaction(&self.node.store.compaction()));
         let partitions = u64::from(status.ring_config.ring().partitions().get());
         tasks.push(task("scrub-buckets", status.scrubbing.map(|at| (at.into(), partitions)), "partitions"));
         if status.ring_config.has_tables() {
@@ -56,6 +58,16 @@ fn task(kind: &str, progress: Option<(u64, u64)>, unit: &str) -> Task {
     let (state, (done, all)) = (if progress.is_some() { "working" } else { "resting" }, progress.unwrap_or_default());
     let left = all.saturating_sub(done);
     Task { kind: kind.into(), state: state.into(), done, left, unit: unit.into(), ..Task::default() }
+}
+
+fn compaction(status: &CompactionStatus) -> Option<Task> {
+    let waits = |note: &str| Task { note: note.to_owned(), ..task("compaction", Some((0, 0)), "") };
+    match status.phase {
+        CompactionPhase::Idle => None,
+        CompactionPhase::NoRoom => Some(waits("waits for free disk space")),
+        CompactionPhase::Waiting => Some(waits("waits for its turn")),
+        CompactionPhase::Running => Some(task("compaction", Some((status.percent.into(), 100)), "percent")),
+    }
 }
 
 fn of_leader(report: TaskReport) -> Task {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use dynamo_storage::{CompactionPhase, CompactionStatus};
 use dynamo_transfer::{Class, Watch};
 use dynamo_wire::v1::ErrorCode;
 use metrics::{
@@ -10,6 +11,7 @@ use metrics::{
 };
 
 use crate::{
+    cluster::compaction::phase_name,
     store::LocalStore,
     telemetry::latency::{Fared, Foreground, Quantiles},
 };
@@ -56,6 +58,8 @@ pub struct NodeMetrics {
     records_bytes: Gauge,
     records_found: Counter,
     records_missed: Counter,
+    long_reads: Counter,
+    compaction: CompactionMetrics,
     background_rate: Gauge,
     background_p99: Gauge,
     background_target: Gauge,
@@ -93,6 +97,50 @@ impl Grown {
     }
 }
 
+/// The metrics of the store's compactions.
+struct CompactionMetrics {
+    phases: [(CompactionPhase, Gauge); 4],
+    progress: Gauge,
+    reclaimable: Gauge,
+    needs: Gauge,
+    reclaimed: Counter,
+    completed: Counter,
+    failed: Counter,
+    compressed: Gauge,
+}
+
+impl CompactionMetrics {
+    fn new() -> Self {
+        use CompactionPhase::{Idle, NoRoom, Running, Waiting};
+        let gauge = |phase| (phase, gauge!("dynamo_compaction_phase", "phase" => phase_name(phase)));
+        Self {
+            phases: [Idle, NoRoom, Waiting, Running].map(gauge),
+            progress: gauge!("dynamo_compaction_progress_ratio"),
+            reclaimable: gauge!("dynamo_compaction_reclaimable_bytes"),
+            needs: gauge!("dynamo_compaction_needs_bytes"),
+            reclaimed: counter!("dynamo_compaction_reclaimed_bytes_total"),
+            completed: counter!("dynamo_compactions_total", "result" => "completed"),
+            failed: counter!("dynamo_compactions_total", "result" => "failed"),
+            compressed: gauge!("dynamo_store_compressed"),
+        }
+    }
+
+    fn sample(&self, status: &CompactionStatus) {
+        self.phases.iter().for_each(|(phase, gauge)| gauge.set(u8::from(*phase == status.phase)));
+        self.progress.set(if status.phase == CompactionPhase::Running {
+            f64::from(status.percent) / 100.0
+        } else {
+            0.0
+        });
+        self.reclaimable.set(status.reclaimable_bytes as f64);
+        self.needs.set(if status.phase == CompactionPhase::Idle { 0.0 } else { status.needs_bytes as f64 });
+        self.reclaimed.absolute(status.reclaimed_bytes);
+        self.completed.absolute(status.completed);
+        self.failed.absolute(status.failed);
+        self.compressed.set(u8::from(status.is_compressed));
+    }
+}
+
 /// The descriptions of the counters.
 const COUNTERS: &[(&str, &str)] = &[
     ("dynamo_requests_refused_total", "Requests answered with an error, by its code"),
@@ -109,6 +157,9 @@ const COUNTERS: &[(&str, &str)] = &[
     ("dynamo_writes_forwarded_total", "Writes sent on to a home replica"),
     ("dynamo_records_in_memory_found_total", "Hits of the record cache"),
     ("dynamo_records_in_memory_missed_total", "Misses of the record cache"),
+    ("dynamo_long_reads_total", "Reads that met many markers of deleted keys, and moved to the thread for long reads"),
+    ("dynamo_compactions_total", "Compactions of the whole store, by result: completed or failed"),
+    ("dynamo_compaction_reclaimed_bytes_total", "Disk space that compactions of the whole store have given back"),
     ("dynamo_engine_errors_total", "Engine operations that failed"),
     ("dynamo_requests_tried_again_total", "Requests begun again because the ring changed under them"),
     ("dynamo_corrupt_records_total", "Damaged records that a read or the scrubber has found since the start"),
@@ -127,6 +178,11 @@ const GAUGES: &[(&str, &str)] = &[
     ("dynamo_tombstones", "Deleted keys that this node still has a record of"),
     ("dynamo_hints_held", "Hints that this node holds for others"),
     ("dynamo_disk_free_bytes", "Free space of the disk with the data"),
+    ("dynamo_compaction_phase", "1 for the present phase of the store's compaction: idle, no-room, waiting or running"),
+    ("dynamo_compaction_progress_ratio", "Progress of the running compaction, from 0 to 1"),
+    ("dynamo_compaction_reclaimable_bytes", "An estimate of the disk space that deleted data still takes"),
+    ("dynamo_compaction_needs_bytes", "Free disk space that the compaction needs. 0 while none is due"),
+    ("dynamo_store_compressed", "1 once the store has the compressed format, which release 0.2.0 can't open"),
     ("dynamo_requests_in_flight", "Requests not finished yet, read repair and hints included"),
     ("dynamo_records_in_memory_bytes", "Bytes of records in memory in front of the engine"),
     (
@@ -234,6 +290,8 @@ impl NodeMetrics {
             records_bytes: gauge!("dynamo_records_in_memory_bytes"),
             records_found: counter!("dynamo_records_in_memory_found_total"),
             records_missed: counter!("dynamo_records_in_memory_missed_total"),
+            long_reads: counter!("dynamo_long_reads_total"),
+            compaction: CompactionMetrics::new(),
             background_rate: gauge!("dynamo_background_rate_bytes_per_second"),
             background_p99: gauge!("dynamo_background_foreground_p99_seconds"),
             background_target: gauge!("dynamo_background_target_p99_seconds"),
@@ -263,6 +321,8 @@ impl NodeMetrics {
         self.records_bytes.set(recent.bytes as f64);
         self.records_found.absolute(recent.found);
         self.records_missed.absolute(recent.missed);
+        self.long_reads.absolute(counters.long_reads());
+        self.compaction.sample(&store.compaction());
     }
 
     /// Updates the metrics of the ring and of tombstone collection.

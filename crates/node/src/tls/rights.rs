@@ -220,7 +220,8 @@ mod tests {
         let is_served = |path: &&str| served.iter().any(|served| served == path);
         assert!(served.len() > 10 && changing.iter().chain(&writing).all(is_served));
         for path in &served {
-            let of_peers = [".Gossip/", ".BucketSync/", ".ScanPeer/"].iter().any(|service| path.contains(service));
+            let services = [".Gossip/", ".BucketSync/", ".ScanPeer/", ".CompactionTurns/"];
+            let of_peers = services.iter().any(|service| path.contains(service));
             let expected = match path.as_str() {
                 path if of_peers || changing.contains(&path) => Right::Admin,
                 path if writing.contains(&path) => Right::Write,

@@ -54,6 +54,7 @@ impl Command {
         for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
             output::line(format!("{}: {}", node.name, node.certificate_problem))?;
         }
+        status.nodes.iter().filter_map(compaction_line).try_for_each(output::line)?;
         if let Some(loss) = &status.possible_loss {
             output::line(format!("\n{}\n{}", accept_loss::describe(loss), accept_loss::advice(loss)))?;
         }
@@ -114,6 +115,41 @@ fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
     ]
 }
 
+/// What a node's compaction does. `None` while it has nothing to do.
+fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
+    let (compaction, bytes) = (node.compaction.as_ref()?, output::bytes_for_people);
+    let does = match compaction.phase.as_str() {
+        "running" => format!("compacts its files ({} %)", compaction.percent),
+        "waiting" if compaction.waits_for.is_empty() => "waits for its turn to compact its files".to_owned(),
+        "waiting" => format!("waits for its turn to compact its files, after {}", compaction.waits_for),
+        "no-room" => format!(
+            "can't compact its files: that needs {} of free space, and it has {}; nothing is lost; grow its volume",
+            bytes(compaction.needs_bytes),
+            bytes(node.disk_free_bytes)
+        ),
+        _ => return None,
+    };
+    let gain = match compaction.reclaimable_bytes {
+        0 => String::new(),
+        reclaimable => format!(". Deleted data takes about {}", bytes(reclaimable)),
+    };
+    Some(format!("{} {does}{gain}", node.name))
+}
+
+fn compaction_document(compaction: &v1::Compaction) -> Value {
+    json!({
+        "phase": compaction.phase,
+        "percent": compaction.percent,
+        "waits_for": Some(&compaction.waits_for).filter(|name| !name.is_empty()),
+        "reclaimable_bytes": compaction.reclaimable_bytes,
+        "needs_bytes": compaction.needs_bytes,
+        "completed": compaction.completed,
+        "failed": compaction.failed,
+        "reclaimed_bytes": compaction.reclaimed_bytes,
+        "compressed": compaction.compressed,
+    })
+}
+
 fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
     let nodes: Vec<Value> = status
         .nodes
@@ -143,6 +179,7 @@ fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
                 "refilling": node.refilling,
                 "leftovers": node.leftovers,
                 "given_up_files": node.given_up_files,
+                "compaction": node.compaction.as_ref().map(compaction_document),
                 "live": live.contains(&node.id),
             })
         })
@@ -174,6 +211,32 @@ mod tests {
             v1::NodeStatus { disk: "full".into(), disk_bytes: 2048, disk_free_bytes: 1024, ..Default::default() };
         assert_eq!(row(&full, true)[5], "full (2.0 KiB, 1.0 KiB free)");
         assert_eq!(row(&v1::NodeStatus { disk: "ok".into(), ..full }, true)[5], "ok (2.0 KiB)");
+    }
+
+    #[test]
+    fn only_a_node_with_a_compaction_to_do_gets_a_line() {
+        let node = v1::NodeStatus { name: "n1".into(), disk_free_bytes: 1024, ..Default::default() };
+        assert_eq!(compaction_line(&node), None);
+        let line = |phase: &str, waits_for: &str, reclaimable_bytes| {
+            let (phase, waits_for) = (phase.to_owned(), waits_for.to_owned());
+            let compaction = v1::Compaction {
+                phase,
+                waits_for,
+                reclaimable_bytes,
+                needs_bytes: 4096,
+                percent: 40,
+                ..Default::default()
+            };
+            compaction_line(&v1::NodeStatus { compaction: Some(compaction), ..node.clone() })
+        };
+        assert_eq!(line("idle", "", 2048), None);
+        assert_eq!(
+            line("running", "", 2048).unwrap(),
+            "n1 compacts its files (40 %). Deleted data takes about 2.0 KiB"
+        );
+        assert_eq!(line("waiting", "n2", 0).unwrap(), "n1 waits for its turn to compact its files, after n2");
+        let no_room = line("no-room", "", 2048).unwrap();
+        assert!(no_room.contains("needs 4.0 KiB of free space, and it has 1.0 KiB") && no_room.contains("grow"));
     }
 
     #[test]

@@ -206,6 +206,15 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanize1024 }}B left on its disk"
           description: >-
             Below storage.reserve_mib (256 MiB) the node refuses writes. Raise spec.storage.size.
+      - alert: DynamoCompactionHasNoRoom
+        expr: dynamo_compaction_phase{phase="no-room"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has too little free space to compact its files"
+          description: >-
+            Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
+            See docs/operating/tasks/DISKS.md.
       - alert: DynamoHintsPileUp
         expr: dynamo_hints_held > 0
         for: 1h

@@ -418,6 +418,24 @@ tests:
                 prod/shop-a-0 has 953.7MiB left on its disk
               description: >-
                 Below storage.reserve_mib (256 MiB) the node refuses writes. Raise spec.storage.size.
+  - name: DynamoCompactionHasNoRoom
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_compaction_phase{namespace="prod", pod="shop-a-0", phase="no-room"}', values: '1x120'}
+      - {series: 'dynamo_compaction_phase{namespace="prod", pod="shop-b-0", phase="no-room"}', values: '0x120'}
+      - {series: 'dynamo_compaction_phase{namespace="prod", pod="shop-b-0", phase="waiting"}', values: '1x120'}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: DynamoCompactionHasNoRoom, exp_alerts: []}
+      - eval_time: 1h
+        alertname: DynamoCompactionHasNoRoom
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, phase: no-room, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop-a-0 has too little free space to compact its files
+              description: >-
+                Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
+                See docs/operating/tasks/DISKS.md.
   - name: DynamoHintsPileUp
     interval: 1m
     input_series:

@@ -404,6 +404,12 @@ impl Nodes {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    /// The version of a node's storage directory.
+    pub fn storage_format(&self, name: &str) -> u32 {
+        let text = fs::read_to_string(self.data_dir(name).join("store/FORMAT")).unwrap();
+        text.trim().strip_prefix("dynamo storage ").unwrap().parse().unwrap()
+    }
+
     /// Everything that a node has printed, in all its starts.
     pub fn log(&self, name: &str) -> String {
         self.with(name, |node| fs::read_to_string(node.dir.join("log")).unwrap_or_default())

@@ -1,6 +1,6 @@
 //! Tables, scans and the deletion of buckets beside release 0.1.0, which knows none of them.
 
-use std::{fs, process::Output};
+use std::process::Output;
 
 use dynamo_client::{Client, Code, Config, Routing};
 use dynamo_wire::v1::{Coverage, DeleteRequest, GetRequest, PutRequest, kv_client::KvClient};
@@ -27,13 +27,10 @@ fn until_refused(nodes: &Nodes, line: &str, says: &str) {
     });
 }
 
-/// What keeps 0.1.0 from starting on a member's disk: the version of the ring configuration, which rises when the
-/// cluster switches a feature on, and the format of each store.
-fn switches(nodes: &Nodes) -> (u64, Vec<String>) {
-    let format = |name: &String| fs::read_to_string(nodes.data_dir(name).join("store/FORMAT")).unwrap();
+/// The version of the ring configuration, which rises when the cluster switches a feature on.
+fn ring_version(nodes: &Nodes) -> u64 {
     nodes.until_settled();
-    let version = nodes.json(&["ring", "status"]).unwrap()["version"].as_u64().unwrap();
-    (version, nodes.names().iter().map(|name| format(name).trim().to_owned()).collect())
+    nodes.json(&["ring", "status"]).unwrap()["version"].as_u64().unwrap()
 }
 
 #[test]
@@ -41,8 +38,7 @@ fn features_begin_when_all_nodes_know_them_and_keep_older_nodes_out_from_then_on
     let (nodes, runtime) = (Nodes::start(3), Runtime::new().unwrap());
     nodes.ok(&["bucket", "create", "b"]);
     nodes.ok(&["put", "k", "old", "--bucket", "b", "-w", "3"]);
-    let before = switches(&nodes);
-    assert_eq!(before.1, ["dynamo storage 2"; 3]);
+    let before = ring_version(&nodes);
 
     let old = stand_in::before(&runtime, &nodes.endpoint("node-1"));
     until_refused(&nodes, &format!("put k v --if-absent --via-endpoint --endpoint {old}"), "nothing was done");
@@ -62,21 +58,20 @@ fn features_begin_when_all_nodes_know_them_and_keep_older_nodes_out_from_then_on
     nodes.restart("node-2");
     nodes.restart("node-3");
     nodes.until("the keys are listed", || run(&nodes, "list --bucket b").stdout == b"k\n");
-    // Neither those refusals nor a deletion that is not confirmed close the way back.
+    // Neither those refusals nor a deletion that is not confirmed switch a feature on.
     until_refused(&nodes, "bucket delete b", "has 1 key");
     until_refused(&nodes, "bucket describe t", "there is no bucket");
-    assert_eq!(switches(&nodes), before);
+    assert_eq!(ring_version(&nodes), before);
 
     tables::create(&nodes);
     runtime.block_on(an_old_client_loses_no_update(&nodes));
-    nodes.until("each store has the format for items", || switches(&nodes).1 == ["dynamo storage 3"; 3]);
-    let with_tables = switches(&nodes).0;
-    assert!(with_tables > before.0);
+    let with_tables = ring_version(&nodes);
+    assert!(with_tables > before);
     stand_in::introduce(&runtime, &nodes, 4);
     until_refused(&nodes, "node join node-4 --yes", "node-4 runs a release without tables");
 
     nodes.until("the bucket is deleted", || run(&nodes, "bucket delete b --yes").status.success());
-    assert!(switches(&nodes).0 > with_tables);
+    assert!(ring_version(&nodes) > with_tables);
     stand_in::introduce(&runtime, &nodes, 5);
     until_refused(&nodes, "node join node-5 --yes", "node-5 runs a release that can't delete buckets");
     nodes.ok(&["bucket", "create", "b", "--mode", "last-write-wins"]);

@@ -1,5 +1,5 @@
 //! Data of each kind that the last release stores: a bucket with siblings, a table, a DynamoDB table with an index and
-//! TTL, and a deleted bucket. One program writes it, and another checks it, in place or in a copy.
+//! TTL, large values, and a deleted bucket. One program writes it, and another checks it, in place or in a copy.
 
 use std::{
     path::{Path, PathBuf},
@@ -98,6 +98,15 @@ fn song(name: &str, plays: &str) -> Value {
     json!({ "Artist": { "S": "Miles" }, "Song": { "S": name }, "Plays": { "N": plays }, "Cover": { "B": "/wA=" } })
 }
 
+/// A text of about 9 KiB. A compressed store keeps values of 4 KiB or more apart from the others.
+fn long_text() -> String {
+    (0..2500).map(|number| number.to_string()).collect()
+}
+
+fn long_song() -> Value {
+    json!({ "Artist": { "S": "Bob" }, "Song": { "S": "Highlands" }, "Lyrics": { "S": long_text() } })
+}
+
 fn ttl() -> Value {
     json!({ "TimeToLiveStatus": "ENABLED", "AttributeName": "Expires" })
 }
@@ -112,6 +121,7 @@ pub fn write(caller: &Caller, api: &Api) {
     caller.ok("bucket create carts");
     caller.ok("put alice book --bucket carts -w 3");
     caller.ok("put alice tea --bucket carts -w 3");
+    caller.ok(&format!("put bob {} --bucket carts -w 3", long_text()));
 
     let attribute = |name, kind| json!({ "AttributeName": name, "AttributeType": kind });
     let keys = |range| {
@@ -130,7 +140,7 @@ pub fn write(caller: &Caller, api: &Api) {
     api.call(0, "CreateTable", &table);
     let expiry = json!({ "Enabled": true, "AttributeName": "Expires" });
     api.call(0, "UpdateTimeToLive", &json!({ "TableName": "Music", "TimeToLiveSpecification": expiry }));
-    for item in [song("All Blues", "10"), song("So What", "9")] {
+    for item in [song("All Blues", "10"), song("So What", "9"), long_song()] {
         api.call(0, "PutItem", &json!({ "TableName": "Music", "Item": item }));
     }
 }
@@ -143,6 +153,7 @@ pub fn check(caller: &Caller, api: &Api) {
 /// Checks the buckets and the DynamoDB table whose names end with `suffix`.
 fn check_copy(caller: &Caller, api: &Api, suffix: &str) {
     assert_eq!(caller.values(&format!("alice --bucket carts{suffix}")), ["book", "tea"]);
+    assert_eq!(caller.ok(&format!("get bob --bucket carts{suffix}")), long_text());
     assert_eq!(caller.run(&format!("get stale --bucket carts{suffix}")).status.code(), Some(1));
     // Only a table takes an add.
     assert_eq!(caller.ok(&format!("put alice --bucket accounts{suffix} --add 0")), "42");
@@ -152,6 +163,9 @@ fn check_copy(caller: &Caller, api: &Api, suffix: &str) {
         "KeyConditionExpression": "Artist = :a", "ExpressionAttributeValues": { ":a": { "S": "Miles" } },
     });
     assert_eq!(api.call(0, "Query", &by_plays)["Items"], json!([song("So What", "9"), song("All Blues", "10")]));
+    let key = json!({ "Artist": { "S": "Bob" }, "Song": { "S": "Highlands" } });
+    let get = json!({ "TableName": table, "Key": key, "ConsistentRead": true });
+    assert_eq!(api.call(0, "GetItem", &get)["Item"], long_song());
     assert_eq!(api.call(0, "DescribeTimeToLive", &json!({ "TableName": table }))["TimeToLiveDescription"], ttl());
 }
 

@@ -41,6 +41,10 @@ fn write_buckets(old: &Caller) {
 
 fn check_buckets(cluster: &Cluster) {
     let new = caller(Path::new(DYNAMO), cluster);
+    cluster.until("each store is converted", || {
+        let status: serde_json::Value = new.ok("status -o json").parse().unwrap();
+        status["nodes"].as_array().unwrap().iter().all(|node| node["compaction"]["compressed"] == true)
+    });
     let saved = |name| fs::read_to_string(cluster.dir().join(name)).unwrap();
     assert_eq!(new.ok("bucket describe last -o json"), saved("bucket.json"));
     for number in 0..20 {

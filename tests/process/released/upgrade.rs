@@ -32,6 +32,18 @@ fn restart_as(nodes: &Nodes, name: &str, program: &Path) {
     tables::until_caught_up(nodes);
 }
 
+/// The release refuses a node's converted disk, and this build starts on it again.
+fn is_refused_by(nodes: &Nodes, name: &str, release: &Path) {
+    assert!(nodes.terminate(name).0.success());
+    nodes.set_program(name, release);
+    let log = nodes.refuses_to_start(name);
+    assert!(log.contains("has format 4, and this program knows formats up to 3"), "{log}");
+    nodes.set_program(name, Path::new(DYNAMO));
+    nodes.restart(name);
+    assert!(!nodes.log(name).contains("goes on as a new disk"), "{}", nodes.log(name));
+    tables::until_caught_up(nodes);
+}
+
 #[test]
 fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_is_lost() {
     let Some(old) = released("an upgrade under load") else { return };
@@ -67,11 +79,18 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     assert_eq!(api.try_call(0, "ExecuteStatement", &delete).unwrap(), json!({ "Items": [] }));
     let refusal = api.try_call(0, "ExecuteTransaction", &json!({ "TransactStatements": [delete] })).unwrap_err();
     assert!(refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
-    // The way back stays open when all nodes were new, because the cluster has used nothing that the release lacks.
-    take(&[("node-2", new), ("node-4", new), ("node-1", old)]);
+    // Each node has run this build after these steps, but never all at once. So no disk is converted.
+    take(&[("node-2", new), ("node-1", old), ("node-4", new)]);
     sample::check(&release, &api);
+    let formats = || nodes.names().iter().map(|name| nodes.storage_format(name)).collect::<Vec<_>>();
+    assert_eq!(formats(), [3; 4]);
+    // The last upgrade converts all disks, while the clients go on.
     take(&[("node-1", new)]);
+    nodes.until("each disk is converted", || formats() == [4; 4]);
+    load.go_on(&nodes);
     load.end(&nodes);
+    sample::check(&release, &api);
+    is_refused_by(&nodes, "node-2", old);
 
     // This backup shares the objects of the release's.
     build.ok("backup create --to backups --id after");
@@ -88,11 +107,13 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4", "node-5"]);
     tables::until_caught_up(&nodes);
     sample::check(&build, &api);
+    assert_eq!(nodes.storage_format("node-5"), 3);
 
     // The first global index waits for that node, and then keeps the release out.
     assert!(api.try_call(0, "CreateTable", &indexed_table()).unwrap_err().contains("upgrade node-5 first"));
     restart_as(&nodes, "node-5", new);
     nodes.until("the index is created", || api.try_call(0, "CreateTable", &indexed_table()).is_ok());
+    nodes.until("its disk is converted", || nodes.storage_format("node-5") == 4);
     sample::check(&build, &api);
     nodes.add_as(old, "node-6", &zone(6));
     nodes.until("the join is refused", || {
@@ -102,21 +123,14 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     });
     nodes.kill("node-6");
 
-    // The release takes neither a copy of that table, nor a disk of that cluster.
+    // The release takes no copy of that table.
     build.ok("export --table Indexed indexed.jsonl");
     let refused = release.run("import indexed.jsonl --table Copied");
     assert!(
         String::from_utf8_lossy(&refused.stderr).contains("global secondary indexes are not supported"),
         "{refused:?}"
     );
-    assert!(!refused.status.success() && nodes.terminate("node-1").0.success());
-    nodes.set_program("node-1", old);
-    let log = nodes.refuses_to_start("node-1");
-    assert!(log.contains("has format 6, newer than this version reads"), "{log}");
-    nodes.set_program("node-1", new);
-    nodes.restart("node-1");
-    tables::until_caught_up(&nodes);
-    sample::check(&build, &api);
+    assert!(!refused.status.success());
 }
 
 fn indexed_table() -> Value {

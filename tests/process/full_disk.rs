@@ -83,14 +83,18 @@ fn a_node_whose_disk_is_full_refuses_writes_serves_reads_and_catches_up() {
 pub fn call(cluster: &Cluster, operation: &str, mut parameters: Value) -> String {
     parameters["TableName"] = "things".into();
     let url = cluster.described()["nodes"][0]["dynamodb"].as_str().unwrap().to_owned();
-    // A local cluster takes any signature of the right form.
+    call_at(url.strip_prefix("http://").unwrap(), operation, &parameters)
+}
+
+/// Calls the DynamoDB API of a node that takes any signature of the right form.
+pub fn call_at(address: &str, operation: &str, parameters: &Value) -> String {
     let headers = format!(
         "X-Amz-Target: DynamoDB_20120810.{operation}\r\nX-Amz-Date: 20260101T000000Z\r\nAuthorization: \
          AWS4-HMAC-SHA256 Credential=local/20260101/us-east-1/dynamodb/aws4_request, \
          SignedHeaders=host;x-amz-date;x-amz-target, Signature={:064}\r\n",
         0
     );
-    http::post(url.strip_prefix("http://").unwrap(), &headers, &parameters.to_string()).unwrap()
+    http::post(address, &headers, &parameters.to_string()).unwrap()
 }
 
 /// The sum of a metric over all nodes.

@@ -10,6 +10,7 @@ mod backups;
 mod bad_input;
 mod cluster;
 mod commands;
+mod compaction;
 mod disks_first_start;
 mod export;
 mod full_disk;

@@ -27,11 +27,13 @@ impl Membership {
     /// Runs until `stop` turns true.
     pub async fn run_compactions(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let store = &self.node.store;
-        let (mut before, mut may_compress) = (CompactionStatus::default(), false);
+        let (mut before, mut may_compress) = (CompactionPhase::Idle, false);
         loop {
             let status = store.compaction();
-            log_changes(&before, &status);
-            before = status;
+            if status.phase == CompactionPhase::NoRoom && before != status.phase {
+                warn_of_no_room(&status);
+            }
+            before = status.phase;
             if !may_compress && (status.is_compressed || self.with(|gossip| self.all_know_compression(gossip))) {
                 may_compress = true;
                 store.allow_compression();
@@ -102,25 +104,13 @@ fn is_upgraded(member: &NodeInfo, state: PeerState, ring_version: u64) -> bool {
     serves && known_by_all([member]) >= PEER_PROTOCOL_COMPRESSION && member.ring_version <= ring_version
 }
 
-fn log_changes(before: &CompactionStatus, now: &CompactionStatus) {
-    if now.completed > before.completed {
-        let reclaimed_bytes = now.reclaimed_bytes.saturating_sub(before.reclaimed_bytes);
-        tracing::info!(target: "dynamo_node::compaction", reclaimed_bytes, "a compaction is complete");
-    }
-    if now.failed > before.failed {
-        tracing::warn!(
-            target: "dynamo_node::compaction",
-            "a compaction ended early: nothing is lost; check the disk and its free space"
-        );
-    }
-    if now.phase == CompactionPhase::NoRoom && before.phase != now.phase {
-        tracing::warn!(
-            target: "dynamo_node::compaction",
-            needs_bytes = now.needs_bytes,
-            reclaimable_bytes = now.reclaimable_bytes,
-            "the disk has too little free space for a compaction: deleted data keeps its space; grow the volume"
-        );
-    }
+fn warn_of_no_room(status: &CompactionStatus) {
+    tracing::warn!(
+        target: "dynamo_node::compaction",
+        needs_bytes = status.needs_bytes,
+        reclaimable_bytes = status.reclaimable_bytes,
+        "the disk has too little free space for a compaction: deleted data keeps its space; grow the volume"
+    );
 }
 
 /// The name of a phase in the status and the metrics.

@@ -169,6 +169,7 @@ impl Core {
             trees,
             fences,
             tables,
+            history: Default::default(),
             hinted: PerPartition::new(),
             broken: AtomicBool::new(false),
         });

@@ -6,12 +6,14 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
+use parking_lot::Mutex;
+
 use crate::{
     counters::Counters,
     engine::{Engine, EngineError},
     fences::Fences,
     per_partition::PerPartition,
-    tables::state::TableStates,
+    tables::{history::History, state::TableStates},
     trees::Trees,
 };
 
@@ -21,6 +23,7 @@ pub(crate) struct Live {
     pub trees: Trees,
     pub fences: Fences,
     pub tables: TableStates,
+    pub history: Mutex<History>,
     /// How many hints were stored in this run for keys of each partition. If the number is the same at two looks, none
     /// came.
     pub hinted: PerPartition<AtomicU64>,

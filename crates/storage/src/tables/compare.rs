@@ -1,7 +1,8 @@
 //! Finds the items in which a follower differs from its leader, and those that are damaged.
 //!
 //! All items of a partition key share a leaf of the hash tree. So the leaves that differ are compared in chunks of
-//! bounded size. An item that is equal costs 8 bytes on the network, but both sides read it.
+//! bounded size. An item that is equal costs 8 bytes on the network, but both sides read it. The leader's
+//! [history](super::history) spares that if the follower has only missed the latest changes.
 
 use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use dynamo_item::TableId;
 use dynamo_merkle::entry_sum;
 
-use super::{Change, Chunk, Detail, Difference, Failure, checked, layout};
+use super::{Change, Chunk, Detail, Difference, Failure, NO_RANGE, checked, layout};
 use crate::{
     engine::{Page, Reading, Scan, Space},
     key::tree_hash,
@@ -67,6 +68,29 @@ impl Reader<'_> {
         })?;
         let reached = if end { chunk.last.clone() } else { changes.last().map(|change| change.slot.clone()) };
         Ok(Difference { changes, unmatched: unmatched.into_iter().collect(), reached })
+    }
+
+    /// See [`Chunk::of_leaf_sums`].
+    pub fn compare_leaf_sums(&self, chunk: &Chunk) -> Result<Difference, Failure> {
+        let added = self.live.trees.with(layout::stored_as(self.partition), |tree| {
+            let theirs = chunk.leaves.iter().zip(&chunk.sums);
+            theirs.map(|(leaf, sum)| (*leaf, tree.leaf(*leaf).wrapping_sub(*sum))).collect()
+        });
+        let missed = self.live.history.lock().explain(self.partition, added);
+        let mut difference = Difference { changes: Vec::new(), unmatched: Vec::new(), reached: None };
+        let Some(missed) = missed else { return Ok(Difference { reached: NO_RANGE, ..difference }) };
+        let mut bytes = 0;
+        for slot in missed.into_iter().filter(|slot| Some(slot) > chunk.after.as_ref()) {
+            if difference.changes.len() >= CHUNK_ITEMS || bytes >= CHUNK_BYTES {
+                difference.reached = difference.changes.last().map(|change| change.slot.clone());
+                break;
+            }
+            let record = self.engine.get(Space::Data, &slot)?.map(|stored| checked(&slot, stored)).transpose()?;
+            let change = Change { slot, record: record.map(|record| (record.set, record.digest)) };
+            bytes += change.bytes();
+            difference.changes.push(change);
+        }
+        Ok(difference)
     }
 
     pub fn scrub(&self, after: Option<&[u8]>) -> Result<Detail, Failure> {

@@ -5,11 +5,12 @@
 //! Every operation is done only when it is durable, whatever the store's durability is.
 //!
 //! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
-//! `aside` keeps items that a replica had to give up, and `undo` the records from before a catch-up. The operations are
-//! planned in `plan::tables`.
+//! `aside` keeps items that a replica had to give up, `undo` the records from before a catch-up, and `history` the keys
+//! of the latest changes. The operations are planned in `plan::tables`.
 
 pub(crate) mod aside;
 mod compare;
+pub(crate) mod history;
 pub(crate) mod layout;
 mod query;
 pub(crate) mod state;
@@ -161,6 +162,24 @@ pub struct Difference {
     pub unmatched: Vec<u64>,
     /// The last slot that was compared. `None` is the partition's end.
     pub reached: Option<Bytes>,
+}
+
+/// The end of a range without any slot.
+const NO_RANGE: Option<Bytes> = Some(Bytes::new());
+
+impl Chunk {
+    /// Describes the follower's items by the sums of whole leaves, one for each. The leader can answer it if the
+    /// follower has only missed its latest changes. To a node of 0.2.0 it is an empty range, which it can't answer.
+    pub fn of_leaf_sums(leaves: Vec<u32>, sums: Vec<u64>, after: Option<Bytes>) -> Chunk {
+        Chunk { leaves, after, last: NO_RANGE, sums }
+    }
+}
+
+impl Difference {
+    /// Whether the leader could not answer [`Chunk::of_leaf_sums`].
+    pub fn is_unknown(&self) -> bool {
+        self.reached == NO_RANGE
+    }
 }
 
 struct_codec!(Change { slot, record });
@@ -356,6 +375,7 @@ pub(crate) fn answer(
         TableRead::Serve(request) => served(live, request, query::serve_unless_locked(engine, live, request)),
         TableRead::Leaves => Ok(reader.leaves()),
         TableRead::List { leaves, after } => reader.list(leaves, after.clone()),
+        TableRead::Compare(chunk) if chunk.last == NO_RANGE => reader.compare_leaf_sums(chunk).map(Detail::Difference),
         TableRead::Compare(chunk) => reader.compare(chunk).map(Detail::Difference),
         TableRead::Scrub(after) => reader.scrub(after.as_deref()),
     };

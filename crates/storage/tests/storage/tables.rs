@@ -429,3 +429,44 @@ fn a_damaged_undo_record_gives_a_damaged_item_and_a_blank_disk_keeps_none() {
     assert_eq!(copy(&leader, &blank, &Vec::from_iter(leaves(&leader).into_iter().map(|(leaf, _)| leaf))), 1);
     assert_eq!(undo_records(&engine), []);
 }
+
+/// Makes the follower equal to the leader by the sums of its leaves. Returns how many records travelled, if it worked.
+fn copy_by_sums(leader: &Store<Tell>, follower: &Store<Tell>) -> Option<usize> {
+    let own = BTreeMap::from_iter(leaves(follower));
+    let differing = BTreeSet::from_iter(leaves(leader).symmetric_difference(&leaves(follower)).map(|(leaf, _)| *leaf));
+    let sums = Vec::from_iter(differing.iter().map(|leaf| own.get(leaf).copied().unwrap_or(0)));
+    apply(follower, TableOp::Follow(SECOND.at(0)));
+    let (mut after, mut travelled) = (None, 0);
+    loop {
+        let chunk = Chunk::of_leaf_sums(differing.iter().copied().collect(), sums.clone(), after);
+        let Detail::Difference(difference) = read(leader, TableRead::Compare(chunk)) else { panic!() };
+        if difference.is_unknown() {
+            return None;
+        }
+        (after, travelled) = (difference.reached, travelled + difference.changes.len());
+        let changes = difference.changes;
+        apply(follower, TableOp::Copy { ballot: SECOND, changes, urgent: true, set_aside: false, undo: true });
+        if after.is_none() {
+            return Some(travelled);
+        }
+    }
+}
+
+#[test]
+fn a_follower_that_has_missed_only_the_latest_writes_gets_just_these_by_the_sums_of_its_leaves() {
+    let item = |number: u32, value: Option<&[u8]>| write(TABLE, key(b"large", &number.to_be_bytes()), value);
+    let [(leaders, leader), (followers, behind), (_, astray)] = [memory(), memory(), memory()];
+    for store in [&leader, &behind, &astray] {
+        lead(store);
+        for thousand in 0..6 {
+            apply_all(store, (0..1_000).map(|number| item(thousand * 1_000 + number, Some(b"old"))));
+        }
+    }
+    apply_all(&leader, (0..3_000).map(|number| item(2 * number, (number % 2 == 0).then_some(b"new"))));
+    apply(&leader, write(TABLE, key(b"other", b""), Some(b"new")));
+    assert_eq!(copy_by_sums(&leader, &behind), Some(3_001));
+    assert!(stored(&followers, Space::Data) == stored(&leaders, Space::Data));
+
+    apply(&astray, item(1, Some(b"a write that the leader does not have")));
+    assert_eq!(copy_by_sums(&leader, &astray), None);
+}

@@ -2,7 +2,8 @@
 //!
 //! The follower compares hash trees, and then the leaves that differ, chunk by chunk. Where they differ it takes the
 //! leader's record, also an older one or none. So a write that an earlier leader left half done disappears, and a
-//! deleted item needs no tombstone.
+//! deleted item needs no tombstone. First it shows only the sums of these leaves, which is enough if it has just missed
+//! the latest writes.
 //!
 //! An answer of the leader can overtake the writes that it shows. The follower uses it only when these have arrived.
 //! Otherwise it could become complete with one record of a write, and without the others.
@@ -33,6 +34,8 @@ pub(super) struct CatchUp {
     urgent: bool,
     /// The leaves that differ.
     leaves: Vec<u32>,
+    /// The follower's sums of these leaves, as long as the leader may find the difference from them.
+    sums: Option<Vec<u64>>,
     /// The items up to this slot are done.
     after: Option<Bytes>,
     /// An answer that waits for the leader's writes up to its stamp.
@@ -101,6 +104,11 @@ fn changes_of(difference: Difference, own: Vec<(Bytes, u64)>, written: &BTreeSet
     changes
 }
 
+/// `tree` has the leaves that are not empty, in order.
+fn sums_of(leaves: &[u32], tree: &[(u32, u64)]) -> Vec<u64> {
+    leaves.iter().map(|leaf| tree.binary_search_by_key(leaf, |(leaf, _)| *leaf).map_or(0, |at| tree[at].1)).collect()
+}
+
 impl Replica {
     fn catching_up(&mut self) -> Option<&mut CatchUp> {
         self.following(self.session)?.catch_up.as_mut()
@@ -121,12 +129,17 @@ impl Replica {
 
     /// It is this partition's turn.
     pub fn compare_next_chunk(&mut self, node: &mut Node) {
-        let Some(catch_up) = self.catching_up().filter(|catch_up| matches!(catch_up.step, Step::Queued)) else {
-            return;
-        };
+        let (partition, ballot, session) = (self.partition, self.promised, self.session);
+        let Some(follower) = self.following(session) else { return };
+        let Some(catch_up) = follower.catch_up.as_mut().filter(|it| matches!(it.step, Step::Queued)) else { return };
+        if let Some(sums) = catch_up.sums.clone() {
+            let chunk = Chunk::of_leaf_sums(catch_up.leaves.clone(), sums, catch_up.after.clone());
+            catch_up.step = Step::Difference { own: Vec::new(), written: BTreeSet::new() };
+            return node.ask(follower.leader, partition, Ask::Compare { ballot, chunk }, Asked::CatchUp { session });
+        }
         catch_up.step = Step::OwnItems;
         let read = TableRead::List { leaves: catch_up.leaves.clone(), after: catch_up.after.clone() };
-        node.read(self.partition, read, Waiter::CatchUp { session: self.session });
+        node.read(partition, read, Waiter::CatchUp { session });
     }
 
     pub(super) fn on_catch_up_stored(
@@ -175,11 +188,16 @@ impl Replica {
             (Step::LeadersTree { own }, Some(Answer::Leaves { leaves, .. })) => {
                 let mut differing = self.damaged.clone();
                 if let Some(leaves) = leaves {
-                    let [own, theirs] = [own, leaves].map(BTreeSet::from_iter);
+                    let [own, theirs] = [own.clone(), leaves].map(BTreeSet::from_iter);
                     differing.extend(own.symmetric_difference(&theirs).map(|(leaf, _)| *leaf));
                 }
                 catch_up.leaves = differing.into_iter().collect();
                 self.caught_up &= catch_up.leaves.is_empty();
+                // A leaf's sum does not show damage.
+                catch_up.sums = self.damaged.is_empty().then(|| sums_of(&catch_up.leaves, &own));
+            }
+            (Step::Difference { .. }, Some(Answer::Difference { difference, .. })) if difference.is_unknown() => {
+                catch_up.sums = None;
             }
             (Step::Difference { own, written }, Some(Answer::Difference { difference, .. })) => {
                 catch_up.after = difference.reached.clone();

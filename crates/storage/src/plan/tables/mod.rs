@@ -208,7 +208,9 @@ impl Planner<'_> {
         let (tree, digest) =
             (layout::stored_as(partition), |record: Option<Record>| record.map(|record| record.digest));
         let head_was_damaged = bytes_before.is_some() && old.is_none();
-        self.leaves.entry_changed(&self.live.trees, tree, tree_hash(slot), digest(old), digest(new));
+        let (leaf, added) =
+            self.leaves.entry_changed(&self.live.trees, tree, tree_hash(slot), digest(old), digest(new));
+        self.live.history.lock().push(partition, slot, leaf, added);
         // A leaf with a wrong sum only causes needless comparisons, so the write does not fail because of it.
         if head_was_damaged && let Err(error) = self.rebuild(tree) {
             tracing::warn!(partition, %error, "the hash tree of the partition's items could not be rebuilt");

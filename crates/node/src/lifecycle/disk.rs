@@ -38,6 +38,7 @@ pub async fn open_store(
         hints_bytes_max: storage.hints_max_mib << 20,
         siblings_max: config.limits.siblings_max,
         read_threads: storage.readers,
+        processors: config.runtime.threads,
         files_open_max: FilesOpen::here().engine,
         ..StoreSettings::default()
     };

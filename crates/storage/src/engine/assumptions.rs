@@ -252,7 +252,8 @@ fn compression_is_switched_on_by_the_stored_option_and_old_files_stay_readable()
     assert_eq!(*keyspace.get(1usize.to_be_bytes()).unwrap().unwrap(), vec![7; MIB]);
 }
 
-/// `gradual_sync` follows the blob files, and `compaction` repeats the last merge. In lsm-tree: `compaction/flavour.rs`.
+/// `gradual_sync` follows the blob files, and `compaction` repeats the last merge. In lsm-tree:
+/// `compaction/flavour.rs`.
 #[test]
 fn a_blob_file_goes_one_merge_after_its_values() {
     let dir = tempfile::tempdir().unwrap();

@@ -11,7 +11,10 @@
 use std::{
     cell::{Cell, RefCell},
     rc::Rc,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -50,6 +53,19 @@ pub enum Pace {
     Stop,
 }
 
+/// What the threads that merge share with the others.
+#[derive(Default)]
+pub(super) struct Merging {
+    /// Our compaction has to stop, and drop its handles.
+    pub is_closing: AtomicBool,
+    /// A merge has ended, whoever ran it.
+    pub has_ended: AtomicBool,
+    /// Our compaction is in a merge below level 1.
+    is_deep: AtomicBool,
+    /// Level 0 was merged into level 1 meanwhile.
+    has_relieved: AtomicBool,
+}
+
 /// The engine's files, without the journals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Files {
@@ -60,6 +76,8 @@ pub struct Files {
     /// What a compaction would save apart from recent deletions, roughly: by compressing files that were written before
     /// the conversion, and by rewriting blob files that fjall does not get to.
     pub avoidable_bytes: u64,
+    /// It changes with each flush.
+    pub flushes: u64,
     /// Whether the database was converted.
     pub is_compressed: bool,
 }
@@ -69,6 +87,7 @@ pub(super) fn files(open: &Open) -> Files {
     for keyspace in open.keyspaces() {
         let version = keyspace.tree.current_version();
         files.table_bytes += version.iter_levels().map(|level| level.size()).sum::<u64>();
+        files.flushes += keyspace.tree.active_memtable().id();
         files.blob_bytes += version.blob_files.on_disk_size();
     }
     if let Some(large) = &open.large_values {
@@ -89,6 +108,16 @@ pub(super) fn merge(
 ) -> Result<(), EngineError> {
     let unseen_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
     keyspace.tree.compact(strategy, unseen_below).map_err(|error| engine_error(error.into()))
+}
+
+/// Makes room in level 0 if our compaction keeps fjall from it. fjall merges level 0 into the highest level with files,
+/// and that one is busy. So this gives it a higher one.
+pub(super) fn relieve(open: &Open, keyspace: &Keyspace) -> Result<(), EngineError> {
+    if keyspace.tree.l0_run_count() < CROWDED || !open.merging.is_deep.load(Ordering::Acquire) {
+        return Ok(());
+    }
+    open.merging.has_relieved.store(true, Ordering::Release);
+    merge(&open.database, keyspace, Arc::new(PullDown(0, 1)))
 }
 
 /// Compacts all keyspaces. `pace` gets the progress in percent. After an error, unfinished files stay until the
@@ -123,8 +152,6 @@ struct Run {
 #[derive(Default)]
 struct RunState {
     entries: u64,
-    /// Level 0 was merged into level 1 during a merge further down.
-    has_relieved: bool,
     /// Why a checkpoint has ended the merge.
     ended_by: Option<EngineError>,
 }
@@ -135,7 +162,7 @@ impl Run {
         let mut down_to = LAST_LEVEL;
         for _ in 0..PASSES_MAX {
             (0..down_to).try_for_each(|level| self.merge_level(keyspace, level, level + 1))?;
-            if !std::mem::take(&mut self.state.borrow_mut().has_relieved) {
+            if !self.open.merging.has_relieved.swap(false, Ordering::AcqRel) {
                 break;
             }
             down_to = LAST_LEVEL - 1;
@@ -156,7 +183,9 @@ impl Run {
             let (run, merged, mut began) = (self.clone(), keyspace.clone(), Instant::now());
             CHECKPOINT.set(Some(Box::new(move || run.checkpoint(&merged, upper, &mut began))));
             WAS_STARTED.set(false);
+            self.open.merging.is_deep.store(upper > 1, Ordering::Release);
             let result = merge(&self.open.database, keyspace, Arc::new(PullDown(upper, lower)));
+            self.open.merging.is_deep.store(false, Ordering::Release);
             CHECKPOINT.set(None);
             result.map_err(|error| self.state.borrow_mut().ended_by.take().unwrap_or(error))?;
             if WAS_STARTED.get() {
@@ -192,7 +221,7 @@ impl Run {
 
     fn pace(&self) -> Result<Pace, EngineError> {
         let percent = (self.state.borrow().entries * 100 / self.planned).min(99) as u8;
-        let pace = if self.open.is_closing.load(Ordering::Acquire) { Pace::Stop } else { (self.pace)(percent) };
+        let pace = if self.open.merging.is_closing.load(Ordering::Acquire) { Pace::Stop } else { (self.pace)(percent) };
         if pace == Pace::Stop { Err(EngineError::GaveUp) } else { Ok(pace) }
     }
 
@@ -211,15 +240,11 @@ impl Run {
     fn rest(&self, keyspace: &Keyspace, upper: u8, worked: Duration) -> Result<(), EngineError> {
         loop {
             let pace = self.pace()?;
-            if keyspace.tree.l0_run_count() >= CROWDED {
-                // fjall merges level 0 into the highest level with files, and this merge has that one. So we give it
-                // a higher one. Merges at the top are short, and end first.
-                if upper < 2 {
-                    return Ok(());
-                }
-                self.state.borrow_mut().has_relieved = true;
-                merge(&self.open.database, keyspace, Arc::new(PullDown(0, 1)))?;
+            // Merges at the top are short, and end first.
+            if upper <= 1 && keyspace.tree.l0_run_count() >= CROWDED {
+                return Ok(());
             }
+            relieve(&self.open, keyspace)?;
             match pace {
                 Pace::Rest(times) => {
                     std::thread::sleep(worked.min(20 * SLICE) * times);
@@ -239,9 +264,10 @@ thread_local! {
 }
 
 /// fjall makes a filter for each merge, on the thread that merges.
-pub(super) struct Checkpoints;
+pub(super) struct Checkpoints(pub Arc<Merging>);
 
-struct Counting(u64);
+/// fjall calls it only for keys that stay. So a long run of deleted keys has no checkpoint.
+struct Counting(u64, Arc<Merging>);
 
 impl Factory for Checkpoints {
     fn name(&self) -> &str {
@@ -250,7 +276,7 @@ impl Factory for Checkpoints {
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
         WAS_STARTED.set(true);
-        Box::new(Counting(0))
+        Box::new(Counting(0, self.0.clone()))
     }
 }
 
@@ -266,5 +292,9 @@ impl CompactionFilter for Counting {
             CHECKPOINT.set(Some(checkpoint));
         }
         Ok(Verdict::Keep)
+    }
+
+    fn finish(self: Box<Self>) {
+        self.1.has_ended.store(true, Ordering::Release);
     }
 }

@@ -23,7 +23,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -36,7 +36,8 @@ use fjall::{
 use parking_lot::Mutex;
 
 use super::{
-    Batch, EngineError, FjallSettings, Space, compaction,
+    Batch, EngineError, FjallSettings, Space,
+    compaction::{self, Checkpoints, Merging},
     gaps::{Gaps, Watch},
     gradual_sync::GradualSync,
     journal::{self, JournalSync},
@@ -53,6 +54,8 @@ use crate::{
 const KEYSPACE: &str = "records";
 /// A key that belongs to no space, so no read finds it.
 pub(super) const NOBODYS_KEY: [u8; 1] = [0];
+/// Another one, for [`Open::mark_end`].
+const MARK_KEY: [u8; 2] = [0, 2];
 /// fjall itself sleeps at 4. A flush that was already requested can still add one after our check.
 const FLUSHES_WAITING_MAX: usize = 2;
 /// fjall slows commits down from 20 runs on, and stops them at 30.
@@ -75,8 +78,7 @@ pub(super) struct Open {
     committing: Mutex<()>,
     /// The batch that is being committed has at least this sequence number. `u64::MAX` if there is none.
     committing_from: AtomicU64,
-    /// A compaction of ours has to stop, and drop its handles.
-    pub is_closing: AtomicBool,
+    pub merging: Arc<Merging>,
     pub database: Database,
 }
 
@@ -103,6 +105,8 @@ impl Open {
         // A node with a full disk has to start all the same. fjall reports damage by itself.
         let changed = stored_settings::set(path, memtable_bytes, settings.compressed)
             .inspect_err(|error| tracing::warn!(%error, "the engine keeps its settings until the next start"));
+        let merging = Arc::<Merging>::default();
+        let checkpoints = Arc::new(Checkpoints(merging.clone()));
         let database = Database::builder(path)
             .cache_size(settings.cache_bytes)
             .max_journaling_size(settings.journal_bytes_max.max(64 << 20))
@@ -110,7 +114,7 @@ impl Open {
             .worker_threads(settings.worker_threads.max(1))
             // Earlier releases could not read it, and `journal` can't check it.
             .journal_compression(CompressionType::None)
-            .with_compaction_filter_factories(Arc::new(|_| Some(Arc::new(compaction::Checkpoints))))
+            .with_compaction_filter_factories(Arc::new(move |_| Some(checkpoints.clone())))
             .open()
             .map_err(damaged)?;
         if settings.must_exist && !database.keyspace_exists(KEYSPACE) {
@@ -151,7 +155,7 @@ impl Open {
             journal: JournalSync::new(path),
             committing: Mutex::default(),
             committing_from: AtomicU64::new(u64::MAX),
-            is_closing: AtomicBool::new(false),
+            merging,
             database,
         })
     }
@@ -194,8 +198,8 @@ impl Open {
         if self.journal.failed() {
             return Err(EngineError::Broken);
         }
-        self.wait_for_flushes()?;
         let _alone = self.journal.prepare(batch.bytes());
+        self.wait_for_flushes()?;
         let mut writing =
             OwnedWriteBatch::with_capacity(self.database.clone(), batch.len()).durability(Some(PersistMode::Buffer));
         let with_tag = |change: super::Change| (tagged(change.space, &change.key), change.value);
@@ -223,11 +227,28 @@ impl Open {
         if self.journal.failed() {
             return Err(EngineError::Broken);
         }
-        self.wait_for_flushes()?;
         let alone = self.journal.prepare(0);
+        self.wait_for_flushes()?;
         begin_flush(keyspace)?;
         drop(alone);
         wait_for_flush(&self.database, keyspace)
+    }
+
+    /// Writes a new number behind all batches, durably. No commit may be under way.
+    pub(super) fn mark_end(&self) -> Result<u64, EngineError> {
+        let mark = self.database.supervisor.seqno.get();
+        self.wait_for_flushes()?;
+        self.records.insert(MARK_KEY, mark.to_le_bytes()).map_err(engine_error)?;
+        self.journal.sync().map(|()| mark)
+    }
+
+    pub(super) fn has_mark(&self, mark: u64) -> Result<bool, EngineError> {
+        Ok(self.records.get(MARK_KEY).map_err(engine_error)?.is_some_and(|found| *found == mark.to_le_bytes()))
+    }
+
+    /// Whether a snapshot is in use.
+    pub(super) fn is_read(&self) -> bool {
+        self.database.supervisor.snapshot_tracker.open_snapshots() > 0
     }
 
     /// True one flush before commits have to wait, because a memtable may become full at any time.
@@ -242,6 +263,7 @@ impl Open {
             // fjall looks for a compaction only after a flush. If the levels were busy then, none would come any more.
             if keyspace.tree.l0_run_count() > LEVEL_0_RUNS_MAX {
                 compaction::merge(&self.database, keyspace, keyspace.config.compaction_strategy.clone())?;
+                compaction::relieve(self, keyspace)?;
             }
             std::thread::sleep(PRESSURE_POLL);
         }
@@ -262,7 +284,7 @@ fn flushes_left(keyspace: &Keyspace) -> Option<usize> {
 }
 
 /// This is the only way to ask whether the database still takes writes. It writes nothing if the buffer is empty.
-pub(super) fn check_writable(database: &Database) -> Result<(), EngineError> {
+fn check_writable(database: &Database) -> Result<(), EngineError> {
     database.persist(PersistMode::Buffer).map_err(engine_error)
 }
 

@@ -10,11 +10,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
+use parking_lot::{Mutex, RwLock};
 
 use super::{
     Batch, Engine, EngineError, EngineStats, Files, Pace, Page, Reading, Scan, Space, compaction,
-    database::{Open, check_writable, has_room_to_flush},
+    database::{Open, has_room_to_flush},
     journal,
     view::View,
 };
@@ -122,18 +122,29 @@ impl FjallEngine {
         compacted
     }
 
+    /// Deletes the files that fjall's merges have replaced. fjall itself does that only when it flushes a memtable.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn delete_replaced_files(&self) -> Result<(), EngineError> {
+        self.with(|open| {
+            let is_quiet = open.database.active_compactions() == 0 && !open.is_read();
+            let is_due = is_quiet && open.merging.has_ended.swap(false, Ordering::AcqRel);
+            if is_due { open.flush(&open.records) } else { Ok(()) }
+        })
+    }
+
     /// Converts the database to [`FjallSettings::compressed`], by a reload. Returns false if it has to wait, because
     /// a snapshot is in use or the disk is full.
     ///
     /// # Errors
     /// As for [`FjallEngine::reload`].
     pub fn compress(&self) -> Result<bool, EngineError> {
-        let is_read = |open: &Open| open.database.supervisor.snapshot_tracker.open_snapshots() > 0;
-        if !has_room_to_flush(&self.0.settings.lock())? || self.with(|open| Ok(is_read(open)))? {
+        if !has_room_to_flush(&self.0.settings.lock())? || self.with(|open| Ok(open.is_read()))? {
             return Ok(false);
         }
         self.0.settings.lock().compressed = true;
-        match (self.reload_unless(is_read)?, self.files().is_compressed) {
+        match (self.reload_unless(Open::is_read)?, self.files().is_compressed) {
             (true, false) => Err(EngineError::NoSpace),
             (_, is_compressed) => Ok(is_compressed),
         }
@@ -143,7 +154,7 @@ impl FjallEngine {
     /// meanwhile, and snapshots end.
     ///
     /// # Errors
-    /// The disk failed. The engine may then need [`Engine::reopen`].
+    /// The disk failed, or a journal is damaged. The engine then needs [`Engine::reopen`].
     pub fn reload(&self) -> Result<(), EngineError> {
         self.reload_unless(|_| false).map(|_| ())
     }
@@ -156,21 +167,27 @@ impl FjallEngine {
             }
             std::thread::sleep(QUIET_POLL);
         }
-        let slot = self.0.open.write();
+        let mut slot = self.0.open.write();
         let open = slot.as_ref().ok_or(EngineError::Broken)?;
         if must_stay(open) {
             return Ok(false);
         }
-        check_writable(&open.database)?;
-        open.journal.sync()?;
-        self.open_again(slot).map(|()| true)
+        let mark = open.mark_end()?;
+        self.open_again(&mut slot)?;
+        // The callers keep their state, so nothing may be missing.
+        let found = slot.as_ref().map(|open| open.has_mark(mark));
+        if let Some(Ok(true)) = found {
+            return Ok(true);
+        }
+        self.drop_database(&mut slot);
+        Err(EngineError::Damaged("the journal has lost its last batches".into()))
     }
 
-    fn open_again(&self, mut slot: RwLockWriteGuard<'_, Option<Arc<Open>>>) -> Result<(), EngineError> {
+    fn open_again(&self, slot: &mut Option<Arc<Open>>) -> Result<(), EngineError> {
         if slot.as_ref().is_some_and(|open| open.journal.failed()) {
             self.0.to_rewrite.store(true, Ordering::Release);
         }
-        self.drop_database(&mut slot);
+        self.drop_database(slot);
         let settings = self.0.settings.lock().clone();
         // If the rewrite fails, the next attempt has to do it.
         if self.0.to_rewrite.load(Ordering::Acquire) {
@@ -184,7 +201,7 @@ impl FjallEngine {
     fn drop_database(&self, slot: &mut Option<Arc<Open>>) {
         self.0.generation.fetch_add(1, Ordering::AcqRel);
         if let Some(open) = slot.take() {
-            open.is_closing.store(true, Ordering::Release);
+            open.merging.is_closing.store(true, Ordering::Release);
             drop(self.0.compacting.lock());
         }
     }
@@ -263,7 +280,7 @@ impl Engine for FjallEngine {
     }
 
     fn reopen(&self) -> Result<(), EngineError> {
-        self.open_again(self.0.open.write())
+        self.open_again(&mut self.0.open.write())
     }
 
     fn stats(&self) -> EngineStats {

@@ -119,7 +119,7 @@ pub(super) fn may_be_stub(key: &[u8], stored: &[u8]) -> bool {
 pub(super) fn found(read: fjall::Result<Option<UserValue>>) -> Result<Option<Bytes>, EngineError> {
     match read.map_err(engine_error) {
         Err(EngineError::Damaged(what)) => {
-            tracing::error!(what, "a large value is damaged");
+            tracing::error!(what, "a large value is damaged. A merge of its file will fail: replace this disk");
             Ok(None)
         }
         other => other.map(|value| value.map(Bytes::from)),

@@ -257,6 +257,11 @@ pub trait Engine: Reading + 'static {
         None
     }
 
+    /// True if many of the latest reads have waited for the disk. More of them should then run at once.
+    fn is_cold(&self) -> bool {
+        false
+    }
+
     /// Figures of the records in memory. All are 0 for an engine that keeps none.
     fn recent(&self) -> RecentStats {
         RecentStats::default()

@@ -4,6 +4,8 @@
 //! record here, and skip the engine's search through memtables, filters, indexes and blocks. The cache keeps only
 //! [`Space::Data`], and its size is bounded. The least used records go first. A scan puts nothing into the cache.
 //!
+//! It also times the lookups that it can't answer. That tells the store whether its data is larger than memory.
+//!
 //! The cache never returns anything older than the engine would:
 //!
 //! - A commit updates the cache before it returns.
@@ -12,7 +14,10 @@
 //! - After a failed commit the engine's content is unknown, so the batch's keys are removed from the cache.
 //! - After a reopening, the whole cache is emptied.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicU32, Ordering},
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use quick_cache::{
@@ -28,6 +33,15 @@ use crate::record::Record;
 const OVERHEAD_BYTES: u64 = 192;
 /// The size of a record with a short key and a small value. It gives the tables a suitable initial size.
 const TYPICAL_BYTES: u64 = 512;
+/// A read that takes longer has probably waited for the disk. A range gets more time for each entry.
+const SLOW: Duration = Duration::from_micros(100);
+const SLOW_FOR_EACH_ENTRY: Duration = Duration::from_micros(5);
+/// The share of slow reads is an average over about this many.
+const READS_AVERAGED: u32 = 256;
+/// That share's unit.
+const ALL: u32 = 1 << 20;
+/// On a busy machine, a few percent are slow without a disk.
+const COLD_SHARE: u32 = ALL / 8;
 
 /// An engine with a cache of records in front of it.
 pub struct Recent<E> {
@@ -35,6 +49,7 @@ pub struct Recent<E> {
     /// Whether a value from the engine is undamaged. Only such values are kept.
     is_whole: fn(&[u8], &Bytes) -> bool,
     records: Cache<Bytes, Bytes, Weight>,
+    slow_share: AtomicU32,
 }
 
 /// How well the cache works.
@@ -72,7 +87,15 @@ impl<E: Engine> Recent<E> {
             .build()
             .expect("both capacities are set");
         let records = Cache::with_options(options, Weight, DefaultHashBuilder::default(), Default::default());
-        Recent { engine, is_whole: |_, _| true, records }
+        Recent { engine, is_whole: |_, _| true, records, slow_share: AtomicU32::new(0) }
+    }
+
+    /// Two calls at the same time may count as one, which is good enough for an estimate.
+    fn note_time(&self, began: Instant, entries: usize) {
+        let is_slow = began.elapsed() > SLOW + SLOW_FOR_EACH_ENTRY * entries as u32;
+        let share = self.slow_share.load(Ordering::Relaxed);
+        let share = share - share / READS_AVERAGED + u32::from(is_slow) * (ALL / READS_AVERAGED);
+        self.slow_share.store(share, Ordering::Relaxed);
     }
 
     fn record(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
@@ -82,7 +105,9 @@ impl<E: Engine> Recent<E> {
         match self.records.get_value_or_guard(&Bytes::copy_from_slice(key), Some(Duration::ZERO)) {
             GuardResult::Value(found) => Ok(Some(found)),
             GuardResult::Guard(place) => {
+                let began = Instant::now();
                 let found = self.engine.get(Space::Data, key)?;
+                self.note_time(began, 0);
                 if let Some(found) = found.as_ref().filter(|found| (self.is_whole)(key, found)) {
                     // Stores a copy, because the engine's value may be a slice of a whole block. If a commit came in
                     // between, the cache refuses it.
@@ -106,7 +131,8 @@ impl<E: Engine> Reading for Recent<E> {
     }
 
     fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
-        self.engine.range(scan, from, backward)
+        let began = Instant::now();
+        self.engine.range(scan, from, backward).inspect(|page| self.note_time(began, page.entries.len()))
     }
 }
 
@@ -145,6 +171,10 @@ impl<E: Engine> Engine for Recent<E> {
 
     fn at_hand(&self, space: Space, key: &[u8]) -> Option<Bytes> {
         if space == Space::Data { self.records.get(key) } else { None }
+    }
+
+    fn is_cold(&self) -> bool {
+        self.slow_share.load(Ordering::Relaxed) > COLD_SHARE
     }
 
     fn recent(&self) -> RecentStats {

@@ -10,7 +10,7 @@
 
 use std::{fs::File, path::Path};
 
-use lsm_tree::{AbstractTree, Config, Guard, SeqNo, SequenceNumberCounter};
+use lsm_tree::{AbstractTree, Config, Guard, SeqNo, SequenceNumberCounter, config::CompressionPolicy};
 
 use super::presence;
 
@@ -41,7 +41,9 @@ pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_t
 
 fn change(list_of_trees: &Path, wanted: &[(&[u8], &[u8])]) -> lsm_tree::Result<()> {
     let numbers = SequenceNumberCounter::default();
-    let tree = Config::new(list_of_trees, numbers.clone(), SequenceNumberCounter::default()).open()?;
+    let config = Config::new(list_of_trees, numbers.clone(), SequenceNumberCounter::default());
+    // Release 0.2.0 can't read a compressed file.
+    let tree = config.data_block_compression_policy(CompressionPolicy::disabled()).open()?;
     numbers.set(tree.get_highest_seqno().map_or(0, |highest| highest + 1));
     let mut outdated = Vec::new();
     for option in tree.prefix(OPTIONS, SeqNo::MAX, None) {

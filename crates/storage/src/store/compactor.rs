@@ -19,6 +19,7 @@ use crate::{
     counters::DiskState,
     directory::{COMPRESSED_FORMAT, DataDir},
     engine::{EngineError, Files, FjallEngine, Pace},
+    space::{SpaceProbe, disk_probe},
 };
 
 const TICK: Duration = Duration::from_millis(100);
@@ -73,6 +74,8 @@ pub(super) struct Control {
     pub status: Mutex<CompactionStatus>,
     pub has_turn: AtomicBool,
     pub may_compress: AtomicBool,
+    /// A compaction has left unfinished files, which only a reopening deletes. So a full disk must not prevent that.
+    pub has_leftovers: AtomicBool,
 }
 
 /// The room for one compaction.
@@ -109,6 +112,8 @@ pub(super) struct Compactor {
     /// When deletions last freed much, and what was deleted by then.
     deleting: (Instant, u64),
     worth_since: Option<Instant>,
+    /// When [`Files::flushes`] last changed, and to what.
+    flushed: (Instant, u64),
     /// Nothing is tried before this, after a failure.
     rests_until: Instant,
 }
@@ -126,6 +131,7 @@ impl Compactor {
             too_little: 0,
             deleting: (now, 0),
             worth_since: None,
+            flushed: (now, 0),
             rests_until: now,
         }
     }
@@ -149,7 +155,8 @@ impl Compactor {
         self.residue = self.residue.min(files.avoidable_bytes);
         let reclaimable = deleted + files.avoidable_bytes - self.residue;
         let mut space = Headroom::for_compacting(files, live, deleted, shared.settings.reserve_bytes);
-        space.needs = space.needs.max(self.too_little.min(files.table_bytes + files.blob_bytes + space.floor));
+        space.needs = (space.needs + shared.settings.memtable_bytes)
+            .max(self.too_little.min(files.table_bytes + files.blob_bytes + space.floor));
         {
             let mut status = control.status.lock();
             (status.reclaimable_bytes, status.needs_bytes, status.percent) = (reclaimable, space.needs, 0);
@@ -159,6 +166,7 @@ impl Compactor {
         if Instant::now() < self.rests_until || shared.live.broken.load(Ordering::Acquire) {
             return Ok(CompactionPhase::Idle);
         }
+        self.delete_replaced_files(files.flushes)?;
         let has_turn = control.has_turn.load(Ordering::Acquire);
         let may_compress = control.may_compress.load(Ordering::Acquire) || self.directory.format() == COMPRESSED_FORMAT;
         if may_compress && !files.is_compressed && counters.disk() == DiskState::Ok {
@@ -192,7 +200,7 @@ impl Compactor {
 
     fn compress(&mut self) -> Result<(), EngineError> {
         self.directory.raise_format(COMPRESSED_FORMAT)?;
-        if self.engine.compress()? {
+        if self.engine.compress().inspect_err(|_| self.on_reload_failed())? {
             info!("the store compresses its files from now on; release 0.2.0 can't open it any more");
         } else {
             self.rests_until = Instant::now() + self.shared.settings.compaction_delay / 5;
@@ -205,9 +213,12 @@ impl Compactor {
         shared.compaction.status.lock().phase = CompactionPhase::Running;
         info!(deleted_bytes = deleted, "a compaction begins");
         self.too_little = shared.live.counters.disk_free() / 4 * 5;
-        let compacted = self.engine.compact(move |percent| pace(&shared, percent, space.floor));
+        // The applying thread checks the free space, too, but not while it waits for a flush.
+        let directory = self.directory.clone();
+        let free = move || disk_probe(directory.path()).free_bytes().unwrap_or(u64::MAX);
+        let compacted = self.engine.compact(move |percent| pace(&shared, percent, free(), space.floor));
         if compacted.is_err() && !self.shared.closing.load(Ordering::SeqCst) {
-            self.engine.reload()?;
+            self.engine.reload().inspect_err(|_| self.on_reload_failed())?;
         }
         compacted?;
         let after = self.engine.files();
@@ -219,6 +230,25 @@ impl Compactor {
         (status.completed, status.reclaimed_bytes) = (status.completed + 1, status.reclaimed_bytes + freed);
         status.reclaimable_bytes = 0;
         Ok(())
+    }
+
+    /// The applying thread then opens the engine again, and finds out whether commits are missing.
+    fn on_reload_failed(&self) {
+        self.shared.update_high_water(|state| state.sync_failed = true);
+        self.shared.compaction.has_leftovers.store(true, Ordering::Release);
+        self.shared.live.broken.store(true, Ordering::Release);
+    }
+
+    /// A store that gets few writes would keep replaced files for hours.
+    fn delete_replaced_files(&mut self, flushes: u64) -> Result<(), EngineError> {
+        if self.flushed.1 != flushes {
+            self.flushed = (Instant::now(), flushes);
+        }
+        let (settings, free) = (&self.shared.settings, self.shared.live.counters.disk_free());
+        if self.flushed.0.elapsed() < 2 * settings.compaction_delay || free < 2 * settings.memtable_bytes {
+            return Ok(());
+        }
+        self.engine.delete_replaced_files()
     }
 
     fn on_failed(&mut self, error: &EngineError) -> CompactionPhase {
@@ -233,12 +263,12 @@ impl Compactor {
 }
 
 /// A compaction takes at most half of a core, and a quarter while writes wait.
-fn pace(shared: &Shared, percent: u8, floor: u64) -> Pace {
+fn pace(shared: &Shared, percent: u8, free: u64, floor: u64) -> Pace {
     let has_turn = shared.compaction.has_turn.load(Ordering::Acquire);
     let mut status = shared.compaction.status.lock();
     status.percent = percent;
     status.phase = if has_turn { CompactionPhase::Running } else { CompactionPhase::Waiting };
-    if shared.closing.load(Ordering::SeqCst) || shared.live.counters.disk_free() < floor {
+    if shared.closing.load(Ordering::SeqCst) || free.min(shared.live.counters.disk_free()) < floor {
         Pace::Stop
     } else if has_turn {
         Pace::Rest(if shared.queued_bytes.load(Ordering::Relaxed) > 0 { 3 } else { 1 })

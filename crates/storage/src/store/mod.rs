@@ -6,7 +6,7 @@
 //! - One applies operations: it makes one batch of all that wait, and commits it.
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
 //!   and every operation waits for it, the applying thread syncs by itself.
-//! - A few read, and one more takes the reads that meet many deleted keys.
+//! - A few read, and more while reads wait for the disk. One more takes the reads that meet many deleted keys.
 //! - One compacts the files after many deletions.
 //!
 //! What happens when a queue is full:
@@ -33,6 +33,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 pub use compactor::{CompactionPhase, CompactionStatus};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
@@ -45,12 +46,16 @@ use crate::{
     answer::{answer, at_hand},
     counters::Counters,
     directory::DataDir,
-    engine::{EngineStats, Reading, RecentStats},
+    engine::{EngineStats, Reading, RecentStats, Space},
     error::StoreError,
     highwater::HighWaterFile,
+    key::ENCODED_BYTES_MAX,
     live::Live,
     tables::ReplicaState,
 };
+
+/// Behind so many questions, a prefetch would come too late.
+const PREFETCHES_MAX: usize = 256;
 
 /// When an operation counts as done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +115,8 @@ enum Command<C> {
 
 enum Question<C> {
     Read(Read, C),
+    /// Brings a record into memory, for an operation that waits.
+    Prefetch(Bytes),
     Close,
 }
 
@@ -137,7 +144,17 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// Returns the completion, and why the operation was not taken. Nothing was done.
     pub fn submit(&self, op: Op, completion: C) -> Result<(), (C, Busy)> {
-        let bytes = op.bytes();
+        let (bytes, engine) = (op.bytes(), &self.shared.live.engine);
+        // The applying thread would wait for the disk once for each record, one after the other.
+        if engine.is_cold() {
+            op.reads(|slot| {
+                // A slot may come from a peer, and is checked only when the operation is applied.
+                let is_wanted = slot.len() <= ENCODED_BYTES_MAX && engine.at_hand(Space::Data, &slot).is_none();
+                if is_wanted && self.reads.len() < PREFETCHES_MAX {
+                    let _ = self.reads.try_send(Question::Prefetch(slot));
+                }
+            });
+        }
         self.send(&self.ops, Command::Op(op, completion), bytes).map_err(|(command, busy)| match command {
             Command::Op(_, completion) => (completion, busy),
             Command::Close => unreachable!("only operations are sent here"),
@@ -151,7 +168,7 @@ impl<C: Completion> Store<C> {
     pub fn read(&self, read: Read, completion: C) -> Result<(), (C, Busy)> {
         self.send(&self.reads, Question::Read(read, completion), 0).map_err(|(question, busy)| match question {
             Question::Read(_, completion) => (completion, busy),
-            Question::Close => unreachable!("only questions are sent here"),
+            Question::Prefetch(_) | Question::Close => unreachable!("only questions are sent here"),
         })
     }
 

@@ -16,7 +16,7 @@ use crate::{
     error::StoreError,
     key::RecordKey,
     space::Room,
-    tables::{SetAside, TableOp, TableOutcome, TableRead},
+    tables::{SetAside, TableOp, TableOutcome, TableRead, layout},
 };
 
 /// A change. All changes go through one thread, in the order in which they were submitted.
@@ -147,6 +147,9 @@ pub enum Op {
     },
 }
 
+/// A larger write is a purge or a restore, whose records lie side by side.
+const APPEND_READS_MAX: usize = 100;
+
 impl Op {
     /// The memory that the operation takes while it waits, roughly.
     pub(super) fn bytes(&self) -> usize {
@@ -164,6 +167,22 @@ impl Op {
             Op::PutMeta { key, value } => key.len() + value.as_ref().map_or(0, |value| value.len()),
         };
         payload + 64
+    }
+
+    /// Calls `found` with the key of each record that a client's write will read.
+    pub(super) fn reads(&self, mut found: impl FnMut(Bytes)) {
+        match self {
+            Op::Write { key, hint_for: None, .. } | Op::Merge { key, hint_for: None, .. } => {
+                found(key.as_bytes().clone());
+            }
+            Op::Table(partition, TableOp::Write { table, action, .. }) => {
+                action.mutations().for_each(|(key, _)| found(layout::slot(*partition, *table, key)));
+            }
+            Op::Table(_, TableOp::Append { changes, .. }) if changes.len() <= APPEND_READS_MAX => {
+                changes.iter().for_each(|change| found(change.slot.clone()));
+            }
+            _ => {}
+        }
     }
 
     /// The store refuses the operation if its disk has less room than this.

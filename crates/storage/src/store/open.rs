@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{
     Completion, Durability, Identity, Shared, Store, Threads,
     compactor::Compactor,
-    reader,
+    reader::{self, Reader},
     syncer::{self, BATCHES_WAITING_MAX},
     writer::{Health, Held, Writer},
 };
@@ -66,6 +66,8 @@ pub struct Settings {
     pub batch_bytes_max: usize,
     /// Threads that answer questions.
     pub read_threads: usize,
+    /// The processors that the node may use.
+    pub processors: usize,
     /// How many files the engine may have open, roughly.
     pub files_open_max: usize,
     /// A compaction begins when deletions have paused for this long.
@@ -89,6 +91,7 @@ impl Default for Settings {
             batch_ops_max: 512,
             batch_bytes_max: 2 << 20,
             read_threads: 2,
+            processors: 2,
             files_open_max: 512,
             compaction_delay: Duration::from_secs(5),
         }
@@ -262,8 +265,9 @@ fn spawn<C: Completion>(
     let (long, long_rx) = bounded(shared.settings.queue_ops);
     let mut readers = Vec::new();
     for _ in 0..shared.settings.read_threads {
-        let (shared, questions, long) = (shared.clone(), reads_rx.clone(), long.clone());
-        readers.push(named("store-read").spawn(move || reader::run(shared, questions, long))?);
+        let reader =
+            Reader { shared: shared.clone(), questions: reads_rx.clone(), again: reads.clone(), long: long.clone() };
+        readers.push(named("store-read").spawn(|| reader.run())?);
     }
     let long_reader = named("store-read-long").spawn({
         let shared = shared.clone();

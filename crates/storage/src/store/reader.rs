@@ -1,34 +1,96 @@
 //! The reading threads. Each takes a question and answers it, which may wait for the disk.
 //!
+//! Few threads are best while the data is in memory. A disk is much faster with many reads at once. So a thread starts
+//! helpers while reads are slow and questions wait.
+//!
 //! A question that meets many deleted keys moves to one further thread, so that it holds up no others. That thread
 //! works on its questions in turns, and remembers where the deleted keys are ([`Effort`]).
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
 };
 
 use flume::{Receiver, Sender};
 
 use super::{Completion, Outcome, Question, Read, Shared};
-use crate::{answer::answer, engine::Effort, error::StoreError};
+use crate::{
+    answer::answer,
+    engine::{Effort, Space},
+    error::StoreError,
+};
 
+/// The helpers of one reading thread.
+const HELPERS_MAX: usize = 7;
+/// A helper ends if it gets no question for this long.
+const HELPER_IDLE: Duration = Duration::from_millis(100);
 /// Writes into a range can undo what an attempt has learnt. The last attempt has no limit.
 const ATTEMPTS_MAX: usize = 10_000;
 
-/// Answers questions from the engine. On the runtime's threads instead, reads alone gained 4 percent, and half reads
-/// lost 12: these threads then wait for the engine's locks and files.
-pub(super) fn run<C: Completion>(shared: Arc<Shared>, questions: Receiver<Question<C>>, long: Sender<(Read, C)>) {
-    while let Ok(Question::Read(read, completion)) = questions.recv() {
-        if let Some(result) = Effort::Short.attempt(|| read_now(&shared, &read)) {
-            completion.done(result);
-            continue;
+pub(super) struct Reader<C> {
+    pub shared: Arc<Shared>,
+    pub questions: Receiver<Question<C>>,
+    /// The other end of `questions`. A helper hands back the order to close.
+    pub again: Sender<Question<C>>,
+    pub long: Sender<(Read, C)>,
+}
+
+impl<C: Completion> Reader<C> {
+    /// Answers questions from the engine. On the runtime's threads instead, reads alone gained 4 percent, and half
+    /// reads lost 12: these threads then wait for the engine's locks and files.
+    pub(super) fn run(self) {
+        let helpers = AtomicUsize::new(0);
+        std::thread::scope(|scope| {
+            while self.questions.recv().is_ok_and(|question| self.answer(question)) {
+                let is_behind = self.shared.live.engine.is_cold() && !self.questions.is_empty();
+                if is_behind && helpers.load(Ordering::Relaxed) < HELPERS_MAX {
+                    helpers.fetch_add(1, Ordering::Relaxed);
+                    let help = || {
+                        self.help();
+                        helpers.fetch_sub(1, Ordering::Relaxed);
+                    };
+                    if std::thread::Builder::new().name("store-read".into()).spawn_scoped(scope, help).is_err() {
+                        helpers.fetch_sub(1, Ordering::Relaxed);
+                    }
+                }
+            }
+        });
+    }
+
+    fn help(&self) {
+        while self.shared.live.engine.is_cold()
+            && let Ok(question) = self.questions.recv_timeout(HELPER_IDLE)
+        {
+            if !self.answer(question) {
+                let _ = self.again.send(Question::Close);
+                return;
+            }
         }
-        shared.live.counters.long_reads.fetch_add(1, Ordering::Relaxed);
-        // If that queue is full, this thread waits, and `reads` fills up behind it.
-        if let Err(flume::SendError((read, completion))) = long.send((read, completion)) {
-            completion.done(read_now(&shared, &read));
+    }
+
+    /// Returns false if the store is being closed.
+    fn answer(&self, question: Question<C>) -> bool {
+        let shared = &*self.shared;
+        match question {
+            Question::Read(read, completion) => match Effort::Short.attempt(|| read_now(shared, &read)) {
+                Some(result) => completion.done(result),
+                None => {
+                    shared.live.counters.long_reads.fetch_add(1, Ordering::Relaxed);
+                    // If that queue is full, this thread waits, and `reads` fills up behind it.
+                    if let Err(flume::SendError((read, completion))) = self.long.send((read, completion)) {
+                        completion.done(read_now(shared, &read));
+                    }
+                }
+            },
+            // The operation reads the record again, and reports an error.
+            Question::Prefetch(slot) => drop(shared.live.engine.get(Space::Data, &slot)),
+            Question::Close => return false,
         }
+        true
     }
 }
 

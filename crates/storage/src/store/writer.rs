@@ -1,5 +1,6 @@
 //! The applying thread. It takes all operations that wait, and lets the [`Core`] commit them as one batch. If the disk
-//! is fast, this thread also syncs, together with what was committed meanwhile. Otherwise the syncing thread does.
+//! is fast and processors are few, this thread also syncs, together with what was committed meanwhile. Otherwise the
+//! syncing thread does.
 //!
 //! This thread also watches the disk. It refuses all writes but deletions while free space is below the reserve. It
 //! reopens a broken engine, because no other thread commits.
@@ -13,7 +14,7 @@ use flume::{Receiver, RecvTimeoutError, Sender};
 use tracing::{error, info, warn};
 
 use super::{
-    Command, Completion, Durability, Op, Outcome, Shared,
+    Command, Completion, Durability, Op, Outcome, Settings, Shared,
     syncer::{self, Unsynced},
 };
 use crate::{
@@ -35,6 +36,8 @@ const PROBE_EVERY_BYTES: usize = 16 << 20;
 /// reads: 12 percent more operations a second, and 13 percent less processor time for each. Waiting up to 0.3 ms for
 /// more writes before a sync cost up to 12 percent instead.
 const SYNC_HERE_US: u64 = 2_000;
+/// With more processors this thread is what limits a node, so it leaves syncs and their answers to the other one.
+const SYNC_HERE_PROCESSORS: usize = 3;
 /// Deletions leave an eighth of the reserve free, but no more than this.
 const BOOK_KEEPING_BYTES_MAX: u64 = 32 << 20;
 /// With less free space, any commit may fail.
@@ -197,7 +200,9 @@ impl<C: Completion> Writer<C> {
         if unsynced.is_empty() {
             return;
         }
-        if self.shared.settings.durability == Durability::Fsync && self.shared.sync_us() < SYNC_HERE_US {
+        let Settings { durability, processors, .. } = self.shared.settings;
+        if durability == Durability::Fsync && processors <= SYNC_HERE_PROCESSORS && self.shared.sync_us() < SYNC_HERE_US
+        {
             if self.held.waiting.is_empty() {
                 self.held.since = Instant::now();
             }
@@ -275,7 +280,9 @@ impl<C: Completion> Writer<C> {
             self.health.bytes_since = 0;
             self.probe_space();
         }
-        if self.core.is_broken() && !self.health.full && now >= self.health.reopen_at {
+        let may_reopen = || !self.health.full || self.shared.compaction.has_leftovers.load(Ordering::Acquire);
+        if self.core.is_broken() && may_reopen() && now >= self.health.reopen_at {
+            self.shared.compaction.has_leftovers.store(false, Ordering::Release);
             self.reopen();
         }
     }

@@ -177,7 +177,7 @@ fn give_away_half(store: &Store<Tell>) {
     for number in 0..500 {
         (0..2).for_each(|partition| drop(applied(store, put(record(partition, number), &value))));
     }
-    until("the store has seen its peak", || store.compaction().needs_bytes > 148 * MIB);
+    until("the store has seen its peak", || store.compaction().needs_bytes > 156 * MIB);
     run(store, fence(&[Partition(1)], 9)).unwrap();
     while store.counters().keys() > 500 {
         run(store, Op::Forget { partition: Partition(1), epoch: 9, limit: 1_000 }).unwrap();
@@ -233,4 +233,19 @@ fn a_compaction_stops_when_the_disk_fills_up_and_runs_again_with_more_room() {
     store.allow_compaction(true);
     until("it has compacted", || store.compaction().completed == 1);
     assert!(bytes_in(dir.path()) < 52 * MIB);
+}
+
+#[test]
+fn a_store_without_writes_deletes_the_files_that_merges_have_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: MIB, ..small() };
+    let (store, _) = open(dir.path(), settings);
+    // Each of these fills a memtable. The first file moves down, and the next twelve are merged with it.
+    let value = "v".repeat(MIB as usize);
+    for number in 0..13 {
+        applied(&store, put(record(0, number), &value));
+        until("it is flushed", || bytes_in(dir.path()) > (u64::from(number) + 1) * MIB);
+    }
+    let tables = || std::fs::read_dir(dir.path().join("engine/keyspaces/1/tables")).unwrap().count();
+    until("only the merged files are left", || tables() <= 3);
 }

@@ -1,8 +1,12 @@
 //! The conversion of a directory to compressed files, with large values apart.
 
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{fs, os::unix::fs::FileExt, path::Path, process::Command, time::Duration};
 
-use dynamo_storage::{CompactionPhase, Settings, Store};
+use dynamo_storage::{
+    CompactionPhase, Settings, Store,
+    engine::{FjallEngine, FjallSettings, Pace},
+};
+use lsm_tree::{AbstractTree, CompressionType};
 
 use crate::support::*;
 
@@ -108,4 +112,35 @@ fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later()
         applied(&store, put(key("20"), &text(20, 10_000)));
         assert!((0..=20).all(|number| stored(&store, &number.to_string()) == [text(number, 10_000)]), "{step}");
     }
+}
+
+/// Release 0.2.0 has no lz4, and fjall's defaults would use it.
+#[test]
+fn no_file_is_compressed_before_the_conversion() {
+    let dir = tempfile::tempdir().unwrap();
+    for memtable_bytes in [1 << 20, 2 << 20] {
+        let engine = FjallEngine::open(FjallSettings { memtable_bytes, ..FjallSettings::new(dir.path()) }).unwrap();
+        change(&engine, (0..500).map(|number| (number, Some(text(number, 5_000).into()))));
+        engine.compact(|_| Pace::Rest(0)).unwrap();
+    }
+    for tree in ["keyspaces/0", "keyspaces/1"] {
+        let tree = lsm_tree::Config::new(dir.path().join(tree), Default::default(), Default::default()).open().unwrap();
+        let version = tree.current_version();
+        assert!(version.iter_tables().all(|table| table.metadata.data_block_compression == CompressionType::None));
+    }
+}
+
+/// The conversion reads the journal again, which the store has not needed so far.
+#[test]
+fn a_journal_that_was_damaged_before_the_conversion_is_a_reported_loss() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path(), settings());
+    (0..20).for_each(|number| drop(applied(&store, put(key(&number.to_string()), &text(number, 1_000)))));
+    let journal = fs::File::options().write(true).open(dir.path().join("engine/0.jnl")).unwrap();
+    journal.write_all_at(b"damage", 10_000).unwrap();
+    convert(&store);
+    until("the store has loaded what is left", || store.counters().keys() < 20);
+    until("it takes writes", || run(&store, put(key("later"), "v")).is_ok());
+    drop(store);
+    assert!(open(dir.path(), settings()).1.lost_tail);
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
+mod cold_reads;
 mod compaction;
 mod conversion;
 mod core_behaviour;

@@ -76,7 +76,7 @@ impl NodeRecords {
         }
     }
 
-    async fn ask(&self, to: NodeId, question: Question) -> (NodeId, Option<Answer>) {
+    pub(super) async fn ask(&self, to: NodeId, question: Question) -> (NodeId, Option<Answer>) {
         let is_me = to == self.node.cluster.me;
         (to, if is_me { Some(self.answer(question).await) } else { self.peers.ask(to, question).await })
     }

@@ -1,12 +1,18 @@
 //! Writes the records of a `Store` call with ordinary requests, many at a time.
+//!
+//! Records of one partition go in groups. A bucket's group shares the read that comes before each write, and the items
+//! of a DynamoDB table share one write. A record for which that fails goes on its own.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use dynamo_database::transactions::request_past_locks;
 use dynamo_dynamodb::portable::ItemFormat;
-use dynamo_item::{Action, Condition, Key, Mutation, Request, Response, TableId, partition_of};
+use dynamo_gossip::NodeInfo;
+use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
 use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
-use dynamo_scan::{Restore, RestoreStep, Stored};
+use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy, place_of};
+use dynamo_storage::RecordKey;
+use dynamo_wire::PEER_PROTOCOL_LOGS;
 use dynamo_wire::v1::{
     DeleteRequest, ErrorCode, GetRequest, Record, StoreRequest, StoreResponse, WriteRequest,
     dataset::Kind,
@@ -16,7 +22,7 @@ use dynamo_wire::v1::{
 use futures_util::future::join_all;
 use tokio::{
     sync::{Semaphore, oneshot},
-    time::Instant,
+    time::{Instant, timeout},
 };
 
 use super::{
@@ -25,6 +31,7 @@ use super::{
     invalid, overloaded,
 };
 use crate::{
+    cluster::protocol_version::known_by_all,
     config::LimitsConfig,
     requests::{
         self, NodeHost,
@@ -37,6 +44,12 @@ use crate::{
 const RECORDS_MAX: usize = 1000;
 /// Records that have not begun after this time are refused, so that the caller gets an answer before it gives up.
 const CALL_TIME: Duration = Duration::from_secs(30);
+/// A bucket's group with fewer records is not worth a question to each home.
+const SHARED_READ_MIN: usize = 8;
+/// Clients may write meanwhile, so an older answer is not used.
+const SHARED_READ_TIME: Duration = Duration::from_millis(500);
+
+type StoreResult = Result<Stored, Refused>;
 
 /// Limits the records that all calls together have in flight. Further ones wait.
 pub(super) struct Window {
@@ -55,9 +68,40 @@ impl Window {
         Self { places: Semaphore::new(size), size }
     }
 
-    fn places_for(&self, record: &Record) -> u32 {
-        record.bytes().div_ceil(Self::PLACE_BYTES).clamp(1, self.size) as u32
+    fn places_for(&self, record: &Record) -> usize {
+        record.bytes().div_ceil(Self::PLACE_BYTES).clamp(1, self.size)
     }
+
+    /// Divides sorted records into groups. Each takes a quarter of the places at most, or is one record.
+    fn groups(&self, placed: Vec<Placed>) -> Vec<Group> {
+        let mut groups: Vec<Group> = Vec::new();
+        for one in placed {
+            let places = self.places_for(&one.record);
+            match groups.last_mut() {
+                Some(last) if last.partition == one.partition && last.places + places <= self.size / 4 => {
+                    last.places += places;
+                    last.records.push(one);
+                }
+                _ => groups.push(Group { partition: one.partition, places, records: vec![one] }),
+            }
+        }
+        groups
+    }
+}
+
+struct Placed {
+    /// Its place in the call.
+    number: usize,
+    partition: u16,
+    /// Where the homes of a bucket store it.
+    stored_as: Option<RecordKey>,
+    record: Record,
+}
+
+struct Group {
+    partition: u16,
+    places: usize,
+    records: Vec<Placed>,
 }
 
 /// Where the records of a call go.
@@ -81,34 +125,100 @@ impl NodeRecords {
             Kind::DynamodbTable(table) => Target::DynamoDb(TableId(table.id), self.open_table(&table).await?),
         };
         let until = Instant::now() + CALL_TIME;
-        let results = records.into_iter().map(|record| self.store_record(&target, record, keep_existing, until));
-        let results = join_all(results).await;
-        self.metrics.stored.increment(results.iter().filter(|result| **result == Ok(Stored::Written)).count() as u64);
-        Ok(StoreResponse { results: results.into_iter().map(result_to_wire).collect() })
+        let groups = self.window.groups(self.in_order(&target, records)?);
+        let stored = join_all(groups.into_iter().map(|group| self.store_group(&target, group, keep_existing, until)));
+        let mut results: Vec<_> = stored.await.into_iter().flatten().collect();
+        results.sort_unstable_by_key(|(number, _)| *number);
+        let written = results.iter().filter(|(_, result)| *result == Ok(Stored::Written));
+        self.metrics.stored.increment(written.count() as u64);
+        Ok(StoreResponse { results: results.into_iter().map(|(_, result)| result_to_wire(result)).collect() })
     }
 
-    async fn store_record(&self, to: &Target, record: Record, keep: bool, until: Instant) -> Result<Stored, Refused> {
-        let _places = self.window.places.acquire_many(self.window.places_for(&record)).await;
-        self.check_serving()?;
-        if Instant::now() > until {
-            return Err(overloaded());
-        }
-        let stored = match to {
-            Target::Bucket(bucket) => self.store_in_bucket(bucket, record, keep).await,
-            _ if record.values.len() > 1 => {
-                let what = format!("the record has {} values, and a table keeps only one", record.values.len());
-                Err(invalid(&what, "store it in a bucket that keeps siblings"))
-            }
-            Target::Table(bucket) => self.store_in_table(bucket, record, keep).await,
-            Target::DynamoDb(table, format) => self.store_item(*table, format, record, keep).await,
+    fn in_order(&self, to: &Target, records: Vec<Record>) -> Result<Vec<Placed>, Refused> {
+        let (node, partitions) = (NodeHost::new(&self.node), self.node.cluster.view().ring().partitions());
+        let bucket = if let Target::Bucket(name) = to { Some(self.node.buckets.get(name)?) } else { None };
+        let place = |(number, record): (usize, Record)| {
+            let stored_as = bucket.as_ref().and_then(|bucket| place_of(bucket, &record.key, &node));
+            Placed { number, partition: partition_of(partitions, &record.key), stored_as, record }
         };
-        self.node.scans.note_store();
-        stored
+        let mut placed: Vec<_> = records.into_iter().enumerate().map(place).collect();
+        placed.sort_by(|one, other| (one.partition, &one.stored_as).cmp(&(other.partition, &other.stored_as)));
+        Ok(placed)
     }
 
-    async fn store_in_bucket(&self, bucket: &str, record: Record, keep: bool) -> Result<Stored, Refused> {
+    async fn store_group(&self, to: &Target, group: Group, keep: bool, until: Instant) -> Vec<(usize, StoreResult)> {
+        let _places = self.window.places.acquire_many(group.places as u32).await;
+        let numbers: Vec<_> = group.records.iter().map(|placed| placed.number).collect();
+        let shared = match (self.check_serving(), to) {
+            (Err(refused), _) => Err(refused),
+            _ if Instant::now() > until => Err(overloaded()),
+            (_, Target::Bucket(_)) => Ok(self.find_vacant(&group).await),
+            (_, Target::DynamoDb(table, format)) => self.store_items(*table, format, &group, keep).await,
+            (_, Target::Table(_)) => Ok(Vec::new()),
+        };
+        let store = |(at, Placed { record, .. })| {
+            let shared = shared.as_ref().map(|shared| shared.get(at) == Some(&true)).map_err(Refused::clone);
+            async move { self.store_record(to, record, keep, shared?).await }
+        };
+        let results = join_all(group.records.into_iter().enumerate().map(store)).await;
+        self.node.scans.note_store();
+        numbers.into_iter().zip(results).collect()
+    }
+
+    /// For each record, whether its key is vacant. Empty if the homes were not asked.
+    async fn find_vacant(&self, group: &Group) -> Vec<bool> {
+        let keys: Option<Vec<_>> = group.records.iter().map(|placed| placed.stored_as.clone()).collect();
+        let keys = keys.filter(|keys| keys.len() >= SHARED_READ_MIN);
+        let Some((vacancy, questions)) = keys.and_then(|keys| Vacancy::new(&keys, &NodeHost::new(&self.node))) else {
+            return Vec::new();
+        };
+        let answers = join_all(questions.into_iter().map(|(to, question)| self.ask(to, question)));
+        timeout(SHARED_READ_TIME, answers).await.map_or(Vec::new(), |answers| vacancy.vacant(&answers))
+    }
+
+    /// Writes the items at once. Returns for each whether it was written, or nothing if they have to go one by one.
+    async fn store_items(
+        &self,
+        table: TableId,
+        format: &ItemFormat,
+        group: &Group,
+        keep: bool,
+    ) -> Result<Vec<bool>, Refused> {
+        let writes = group.records.iter().map(|placed| item_write(format, &placed.record, keep).ok());
+        let writes: Option<Vec<_>> = writes.collect();
+        let Some(writes) = writes.filter(|writes| writes.len() > 1 && self.all_write_many()) else {
+            return Ok(Vec::new());
+        };
+        let request =
+            Request { partition: group.partition, table, consistent: true, action: Action::WriteMany(writes) };
+        match request_past_locks(&*self.dynamodb, request).await {
+            Ok(Response::WrittenMany(applied)) => Ok(applied),
+            // With their log entries they are too large for one write, or the error concerns only one of them.
+            Ok(_) | Err(Error::Invalid | Error::Damaged | Error::NewerFormat) => Ok(Vec::new()),
+            Err(error) => Err(table_refusal(error)),
+        }
+    }
+
+    fn all_write_many(&self) -> bool {
+        let view = self.node.cluster.view();
+        let knows = |info: &NodeInfo| known_by_all([info]) >= PEER_PROTOCOL_LOGS;
+        let members = view.ring().members();
+        self.membership.with(|gossip| members.iter().all(|member| gossip.info(member.id).is_some_and(knows)))
+    }
+
+    /// `shared` tells whether the step of the record's group has succeeded for it.
+    async fn store_record(&self, to: &Target, record: Record, keep: bool, shared: bool) -> StoreResult {
+        match to {
+            Target::Bucket(bucket) => self.store_in_bucket(bucket, record, keep, shared).await,
+            Target::Table(bucket) => self.store_in_table(bucket, record, keep).await,
+            Target::DynamoDb(..) if shared => Ok(Stored::Written),
+            Target::DynamoDb(table, format) => self.store_item(*table, format, record, keep).await,
+        }
+    }
+
+    async fn store_in_bucket(&self, bucket: &str, record: Record, keep: bool, is_vacant: bool) -> StoreResult {
         let mut restore = Restore::new(bucket, record, keep, &NodeHost::new(&self.node))?;
-        let mut answer = None;
+        let mut answer = is_vacant.then(Restore::nothing_found);
         loop {
             answer = match restore.step(answer) {
                 RestoreStep::Request(request) => Some(self.request(request).await),
@@ -117,7 +227,8 @@ impl NodeRecords {
         }
     }
 
-    async fn store_in_table(&self, bucket: &str, record: Record, keep: bool) -> Result<Stored, Refused> {
+    async fn store_in_table(&self, bucket: &str, record: Record, keep: bool) -> StoreResult {
+        check_one_value(&record)?;
         let Record { key, sort_key, values, .. } = record;
         if !sort_key.is_empty() {
             return Err(invalid("the record has a sort key, and a bucket has none", "store it in a DynamoDB table"));
@@ -141,22 +252,12 @@ impl NodeRecords {
         })
     }
 
-    async fn store_item(
-        &self,
-        table: TableId,
-        format: &ItemFormat,
-        mut record: Record,
-        keep: bool,
-    ) -> Result<Stored, Refused> {
-        let (value, key) = (record.values.pop(), Key { partition_key: record.key, sort_key: record.sort_key });
-        let mutation = match &value {
-            Some(value) => format.put(&key, value.clone(), keep).map_err(api_refusal)?,
-            None => Mutation::Delete(if keep { Condition::Absent } else { Condition::Always }),
-        };
+    async fn store_item(&self, table: TableId, format: &ItemFormat, record: Record, keep: bool) -> StoreResult {
+        let (key, mutation) = item_write(format, &record, keep)?;
         let partition = partition_of(self.node.cluster.view().ring().partitions(), &key.partition_key);
         let request = Request { partition, table, consistent: true, action: Action::Write { key, mutation } };
         let response = request_past_locks(&*self.dynamodb, request).await.map_err(table_refusal)?;
-        let kept = match &value {
+        let kept = match record.values.first() {
             Some(value) => ItemFormat::is_kept(response, value).map_err(api_refusal)?,
             None => matches!(response, Response::Written { version: Some(_), .. }),
         };
@@ -170,6 +271,24 @@ impl NodeRecords {
     }
 }
 
+fn check_one_value(record: &Record) -> Result<(), Refused> {
+    if record.values.len() <= 1 {
+        return Ok(());
+    }
+    let what = format!("the record has {} values, and a table keeps only one", record.values.len());
+    Err(invalid(&what, "store it in a bucket that keeps siblings"))
+}
+
+fn item_write(format: &ItemFormat, record: &Record, keep: bool) -> Result<(Key, Mutation), Refused> {
+    check_one_value(record)?;
+    let key = Key { partition_key: record.key.clone(), sort_key: record.sort_key.clone() };
+    let mutation = match record.values.first() {
+        Some(value) => format.put(&key, value.clone(), keep).map_err(api_refusal)?,
+        None => Mutation::Delete(if keep { Condition::Absent } else { Condition::Always }),
+    };
+    Ok((key, mutation))
+}
+
 fn check_batch(records: &[Record]) -> Result<(), Refused> {
     if records.len() > RECORDS_MAX {
         return Err(invalid(&format!("the call has more than {RECORDS_MAX} records"), "make several calls"));
@@ -181,7 +300,7 @@ fn check_batch(records: &[Record]) -> Result<(), Refused> {
     Ok(())
 }
 
-fn result_to_wire(result: Result<Stored, Refused>) -> store_response::Result {
+fn result_to_wire(result: StoreResult) -> store_response::Result {
     // The dataset existed when the call began. A home may not have heard of it yet, so the caller should try again. If
     // it was deleted, that call fails as a whole.
     let passing = |refused: Refused| match refused.code {

@@ -7,6 +7,7 @@
 //! | answer a [`Question`] of a peer, or of this node | [`serve`] |
 //! | make a page of a table | [`TableScan`] |
 //! | write a record back into a bucket | [`Restore`] |
+//! | spare the reads of many such records | [`Vacancy`] |
 //!
 //! The node and the simulator both drive these machines. Each step names the calls to make, and the next step takes
 //! their results. There are no timers: the driver reports a call that takes too long as failed.
@@ -26,6 +27,7 @@ mod restore;
 mod round;
 mod survey;
 mod tables;
+mod vacancy;
 
 pub use buckets::{BucketScan, Step};
 pub use message::{Answer, Entry, Found, Question, Range, Wanted};
@@ -34,3 +36,4 @@ pub use replica::{Reading, Served, serve};
 pub use restore::{Restore, RestoreStep, Stored};
 pub use survey::Surveys;
 pub use tables::TableScan;
+pub use vacancy::{Vacancy, place_of};

@@ -65,6 +65,12 @@ impl Restore {
         Ok(Self { bucket: bucket.to_owned(), record, keep_existing, r, written: 0 })
     }
 
+    /// What its read would be answered, for a key that a [`Vacancy`](crate::Vacancy) has just found vacant. Pass it to
+    /// the first step.
+    pub fn nothing_found() -> Answer {
+        Ok(ClientResponse::Get(GetResponse::default()))
+    }
+
     /// Takes the answer to the last step's request: none at first.
     pub fn step(&mut self, answer: Option<Answer>) -> RestoreStep {
         let was_wide = answer.is_some() && std::mem::take(&mut self.r) > 0;

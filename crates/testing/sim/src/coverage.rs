@@ -173,6 +173,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("restore.siblings", "a restore writes several values of a key"),
     ("restore.deleted", "a restore deletes a key that its backup does not have"),
     ("restore.kept", "a restore leaves a key that has changed"),
+    ("restore.vacant", "a restore finds that no home has a key, and leaves out its read"),
     ("restore.read_fewer", "a restore can't read all N replicas, and reads R"),
     ("client.timed_out", "a client gives up waiting"),
     ("client.retried_write", "a write that may have happened is written again"),

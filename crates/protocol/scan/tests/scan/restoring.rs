@@ -2,7 +2,7 @@
 
 use dynamo_request::{ClientRequest, ClientResponse, Standing};
 use dynamo_ring::Position;
-use dynamo_scan::{Restore, RestoreStep, Stored};
+use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy};
 use dynamo_wire::v1::{ErrorCode, GetRequest, Record};
 
 use super::*;
@@ -82,4 +82,32 @@ fn a_record_that_does_not_fit_its_bucket_is_refused_whole() {
     ] {
         assert_eq!(Restore::new(bucket, record, false, &scene.cluster).unwrap_err().code, ErrorCode::InvalidArgument);
     }
+}
+
+impl Scene {
+    /// `None` if the homes are not asked.
+    fn vacant(&mut self, keys: &[RecordKey], silent: Option<usize>) -> Option<Vec<bool>> {
+        let (vacancy, questions) = Vacancy::new(keys, &self.cluster)?;
+        let ask = |(to, question)| {
+            let node = (0..3).find(|node| self.id(*node) == to).expect("only homes are asked");
+            (to, Some(self.ask(node, question, |_| {}).0).filter(|_| silent != Some(node)))
+        };
+        Some(vacancy.vacant(&Vec::from_iter(questions.into_iter().map(ask))))
+    }
+}
+
+#[test]
+fn a_key_is_vacant_only_if_each_home_says_that_it_has_no_record() {
+    let mut scene = Scene::new();
+    let mut keys = ["a", "b", "c", "d", "e"].map(|key| record_key(STRICT, key));
+    keys.sort();
+    assert_eq!(scene.vacant(&keys, None), Some(vec![true; 5]));
+    scene.store(2, None, keys[0].clone(), state(1, &["on one home"]));
+    scene.store(1, None, keys[4].clone(), state(1, &[""]));
+    assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, true, true, false]));
+    assert_eq!(scene.vacant(&keys, Some(1)), Some(vec![false; 5]));
+    scene.store(1, None, keys[2].clone(), state(1, &["v".repeat(40_000).leak()]));
+    assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, false, false, false]), "a home has stopped early");
+    scene.node(2).standing = Standing::Down;
+    assert_eq!(scene.vacant(&keys, None), None);
 }

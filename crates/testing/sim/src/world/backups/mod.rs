@@ -23,7 +23,7 @@ use dynamo_storage::{Outcome, Read, StoreError};
 use self::{
     pages::Asking,
     parts::{Backup, Part},
-    restore::Storing,
+    restore::{Probing, Storing},
 };
 use super::{Event, Kernel, World, say};
 use crate::{
@@ -92,6 +92,7 @@ struct Job {
 enum Work {
     Buckets(Box<Asking>),
     Table(Box<TableScan>),
+    Vacancy(Box<Probing>),
     Record(Box<Storing>),
 }
 
@@ -153,9 +154,15 @@ impl World {
             (BackupEvent::Timeout, Some(Work::Buckets(asking))) if self.runs(job.coordinator) => {
                 self.step_buckets(job, asking)
             }
+            (BackupEvent::Timeout, Some(Work::Vacancy(probing))) if self.runs(job.coordinator) => {
+                self.end_probing(job, *probing)
+            }
             (BackupEvent::Timeout, _) => self.try_again(job),
             (BackupEvent::Answered(from, answer), Some(Work::Buckets(asking))) => {
                 self.answered(job, asking, from, answer)
+            }
+            (BackupEvent::Answered(from, answer), Some(Work::Vacancy(probing))) => {
+                self.probe_answered(job, probing, from, answer)
             }
             (BackupEvent::Items(result), Some(Work::Table(scan))) => self.table_answered(job, scan, result),
             (BackupEvent::Stored(answer), Some(Work::Record(storing))) => self.restore_answered(job, storing, answer),

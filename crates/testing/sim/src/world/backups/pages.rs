@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How long a coordinator waits for its peers.
-const ASK_US: u64 = 1_000_000;
+pub(super) const ASK_US: u64 = 1_000_000;
 /// The longest time between a backup and its restore.
 const RESTORE_AFTER_US: u64 = 3_000_000;
 
@@ -55,6 +55,11 @@ impl World {
         self.next_call(job, ASK_US, BackupEvent::Timeout);
         asking.asked = questions.len();
         let delay_us = asking.tamper.before(&questions[0].1, self);
+        self.ask_all(job, questions, delay_us);
+        job.work = Some(Work::Buckets(asking));
+    }
+
+    pub(super) fn ask_all(&mut self, job: &mut Job, questions: Vec<(NodeId, Question)>, delay_us: u64) {
         for (to, question) in questions {
             let (from, to) = (job.coordinator.0, index_of(to));
             match question.wanted {
@@ -69,7 +74,6 @@ impl World {
                 Power::Off => {}
             }
         }
-        job.work = Some(Work::Buckets(asking));
     }
 
     fn carry(&mut self, job: &Job, (from, to): (u8, u8), delay_us: u64, what: BackupEvent) {

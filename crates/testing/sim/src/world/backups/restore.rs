@@ -4,11 +4,13 @@
 //! read is turned back into the one in the backup.
 
 use bytes::Bytes;
-use dynamo_request::{ClientRequest, ClientResponse, Refused};
-use dynamo_scan::{Restore, RestoreStep, Stored};
+use dynamo_item::codec::Codec;
+use dynamo_request::{ClientRequest, ClientResponse, Refused, Surroundings};
+use dynamo_ring::NodeId;
+use dynamo_scan::{Answer, Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_wire::v1::{ErrorCode, Record};
 
-use super::{BackupEvent, Job, PATIENCE_US, RESTORE_CLIENT, Work};
+use super::{BackupEvent, Job, PATIENCE_US, RESTORE_CLIENT, Work, pages::ASK_US};
 use crate::{
     backup_plan::Winner,
     coverage::cover,
@@ -16,7 +18,7 @@ use crate::{
     known_bad::{BadBackup, KnownBad},
     message::{self, About},
     node::SimHost,
-    world::{World, say},
+    world::{World, id_of, say},
 };
 
 /// A key that is being restored.
@@ -30,6 +32,14 @@ pub(super) struct Storing {
     written: Option<Bytes>,
 }
 
+/// A key whose homes are asked whether it is vacant.
+pub(super) struct Probing {
+    storing: Box<Storing>,
+    vacancy: Vacancy,
+    asked: usize,
+    answers: Vec<(NodeId, Option<Answer>)>,
+}
+
 impl World {
     pub(super) fn begin_record(&mut self, job: &mut Job, key: u16) -> Result<(), Refused> {
         let shape = self.kernel.shape.clone();
@@ -38,10 +48,38 @@ impl World {
         let record = Record { key: name, values, ..Record::default() };
         let keep_existing = job.plan.restore == Some(Winner::Cluster);
         let (node, kernel) = self.running(job.coordinator.0);
-        let restore = Restore::new(&shape.bucket_of(key).name, record, keep_existing, &SimHost::new(node, kernel))?;
         let (about, began_us) = (About { key, write: None }, kernel.now);
-        self.step_restore(job, Box::new(Storing { restore, about, began_us, seen: Vec::new(), written: None }), None);
+        let (host, bucket) = (SimHost::new(node, kernel), &shape.bucket_of(key).name);
+        // A node asks for large groups only. Here half of the restores ask for each key.
+        let place = place_of(&*host.bucket(bucket)?, &record.key, &host).filter(|_| job.plan.at_ms % 2 == 1);
+        let restore = Restore::new(bucket, record, keep_existing, &host)?;
+        let storing = Box::new(Storing { restore, about, began_us, seen: Vec::new(), written: None });
+        match Vacancy::new(place.as_slice(), &host) {
+            None => self.step_restore(job, storing, None),
+            Some((vacancy, questions)) => {
+                let probing = Probing { storing, vacancy, asked: questions.len(), answers: Vec::new() };
+                self.next_call(job, ASK_US, BackupEvent::Timeout);
+                self.ask_all(job, questions, 0);
+                job.work = Some(Work::Vacancy(Box::new(probing)));
+            }
+        }
         Ok(())
+    }
+
+    pub(super) fn probe_answered(&mut self, job: &mut Job, mut probing: Box<Probing>, from: u8, answer: Option<Bytes>) {
+        probing.answers.push((id_of(from), answer.map(|bytes| Answer::decode(bytes).expect("a node has encoded it"))));
+        if probing.answers.len() == probing.asked {
+            return self.end_probing(job, *probing);
+        }
+        job.work = Some(Work::Vacancy(probing));
+    }
+
+    pub(super) fn end_probing(&mut self, job: &mut Job, Probing { storing, vacancy, answers, .. }: Probing) {
+        let is_vacant = vacancy.vacant(&answers) == [true];
+        if is_vacant {
+            cover!("restore.vacant");
+        }
+        self.step_restore(job, storing, is_vacant.then(Restore::nothing_found));
     }
 
     fn original(&self, value: &Bytes) -> Bytes {

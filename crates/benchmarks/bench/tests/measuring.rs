@@ -134,6 +134,7 @@ fn wrong_usage_starts_nothing_and_says_what_is_wrong() {
         ("compare", &["--peers", "cassandra,cassandra-batch"], 1, "same addresses"),
         ("disk", &["--cells", "1024:50:1,100:50:1"], 1, "same size"),
         ("disk", &["--peers", "etcd"], 1, "only Cassandra"),
+        ("disk", &["--text", "Cargo.toml"], 1, "--text: the file needs at least"),
         ("disk", &["--memory-mib", "1"], 2, "--memory-mib"),
         ("items", &["query", "--peers", "etcd"], 1, "only `mixed`"),
         ("latency", &["--percent", "0"], 2, "--percent"),

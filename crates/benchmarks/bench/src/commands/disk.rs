@@ -3,15 +3,17 @@
 //! Filling such a store takes minutes. So, unlike `compare`, this fills each store once and crashes ours only at the
 //! end.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
 use serde::Serialize;
 
 use super::flags::{Beside, Output};
 use crate::{
     cell::Cells,
     costs::Counter,
+    drivers::{Interface, dynamodb::Calls},
     rows::{self, append},
     show::{self, Format},
     usage::until_settled,
@@ -25,6 +27,7 @@ twice as large as its memory.
 Examples:
   DYNAMO_PEERS=docs/bench/peers dynamo-bench disk --peers cassandra
   dynamo-bench disk --memory-mib 4096 --keys 8388608 --cells 1024:95:32
+  dynamo-bench disk --api --text Packages --keys 2097152 --cells 1024:50:32 --peers cassandra-lwt
 
 Appends a row a run to OUT/disk.jsonl.";
 
@@ -43,6 +46,12 @@ pub struct Command {
     /// Which combinations, all with one size of values
     #[arg(long, default_value = "8192:100:32,8192:50:32", value_name = "VALUE:READS:CLIENTS,...")]
     cells: Cells,
+    /// Use PutItem and consistent GetItem of the DynamoDB API instead of a bucket
+    #[arg(long)]
+    api: bool,
+    /// Cut the values from this file, such as Debian's package index [default: random bytes]
+    #[arg(long, value_name = "FILE")]
+    text: Option<PathBuf>,
     /// Parts of a run, in each of which the stores take turns
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     slices: u32,
@@ -84,9 +93,12 @@ impl Command {
         let first = self.cells.0[0];
         let one_size = self.cells.0.iter().all(|cell| cell.value_bytes == first.value_bytes);
         ensure!(one_size, "--cells: all need the same size of values, because the stores are filled once");
-        let only_cassandra = self.beside.peers.iter().all(|peer| peer.label().0 == "cassandra");
+        let only_cassandra = self.beside.peers.iter().all(|peer| peer.label().0.starts_with("cassandra"));
         ensure!(only_cassandra, "--peers: only Cassandra's script can limit memory");
-        let mut session = self.beside.session()?;
+        let source = self.source(first.value_bytes)?;
+        let interface = if self.api { Interface::Api(Calls::Plain) } else { Interface::default() };
+        let mut session = self.beside.session_through(interface)?;
+        session.stores.iter_mut().for_each(|store| store.text.clone_from(&source));
         session.stores.iter_mut().try_for_each(|store| store.limit_memory(self.memory_mib))?;
         let load = session.load(first);
         let mut settled = Vec::new();
@@ -115,6 +127,14 @@ impl Command {
             Format::Json => show::print(&serde_json::to_string_pretty(&rows)?),
             Format::Text => show::print(&text(&rows)),
         }
+    }
+
+    fn source(&self, value_bytes: usize) -> Result<Option<Bytes>> {
+        let Some(path) = &self.text else { return Ok(None) };
+        let text = std::fs::read(path).with_context(|| format!("--text: {} can't be read", path.display()))?;
+        // Neighbouring values would otherwise share their text, and compress better than real ones.
+        ensure!(text.len() >= 1000 * value_bytes, "--text: the file needs at least {} bytes", 1000 * value_bytes);
+        Ok(Some(text.into()))
     }
 
     fn row(&self, run: rows::Row, Outcome { costs, tally, .. }: &Outcome, settled: bool) -> Row {

@@ -125,7 +125,15 @@ impl Beside {
     /// # Errors
     /// A peer was not found.
     pub fn session(&self) -> Result<Session> {
-        let settings = self.loading.settings();
+        self.session_through(Interface::default())
+    }
+
+    /// The same, with another way to reach our nodes.
+    ///
+    /// # Errors
+    /// A peer was not found.
+    pub fn session_through(&self, interface: Interface) -> Result<Session> {
+        let settings = Settings { interface, ..self.loading.settings() };
         let stores = stores::all(&settings, &self.durability, &self.tls, self.before.as_deref(), &self.peers)?;
         Ok(Session::new(self.loading.clone(), self.keys.count, self.heat, stores))
     }

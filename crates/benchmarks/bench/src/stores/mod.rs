@@ -19,6 +19,7 @@ mod victim;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
+use bytes::Bytes;
 use dynamo_client::Routing;
 
 use self::{check::Checked, memory::MemoryLimit, ours::Durability, peers::Peer};
@@ -67,6 +68,8 @@ pub struct Store {
     driver: Option<Connected>,
     /// Its nodes were just started, and have no records in memory yet.
     is_cold: bool,
+    /// What its values are cut from. None means random bytes.
+    pub text: Option<Bytes>,
 }
 
 impl Store {
@@ -77,7 +80,11 @@ impl Store {
         let build = if settings.program.is_some() { "-before" } else { "" };
         let store = format!("{}{tls}{routing}{build}", settings.interface.store());
         let label = Label { store, durability: settings.durability.name().to_owned() };
-        Self { label, kind: Kind::Ours { settings, cluster: None }, loaded: None, driver: None, is_cold: false }
+        Self::new(label, Kind::Ours { settings, cluster: None })
+    }
+
+    fn new(label: Label, kind: Kind) -> Self {
+        Self { label, kind, loaded: None, driver: None, is_cold: false, text: None }
     }
 
     /// A peer.
@@ -87,7 +94,7 @@ impl Store {
     pub fn peer(peer: Peer) -> Result<Self> {
         let (store, durability) = peer.label();
         let label = Label { store: store.to_owned(), durability: durability.to_owned() };
-        Ok(Self { label, kind: Kind::Peer(peers::Cluster::find(peer)?), loaded: None, driver: None, is_cold: false })
+        Ok(Self::new(label, Kind::Peer(peers::Cluster::find(peer)?)))
     }
 
     /// The store's name and promise.
@@ -145,8 +152,9 @@ impl Store {
     pub async fn start_empty(&mut self, load: Load) -> Result<Duration> {
         let ledger = Arc::new(Ledger::new(load.keys));
         self.driver = None;
-        self.loaded =
-            Some(Loaded { ledger, contexts: Contexts::new(load.keys), values: Values::new(load.value_bytes) });
+        let size = load.value_bytes;
+        let values = self.text.clone().map_or_else(|| Values::new(size), |text| Values::of_text(size, text));
+        self.loaded = Some(Loaded { ledger, contexts: Contexts::new(load.keys), values });
         let heat = match &mut self.kind {
             Kind::Ours { settings, cluster } => {
                 // The old cluster and its files go first.

@@ -75,9 +75,15 @@ impl Values {
         Self { pool: (0..POOL_BYTES).map(|_| draws.next() as u8).collect(), size }
     }
 
+    /// Values that are parts of this text instead. It has to be longer than a value.
+    pub fn of_text(size: usize, text: Bytes) -> Self {
+        assert!(text.len() > size, "the text has no {size} bytes");
+        Self { pool: text, ..Self::new(size) }
+    }
+
     /// A value that names its key and its write.
     pub fn stamped(&self, draws: &mut Draws, key: u64, stamp: u64) -> Bytes {
-        let from = draws.below((POOL_BYTES - self.size) as u64) as usize;
+        let from = draws.below((self.pool.len() - self.size) as u64) as usize;
         let mut value = BytesMut::with_capacity(self.size);
         value.extend_from_slice(&stamp.to_be_bytes());
         value.extend_from_slice(&key.to_be_bytes());

@@ -28,10 +28,15 @@ fn assert_holds(engine: &dyn Reading, model: &BTreeMap<u32, Bytes>) {
     assert!(engine.scan(first(usize::MAX)).unwrap().entries == expected, "the engine has other entries");
 }
 
-/// Stores 20 MiB, and deletes three of four values.
+/// Stores 20 MiB in files of 1.25 MiB, and deletes three of four values.
 fn mostly_deleted(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
-    let numbers = 0..(20 * MIB / length as u64) as u32;
-    change(engine, numbers.clone().map(|number| (number, Some(noise(number.into(), length)))));
+    let in_file = (5 * MIB / 4).div_ceil(length as u64) as u32;
+    let numbers = 0..16 * in_file;
+    for first in numbers.clone().step_by(in_file as usize) {
+        let before = engine.files().flushes;
+        change(engine, (first..first + in_file).map(|number| (number, Some(noise(number.into(), length)))));
+        until("they are flushed", || engine.files().flushes > before && engine.stats().flushes_waiting == 0);
+    }
     change(engine, numbers.clone().filter(|number| number % 4 > 0).map(|number| (number, None)));
     numbers.step_by(4).map(|number| (number, noise(number.into(), length))).collect()
 }
@@ -39,7 +44,7 @@ fn mostly_deleted(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
 #[test]
 fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
     // The last blob file with dead values stays.
-    for (length, most) in [(1_000, 6 * MIB), (5_000, 10 * MIB)] {
+    for (length, most) in [(1_000, 6 * MIB), (5_000, 7 * MIB)] {
         let dir = tempfile::tempdir().unwrap();
         let engine = busy_engine(dir.path());
         let kept = mostly_deleted(&engine, length);

@@ -58,7 +58,7 @@ pub enum Pace {
 pub(super) struct Merging {
     /// Our compaction has to stop, and drop its handles.
     pub is_closing: AtomicBool,
-    /// A merge has ended, whoever ran it.
+    /// One of our merges, or one of fjall's, has ended.
     pub has_ended: AtomicBool,
     /// Our compaction is in a merge below level 1.
     is_deep: AtomicBool,
@@ -71,7 +71,7 @@ pub(super) struct Merging {
 pub struct Files {
     /// Bytes of the sorted files. A compaction rewrites all of them.
     pub table_bytes: u64,
-    /// Bytes of the files with large values. A compaction rewrites those of which much is dead.
+    /// Bytes of the files with large values. A compaction rewrites only the files with many dead values.
     pub blob_bytes: u64,
     /// What a compaction would save apart from recent deletions, roughly: by compressing files that were written before
     /// the conversion, and by rewriting blob files that fjall does not get to.

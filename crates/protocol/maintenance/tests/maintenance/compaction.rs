@@ -43,7 +43,7 @@ impl Replicas {
         Self { all: (0..ring.members().len()).map(replica).collect(), now: 0, questions: 0 }
     }
 
-    /// Three replicas, of which these have asked for the turn in this order.
+    /// Three replicas. The given ones have asked for the turn, in the given order.
     fn queue(order: &[usize]) -> Self {
         let mut replicas = Self::of(&ring(3, 8));
         for node in order {

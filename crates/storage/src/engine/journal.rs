@@ -31,6 +31,10 @@ pub(super) const MAGIC: [u8; 4] = [b'F', b'J', b'L', 3];
 
 /// Stands for the journal's number before the first sync.
 const NONE: u64 = u64::MAX;
+/// Syncs of more bytes gain less from prepared blocks than it costs to write the journal twice.
+const PREPARED_SYNC_BYTES_MAX: u64 = 24 << 10;
+/// The usual size of a sync is an average over about this many.
+const SYNCS_AVERAGED: u64 = 16;
 
 /// Syncs the active journal through its own file handle.
 ///
@@ -42,6 +46,8 @@ pub(super) struct JournalSync {
     /// new journal was started.
     active_id: AtomicU64,
     preallocator: Mutex<Option<Preallocator>>,
+    unsynced_bytes: AtomicU64,
+    usual_sync_bytes: AtomicU64,
     failed: AtomicBool,
 }
 
@@ -82,6 +88,8 @@ impl JournalSync {
             active: Mutex::new(None),
             active_id: AtomicU64::new(NONE),
             preallocator: Mutex::new(None),
+            unsynced_bytes: AtomicU64::new(0),
+            usual_sync_bytes: AtomicU64::new(0),
             failed: AtomicBool::new(false),
         }
     }
@@ -100,6 +108,7 @@ impl JournalSync {
     /// Prepares disk blocks for this many bytes. The caller appends them before it drops the returned guard.
     pub(super) fn prepare(&self, bytes: usize) -> MutexGuard<'_, Option<Preallocator>> {
         let mut preallocator = self.preallocator.lock();
+        self.unsynced_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         let id = self.active_id.load(Ordering::Relaxed);
         if id != NONE
             && let Err(error) = self.prepare_one(id, &mut preallocator, bytes as u64)
@@ -115,7 +124,12 @@ impl JournalSync {
         if preallocator.as_ref().is_none_or(|preallocator| preallocator.id != id) {
             *preallocator = Some(Preallocator::open(&path_of(&self.folder, id), id)?);
         }
-        preallocator.as_mut().map_or(Ok(()), |preallocator| preallocator.prepare(bytes))
+        let Some(preallocator) = preallocator else { return Ok(()) };
+        if self.usual_sync_bytes.load(Ordering::Relaxed) > PREPARED_SYNC_BYTES_MAX {
+            preallocator.skip(bytes);
+            return Ok(());
+        }
+        preallocator.prepare(bytes)
     }
 
     /// When this returns, everything is durable that was written to any journal before the call.
@@ -131,6 +145,8 @@ impl JournalSync {
 
     fn sync_active(&self) -> io::Result<()> {
         let mut active = self.active.lock();
+        let (usual, now) = (&self.usual_sync_bytes, self.unsynced_bytes.swap(0, Ordering::Relaxed));
+        usual.store((usual.load(Ordering::Relaxed) * (SYNCS_AVERAGED - 1) + now) / SYNCS_AVERAGED, Ordering::Relaxed);
         let active = match &mut *active {
             Some(active) => active,
             none => none.insert(Active::newest(&self.folder)?),

@@ -53,6 +53,12 @@ impl Preallocator {
         Ok(())
     }
 
+    /// Leaves the space for the next `bytes` as it is.
+    pub(super) fn skip(&mut self, bytes: u64) {
+        self.end += bytes;
+        self.ready = self.ready.max(self.end);
+    }
+
     fn step(&mut self) -> io::Result<()> {
         self.buffer.resize(STEP, 0);
         let read = self.file.read_at(&mut self.buffer, self.ready)?;
@@ -104,6 +110,19 @@ mod tests {
         file.as_file().sync_all().unwrap();
         let blocks = file.as_file().metadata().unwrap().blocks() * 512;
         assert!((data.len() as u64 + 1000..LENGTH).contains(&blocks), "{blocks} bytes are on disk");
+    }
+
+    #[test]
+    fn skipped_space_gets_no_zeroes_and_its_data_stays() {
+        let (file, mut preallocator) = journal(b"");
+        // The journal gets more bytes than the caller counts, and some of them are zeroes.
+        let data = [vec![7; 500_000], vec![0; 100_000], vec![1]].concat();
+        preallocator.skip(550_000);
+        assert_eq!(file.as_file().metadata().unwrap().blocks(), 0);
+        file.as_file().write_all_at(&data, 0).unwrap();
+        preallocator.prepare(1000).unwrap();
+        assert!(preallocator.ready > data.len() as u64);
+        assert!(std::fs::read(file.path()).unwrap().starts_with(&data));
     }
 
     #[test]

@@ -145,8 +145,8 @@ impl<C: Completion> Store<C> {
     /// Returns the completion, and why the operation was not taken. Nothing was done.
     pub fn submit(&self, op: Op, completion: C) -> Result<(), (C, Busy)> {
         let (bytes, engine) = (op.bytes(), &self.shared.live.engine);
-        // The applying thread would wait for the disk once for each record, one after the other.
-        if engine.is_cold() {
+        // The applying thread would wait for the disk once for each record, or search for it while processors idle.
+        if engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
             op.reads(|slot| {
                 // A slot may come from a peer, and is checked only when the operation is applied.
                 let is_wanted = slot.len() <= ENCODED_BYTES_MAX && engine.at_hand(Space::Data, &slot).is_none();

@@ -74,6 +74,13 @@ pub struct Settings {
     pub compaction_delay: Duration,
 }
 
+impl Settings {
+    /// Whether the applying thread is what limits the node. Other threads then sync for it, and read ahead of it.
+    pub(super) fn has_many_processors(&self) -> bool {
+        self.processors > 3
+    }
+}
+
 impl Default for Settings {
     fn default() -> Settings {
         Settings {

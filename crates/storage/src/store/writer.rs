@@ -14,7 +14,7 @@ use flume::{Receiver, RecvTimeoutError, Sender};
 use tracing::{error, info, warn};
 
 use super::{
-    Command, Completion, Durability, Op, Outcome, Settings, Shared,
+    Command, Completion, Durability, Op, Outcome, Shared,
     syncer::{self, Unsynced},
 };
 use crate::{
@@ -36,8 +36,6 @@ const PROBE_EVERY_BYTES: usize = 16 << 20;
 /// reads: 12 percent more operations a second, and 13 percent less processor time for each. Waiting up to 0.3 ms for
 /// more writes before a sync cost up to 12 percent instead.
 const SYNC_HERE_US: u64 = 2_000;
-/// With more processors this thread is what limits a node, so it leaves syncs and their answers to the other one.
-const SYNC_HERE_PROCESSORS: usize = 3;
 /// Deletions leave an eighth of the reserve free, but no more than this.
 const BOOK_KEEPING_BYTES_MAX: u64 = 32 << 20;
 /// With less free space, any commit may fail.
@@ -200,9 +198,9 @@ impl<C: Completion> Writer<C> {
         if unsynced.is_empty() {
             return;
         }
-        let Settings { durability, processors, .. } = self.shared.settings;
-        if durability == Durability::Fsync && processors <= SYNC_HERE_PROCESSORS && self.shared.sync_us() < SYNC_HERE_US
-        {
+        let settings = &self.shared.settings;
+        let has_fast_disk = self.shared.sync_us() < SYNC_HERE_US;
+        if settings.durability == Durability::Fsync && has_fast_disk && !settings.has_many_processors() {
             if self.held.waiting.is_empty() {
                 self.held.since = Instant::now();
             }

@@ -12,6 +12,7 @@ use std::{
 
 use crate::{
     cluster::{DYNAMO, PATIENCE, ten_ports},
+    file_operations::library,
     http,
     processes::run_to_end,
 };
@@ -88,15 +89,6 @@ fn files(data: &Path, folder: &Path, into: &mut BTreeSet<(PathBuf, u64, Vec<u8>)
         }
         into.insert((name, if path.is_dir() { 0 } else { path.metadata().unwrap().len() }, begin));
     }
-}
-
-/// Builds the library that kills a process at a certain step.
-fn library(dir: &Path) -> PathBuf {
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/support/file_operations.c");
-    let library = dir.join("file_operations.so");
-    let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).args([source, "-ldl"]).status();
-    assert!(built.unwrap().success(), "a C compiler is needed");
-    library
 }
 
 #[test]

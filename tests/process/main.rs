@@ -13,6 +13,8 @@ mod commands;
 mod compaction;
 mod disks_first_start;
 mod export;
+#[path = "../support/file_operations.rs"]
+mod file_operations;
 mod full_disk;
 mod handing_over;
 mod http;

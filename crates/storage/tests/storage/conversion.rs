@@ -75,10 +75,7 @@ fn child_converts() {
 #[test]
 fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later() {
     let (original, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let library = work.path().join("file_operations.so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/support/file_operations.c");
-    let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).args([source, "-ldl"]).status();
-    assert!(built.unwrap().success(), "a C compiler is needed");
+    let library = crate::file_operations::library(work.path());
     let (store, _) = open(original.path(), settings());
     (0..20).for_each(|number| drop(applied(&store, put(key(&number.to_string()), &text(number, 10_000)))));
     drop(store);

@@ -9,6 +9,8 @@ mod core_behaviour;
 mod deleted_keys;
 mod engine_suite;
 mod equal_values;
+#[path = "../../../../tests/support/file_operations.rs"]
+mod file_operations;
 mod full_disk;
 mod kept_in_step;
 mod layout;

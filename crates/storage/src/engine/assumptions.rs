@@ -13,6 +13,9 @@
 //! (`journal::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
 //! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
 
+#[path = "../../../../tests/support/file_operations.rs"]
+mod file_operations;
+
 use std::{
     path::{Path, PathBuf},
     process::Command,
@@ -112,10 +115,7 @@ fn child_fills_a_journal() {
 #[test]
 fn a_journal_is_synced_in_full_before_it_has_a_successor() {
     let dir = tempfile::tempdir().unwrap();
-    let (library, log) = (dir.path().join("seen.so"), dir.path().join("log"));
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/support/file_operations.c");
-    let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).args([source, "-ldl"]).status();
-    assert!(built.unwrap().success(), "a C compiler is needed");
+    let (library, log) = (file_operations::library(dir.path()), dir.path().join("log"));
     let folder = dir.path().join("engine");
     let child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "engine::assumptions::child_fills_a_journal"])
@@ -234,7 +234,7 @@ fn a_merge_makes_all_earlier_sequence_numbers_visible() {
     assert!(database.snapshot().seqno() > of_unfinished_batch);
 }
 
-/// `stored_settings` writes this option. In fjall: `keyspace/config/compression.rs`.
+/// `stored_settings` writes these options. In fjall: `keyspace/config/{compression,block_size}.rs`.
 #[test]
 fn compression_is_switched_on_by_the_stored_option_and_old_files_stay_readable() {
     let dir = tempfile::tempdir().unwrap();
@@ -245,7 +245,8 @@ fn compression_is_switched_on_by_the_stored_option_and_old_files_stay_readable()
     }
     stored_settings::set(dir.path(), 64 << 20, true).unwrap();
     let (keyspace, database) = tree(dir.path(), None);
-    assert_eq!(*keyspace.config.data_block_compression_policy, [CompressionType::None, CompressionType::Lz4]);
+    assert_eq!(*keyspace.config.data_block_compression_policy, [CompressionType::Lz4]);
+    assert_eq!(*keyspace.config.data_block_size_policy, [stored_settings::COMPRESSED_BLOCK_BYTES]);
     assert!(keyspace.disk_space() > 2 * MIB as u64);
     (0..6).for_each(|level| merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
     assert!(keyspace.disk_space() < MIB as u64);

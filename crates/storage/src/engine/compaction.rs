@@ -92,7 +92,7 @@ pub(super) fn files(open: &Open) -> Files {
     }
     if let Some(large) = &open.large_values {
         let version = open.records.tree.current_version();
-        let plain = version.iter_tables().skip(version.l0().table_count()).map(|table| &table.metadata);
+        let plain = version.iter_tables().map(|table| &table.metadata);
         let plain = plain.filter(|table| table.data_block_compression == CompressionType::None);
         let dead = Some(large.keyspace.fragmented_blob_bytes()).filter(|dead| *dead > files.blob_bytes / 2);
         files.avoidable_bytes = plain.map(|table| table.file_size).sum::<u64>() / 2 + dead.unwrap_or(0);

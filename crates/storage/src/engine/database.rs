@@ -31,7 +31,8 @@ use std::{
 use bytes::Bytes;
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode, Snapshot,
-    compaction::Leveled, config::CompressionPolicy,
+    compaction::Leveled,
+    config::{BlockSizePolicy, CompressionPolicy},
 };
 use parking_lot::Mutex;
 
@@ -82,8 +83,19 @@ pub(super) struct Open {
     pub database: Database,
 }
 
-pub(super) fn leveled() -> Leveled {
-    Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED)
+/// For a new keyspace that release 0.2.0 can read.
+fn plain_options(memtable_bytes: u64) -> KeyspaceCreateOptions {
+    KeyspaceCreateOptions::default()
+        .max_memtable_size(memtable_bytes)
+        .compaction_strategy(Arc::new(Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED)))
+        .data_block_compression_policy(CompressionPolicy::disabled())
+}
+
+/// What [`stored_settings`] makes of them.
+pub(super) fn compressed_options(memtable_bytes: u64) -> KeyspaceCreateOptions {
+    plain_options(memtable_bytes)
+        .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+        .data_block_size_policy(BlockSizePolicy::all(stored_settings::COMPRESSED_BLOCK_BYTES))
 }
 
 impl Open {
@@ -121,14 +133,8 @@ impl Open {
             let what = format!("the engine's list of trees in {} lacks {KEYSPACE:?}", path.display());
             return Err(EngineError::Damaged(what));
         }
-        let options = || {
-            let deeper = if settings.compressed { &[CompressionType::Lz4][..] } else { &[] };
-            KeyspaceCreateOptions::default()
-                .max_memtable_size(memtable_bytes)
-                .compaction_strategy(Arc::new(leveled()))
-                .data_block_compression_policy(CompressionPolicy::new([&[CompressionType::None], deeper].concat()))
-        };
-        let records = database.keyspace(KEYSPACE, options).map_err(damaged)?;
+        let options = if settings.compressed { compressed_options } else { plain_options };
+        let records = database.keyspace(KEYSPACE, || options(memtable_bytes)).map_err(damaged)?;
         if !settings.must_exist {
             // fjall syncs the content of the tree's folder, but not the entry that names the folder.
             sync_folder(records.path())?;
@@ -166,15 +172,19 @@ impl Open {
 
     pub(super) fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let tagged = [&[space as u8], key].concat();
-        match (self.records.get(&tagged).map_err(engine_error)?, &self.large_values) {
-            (Some(stored), Some(large)) if large_values::may_be_stub(&tagged, &stored) => {
-                match large_values::found(large.keyspace.get(&tagged))? {
-                    Some(value) => Ok(Some(value)),
-                    // A commit may have come between the two reads.
-                    None => View::take(self).get(self, space, key),
-                }
-            }
-            (stored, _) => Ok(stored.map(Bytes::from)),
+        let Some(large) = self.large_values.as_ref().filter(|_| space == Space::Data) else {
+            return Ok(self.records.get(&tagged).map_err(engine_error)?.map(Bytes::from));
+        };
+        if let Some(value) = large.guess(&tagged) {
+            return Ok(Some(value));
+        }
+        match self.records.get(&tagged).map_err(engine_error)? {
+            Some(stored) if large_values::may_be_stub(&tagged, &stored) => match large.get(&tagged)? {
+                Some(value) => Ok(Some(value)),
+                // A commit may have come between the two reads.
+                None => View::take(self).get(self, space, key),
+            },
+            stored => Ok(stored.map(Bytes::from)),
         }
     }
 

@@ -11,20 +11,15 @@
 
 use std::{
     path::Path,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
-use fjall::{
-    CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, OwnedWriteBatch, UserValue,
-};
+use fjall::{CompressionType, Database, Keyspace, KvSeparationOptions, OwnedWriteBatch, UserValue};
 
 use super::{
     EngineError, Space,
-    database::{engine_error, flush, leveled},
+    database::{compressed_options, engine_error, flush},
     presence,
 };
 use crate::directory::sync_folder;
@@ -45,6 +40,8 @@ pub(super) struct LargeValues {
     pub keyspace: Keyspace,
     /// The batches that have changed this keyspace.
     batches: AtomicU64,
+    /// Whether the last read of a record has found it here.
+    was_wanted: AtomicBool,
 }
 
 impl LargeValues {
@@ -65,8 +62,7 @@ impl LargeValues {
                 .file_target_size(BLOB_FILE_BYTES)
                 .staleness_threshold(DEAD_SHARE)
                 .age_cutoff(SHARE_AT_ONCE);
-            let options = KeyspaceCreateOptions::default().max_memtable_size(memtable_bytes);
-            options.compaction_strategy(Arc::new(leveled())).with_kv_separation(Some(blobs))
+            compressed_options(memtable_bytes).with_kv_separation(Some(blobs))
         };
         let keyspace = database.keyspace(KEYSPACE, options).map_err(engine_error)?;
         let (batches, expected) = (count_in(&keyspace)?, count_in(records)?);
@@ -80,7 +76,27 @@ impl LargeValues {
             flush(database, &keyspace)?;
             presence::note_large_values(folder)?;
         }
-        Ok(LargeValues { keyspace, batches: AtomicU64::new(batches) })
+        Ok(LargeValues { keyspace, batches: AtomicU64::new(batches), was_wanted: AtomicBool::new(false) })
+    }
+
+    /// The value of a stub.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.was_wanted.store(true, Ordering::Relaxed);
+        found(self.keyspace.get(key))
+    }
+
+    /// Looks here before the stub was read, if the last record was large. That saves a search in a store of large
+    /// values. A value that is here has a stub, because one batch changes both.
+    pub(super) fn guess(&self, key: &[u8]) -> Option<Bytes> {
+        if !self.was_wanted.load(Ordering::Relaxed) {
+            return None;
+        }
+        // After an error the caller reads the stub, and meets the error again.
+        let value = self.keyspace.get(key).ok().flatten();
+        if value.is_none() {
+            self.was_wanted.store(false, Ordering::Relaxed);
+        }
+        value.map(Bytes::from)
     }
 
     /// Adds to a batch what the changes mean for this keyspace, and replaces their large values by stubs.

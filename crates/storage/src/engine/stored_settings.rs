@@ -5,8 +5,8 @@
 //! from one state to the next atomically, so a crash leaves the old options or the new ones. Each file names its own
 //! compression, so the old files stay readable.
 //!
-//! The compaction strategy and the sizes of blocks are stored there, too. No setting of ours changes them, and all
-//! releases have used the same. The sizes of the cache and the journals, and the threads, are not stored.
+//! The compaction strategy is stored there, too. No setting of ours changes it, and all releases have used the same.
+//! The sizes of the cache and the journals, and the threads, are not stored.
 
 use std::{fs::File, path::Path};
 
@@ -20,8 +20,11 @@ const OPTIONS: &[u8] = b"c";
 const MEMTABLE_SIZE: &[u8] = b"max_memtable_size";
 /// The value is the number of levels that it names, and a tag for each. In fjall: `keyspace/config/compression.rs`.
 const COMPRESSION: &[u8] = b"data_block_compression_policy";
-/// None in level 0, whose files are merged again soon, and lz4 from level 1 on.
-const LZ4_FROM_LEVEL_1: &[u8] = &[2, 0, 1];
+const LZ4_IN_ALL_LEVELS: &[u8] = &[1, 1];
+/// The value is the number of levels, and a little-endian `u32` for each. In fjall: `keyspace/config/block_size.rs`.
+const BLOCK_SIZE: &[u8] = b"data_block_size_policy";
+/// Text takes 8 % less space than in fjall's blocks of 4 KiB. Larger ones gain little, and a read needs a whole block.
+pub(super) const COMPRESSED_BLOCK_BYTES: u32 = 8 << 10;
 const TABLE_BYTES: u64 = 64 << 20;
 
 /// Writes nothing if the database is new, is in use, or has these options already.
@@ -32,8 +35,9 @@ pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_t
         return Ok(());
     }
     let size = memtable_bytes.to_le_bytes();
-    let wanted = [(MEMTABLE_SIZE, &size[..]), (COMPRESSION, LZ4_FROM_LEVEL_1)];
-    let changed = change(&list_of_trees, &wanted[..if compressed { 2 } else { 1 }]);
+    let blocks = [&[1][..], &COMPRESSED_BLOCK_BYTES.to_le_bytes()].concat();
+    let wanted = [(MEMTABLE_SIZE, &size[..]), (COMPRESSION, LZ4_IN_ALL_LEVELS), (BLOCK_SIZE, &blocks)];
+    let changed = change(&list_of_trees, &wanted[..if compressed { wanted.len() } else { 1 }]);
     // Closing the file is not enough, because a process that is being started may have a copy of its handle.
     lock.unlock()?;
     changed

@@ -58,9 +58,10 @@ pub(super) struct Window {
 }
 
 impl Window {
-    const PLACES: usize = 256;
+    /// More would be faster still, but a client's write waits behind them.
+    const PLACES: usize = 1024;
     /// A larger record takes several places.
-    const PLACE_BYTES: usize = 16 << 10;
+    const PLACE_BYTES: usize = 4 << 10;
 
     /// Leaves most of the node's requests to its other clients.
     pub fn new(limits: &LimitsConfig) -> Self {

@@ -1,12 +1,20 @@
-//! The disk space of a deleted table comes back without further writes, at one replica after the other.
+//! The disk space of deleted data comes back without further writes, at one replica after the other.
 
 use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
-use crate::{full_disk::call_at, http, nodes::Nodes, released::released, tables};
+use crate::{
+    full_disk::call_at,
+    http,
+    nodes::Nodes,
+    released::released,
+    tables,
+    tls::pki::{Authority, Pki},
+};
 
 const MIB: u64 = 1 << 20;
+const ALL: [&str; 3] = ["node-1", "node-2", "node-3"];
 const ITEMS: usize = 192;
 /// The items take 60 MiB together.
 const ITEM_BYTES: usize = 320 << 10;
@@ -68,10 +76,15 @@ fn check_kept(nodes: &Nodes) {
     }
 }
 
-/// Fills two tables and deletes the large one. Returns when these nodes have given its space back, one at a time.
-fn delete_a_table(nodes: &Nodes, compacting: &[&str]) {
-    let all = |what, holds: &dyn Fn(&str) -> bool| nodes.until(what, || compacting.iter().all(|name| holds(name)));
-    let stored = |name: &str| bytes_below(&nodes.data_dir(name).join("store/engine/keyspaces"));
+fn stored(nodes: &Nodes, name: &str) -> u64 {
+    bytes_below(&nodes.data_dir(name).join("store/engine/keyspaces"))
+}
+
+fn until_in_files(nodes: &Nodes, names: &[&str]) {
+    nodes.until("the data is in each node's files", || names.iter().all(|name| stored(nodes, name) > 40 * MIB));
+}
+
+fn fill_two_tables(nodes: &Nodes) {
     tables::create(nodes);
     for table in ["kept", "deleted"] {
         let definition = json!({
@@ -87,14 +100,15 @@ fn delete_a_table(nodes: &Nodes, compacting: &[&str]) {
     for number in 0..ITEMS {
         call(nodes, "PutItem", &json!({ "TableName": "deleted", "Item": item(number, ITEM_BYTES) }));
     }
-    all("the items are in each node's files", &|name| stored(name) > 40 * MIB);
+}
 
-    call(nodes, "DeleteTable", &json!({ "TableName": "deleted" }));
+/// Returns when these nodes have given the deleted data's space back, one at a time.
+fn until_compacted(nodes: &Nodes, compacting: &[&str]) {
+    let all = |what, holds: &dyn Fn(&str) -> bool| nodes.until(what, || compacting.iter().all(|name| holds(name)));
     let completed =
         |name: &str| http::gauge(&nodes.http_address(name), "dynamo_compactions_total{result=\"completed\"}");
     all("each node has compacted", &|name| completed(name) > 0);
-    all("the space is back", &|name| stored(name) < 10 * MIB);
-    check_kept(nodes);
+    all("the space is back", &|name| stored(nodes, name) < 10 * MIB);
 
     let [begins, ends] = ["begins", "ends"].map(|word| format!("the turn to compact {word}"));
     all("each turn has ended", &|name| times(nodes, name, &begins).len() == times(nodes, name, &ends).len());
@@ -105,11 +119,28 @@ fn delete_a_table(nodes: &Nodes, compacting: &[&str]) {
 }
 
 #[test]
-fn replicas_take_turns_to_give_back_the_space_of_a_deleted_table() {
+fn replicas_take_turns_to_give_back_the_space_of_a_deleted_table_and_one_without_room_says_so() {
     let nodes = Nodes::start_with(3, &settings());
     let is_compressed = |name: &String| http::gauge(&nodes.http_address(name), "dynamo_store_compressed") == 1;
     nodes.until("each store is compressed", || nodes.names().iter().all(is_compressed));
-    delete_a_table(&nodes, &["node-1", "node-2", "node-3"]);
+    fill_two_tables(&nodes);
+    until_in_files(&nodes, &ALL);
+    let restart = |flags: &[&str]| {
+        assert!(nodes.terminate("node-3").0.success());
+        nodes.restart_with("node-3", flags);
+    };
+    restart(&["--set", "storage.reserve_mib=16000000"]);
+    call(&nodes, "DeleteTable", &json!({ "TableName": "deleted" }));
+    nodes.until("the status says what to do", || {
+        let status = String::from_utf8(nodes.run(&["status"]).stdout).unwrap();
+        status.lines().any(|line| line.starts_with("node-3 can't compact") && line.contains("grow its volume"))
+    });
+    let has_no_room = || http::gauge(&nodes.http_address("node-3"), "dynamo_compaction_phase{phase=\"no-room\"}") == 1;
+    nodes.until("the metric of the alert shows it", has_no_room);
+    assert!(stored(&nodes, "node-3") > 40 * MIB);
+    restart(&[]);
+    until_compacted(&nodes, &ALL);
+    check_kept(&nodes);
     nodes.until("the status shows it", || {
         let Some(status) = nodes.json(&["status"]) else { return false };
         let mut shown = status["nodes"].as_array().unwrap().iter().map(|node| &node["compaction"]);
@@ -118,12 +149,28 @@ fn replicas_take_turns_to_give_back_the_space_of_a_deleted_table() {
 }
 
 #[test]
+fn replicas_take_turns_under_tls_to_give_back_the_space_of_a_deleted_bucket() {
+    let (pki, mut settings) = (Pki::new(3, &Authority::new("ours")), settings());
+    settings["tls"] = pki.settings(&json!({}))["tls"].take();
+    let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
+    let run = |line: &str| nodes.until(line, || nodes.run(&line.split(' ').collect::<Vec<_>>()).status.success());
+    run("bucket create large --mode last-write-wins");
+    run("bench --bucket large --keys 200 --value-size 320000 --concurrency 2 --warmup 0s --duration 1s");
+    until_in_files(&nodes, &ALL);
+    run("bucket delete large --yes");
+    until_compacted(&nodes, &ALL);
+}
+
+#[test]
 fn nodes_compact_beside_one_of_the_release_and_can_still_go_back() {
     let Some(old) = released("compactions beside the release") else { return };
     let (nodes, upgraded) = (Nodes::put_down_with(3, &settings()), ["node-1", "node-2"]);
     nodes.set_program("node-3", &old);
     nodes.start_all();
-    delete_a_table(&nodes, &upgraded);
+    fill_two_tables(&nodes);
+    until_in_files(&nodes, &upgraded);
+    call(&nodes, "DeleteTable", &json!({ "TableName": "deleted" }));
+    until_compacted(&nodes, &upgraded);
     // Without node-3, the items have to come from the compacted stores.
     nodes.kill("node-3");
     for name in upgraded {

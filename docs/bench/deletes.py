@@ -2,13 +2,15 @@
 """Measures what deleted and overwritten items cost on three local nodes, and prints a line of JSON for each subject.
 
     cargo build --profile dist -p dynamo-cli
-    docs/bench/deletes.py queue space text --text FILE [--dynamo PROGRAM]
+    docs/bench/deletes.py queue space expiry handover text --text FILE [--dynamo PROGRAM]
 
-queue  Puts items under one partition key, and deletes all but the last few. It compares a Query with Limit 1 on that
-       key with one on a fresh key: the nodes' CPU, and what eight pollers do to the reads of another table. Last, it
-       moves a queue by rounds of PutItem, a consistent Query and DeleteItem.
-space  Fills a table with random values, deletes the table, and watches the disks. No client writes meanwhile.
-text   Fills a table with real text, and overwrites a random half. It divides a node's disk use by the items' size.
+queue     Puts items under one partition key, and deletes all but the last few. It compares a Query with Limit 1 on that
+          key with one on a fresh key: the nodes' CPU, and what eight pollers do to the reads of another table. Last, it
+          moves a queue by rounds of PutItem, a consistent Query and DeleteItem.
+space     Fills a table with random values, deletes the table, and watches the disks. No client writes meanwhile.
+expiry    The same, but all items have expired, and TTL is switched on.
+handover  The same, but a fourth node joins, and takes half of one node's data. The time counts from the join's end.
+text      Fills a table with real text, and overwrites a random half. It divides a node's disk use by the items' size.
 
 Each subject gets a new cluster. CPU is the sum of the three nodes. Disk use counts allocated blocks, and a list has one
 value for each node. "files" are the engine's tables and blobs. The script needs Linux.
@@ -20,18 +22,20 @@ import base64
 import contextlib
 import itertools
 import json
+import math
 import multiprocessing
 import os
 import random
 import statistics
 import tempfile
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from backup import background, until
+from backup import background, run, until
 from features import KEYS, Connection, Json, attributes
 from local import cpu_seconds
 
@@ -171,6 +175,10 @@ class Cluster:
     async def put(self, table: str, items: Iterable[Json]) -> float:
         return await self.write(table, ({"PutRequest": {"Item": item}} for item in items))
 
+    def random_items(self, mib: int) -> Iterator[Json]:
+        size = self.chosen.item_bytes
+        return (plain_item(number, random_text(size - KEY_BYTES)) for number in range((mib << 20) // size))
+
     async def scan(self, table: str) -> list[Json]:
         items: list[Json] = []
         start: Json = {}
@@ -276,7 +284,11 @@ async def queue(cluster: Cluster) -> Json:
     await cluster.create("other", sort_key=True)
     await cluster.put("other", (sorted_item(str(key), 0) for key in range(SMALL_TABLE_ITEMS)))
     await cluster.put("queue", (sorted_item("fresh", number) for number in range(LIVE_ITEMS)))
+    # Beside much other data, the deletions are too few to start a compaction.
+    await cluster.create("beside")
+    await cluster.put("beside", cluster.random_items(chosen.beside_mib))
     row: Json = {"items": chosen.items, "deleted": deleted, "consistent": chosen.consistent}
+    row["beside_mib"] = chosen.beside_mib
     row["put_s"] = await cluster.put("queue", (sorted_item("queue", number) for number in range(chosen.items)))
     deletes = ({"DeleteRequest": {"Key": sorted_key("queue", number)}} for number in range(deleted))
     row["delete_s"] = await cluster.write("queue", deletes)
@@ -303,24 +315,42 @@ async def queue(cluster: Cluster) -> Json:
     return row | {"moving": await moving_queue(cluster)}
 
 
-async def space(cluster: Cluster) -> Json:
-    chosen, length = cluster.chosen, cluster.chosen.item_bytes - KEY_BYTES
-    count = (chosen.space_mib << 20) // chosen.item_bytes
+async def delete_table(cluster: Cluster) -> list[float]:
+    await cluster.call("DeleteTable", TableName="doomed")
+    return [1] * len(cluster.nodes)
+
+
+async def expire(cluster: Cluster) -> list[float]:
+    ttl = {"AttributeName": "e", "Enabled": True}
+    await cluster.call("UpdateTimeToLive", TableName="doomed", TimeToLiveSpecification=ttl)
+    return [1] * len(cluster.nodes)
+
+
+async def add_node(cluster: Cluster) -> list[float]:
+    giver = cluster.nodes[0]
+    run(cluster.chosen.dynamo, "local", "add-node", "--zone", giver["zone"], "--dir", Path(giver["dir"]).parents[1])
+    return [0.5 if node is giver else 0 for node in cluster.nodes]
+
+
+async def space(cluster: Cluster, remove: Callable[[Cluster], Awaitable[list[float]]]) -> Json:
+    """`remove` returns the share of the table that each node loses."""
+    chosen, expired = cluster.chosen, {"e": {"N": str(int(time.time()) - 60)}}
     kept = [plain_item(number, random_text(100)) for number in range(SMALL_TABLE_ITEMS)]
     await cluster.create("kept")
     await cluster.create("doomed")
     await cluster.put("kept", kept)
     before = cluster.disk_use()
-    row: Json = {"items": count, "item_bytes": chosen.item_bytes, "payload_bytes": count * chosen.item_bytes}
-    row["fill_s"] = await cluster.put("doomed", (plain_item(number, random_text(length)) for number in range(count)))
+    row: Json = {"table_mib": chosen.space_mib, "item_bytes": chosen.item_bytes}
+    row["fill_s"] = await cluster.put("doomed", (item | expired for item in cluster.random_items(chosen.space_mib)))
     samples, row["fill_settled"] = await cluster.settle()
     filled = samples[-1]
     if any(full.files <= empty.files for empty, full in zip(before, filled)):
         raise SystemExit("a node still has the whole table in memory, so it has no files to free. Raise --space-mib")
-    limits = [empty.files + (full.files - empty.files) // 10 for empty, full in zip(before, filled)]
 
+    stages = zip(before, filled, await remove(cluster))
+    limits = [full.files - 0.9 * share * (full.files - empty.files) if share else math.inf
+              for empty, full, share in stages]
     began, samples, row["freed_90_percent_s"] = time.monotonic(), [filled], None
-    await cluster.call("DeleteTable", TableName="doomed")
     while time.monotonic() < began + chosen.patience:
         await asyncio.sleep(1)
         samples.append(cluster.disk_use())
@@ -332,8 +362,8 @@ async def space(cluster: Cluster) -> Json:
     found = sorted(await cluster.scan("kept"), key=lambda item: item["p"]["S"])
     assert found == kept, f"the kept table has changed. It has {len(found)} items, and had {len(kept)}"
     peak = [max(uses, key=sum) for uses in zip(*samples)]
-    stages = {"before": before, "filled": filled, "peak": peak, "end": samples[-1]}
-    return row | {f"{stage}_bytes": by_kind(sample) for stage, sample in stages.items()} | {"kept_is_whole": True}
+    uses = {"before": before, "filled": filled, "peak": peak, "end": samples[-1]}
+    return row | {f"{stage}_bytes": by_kind(sample) for stage, sample in uses.items()}
 
 
 async def text(cluster: Cluster) -> Json:
@@ -356,7 +386,13 @@ async def text(cluster: Cluster) -> Json:
     return row
 
 
-SUBJECTS = {"queue": queue, "space": space, "text": text}
+SUBJECTS: dict[str, Callable[[Cluster], Coroutine[None, None, Json]]] = {
+    "queue": queue,
+    "space": partial(space, remove=delete_table),
+    "expiry": partial(space, remove=expire),
+    "handover": partial(space, remove=add_node),
+    "text": text,
+}
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -374,15 +410,16 @@ def parse_arguments() -> argparse.Namespace:
     numbers = [  # flag, default, least value, help
         ("--port", 23000, 1, "the first node's client port"),
         ("--items", 200_000, LIVE_ITEMS, f"queue: how many items are put, of which {LIVE_ITEMS} stay"),
+        ("--beside-mib", 1024, 0, "queue: the size of a further table"),
         ("--wait", 30, 0, "queue: seconds between the first query and the measurement of CPU"),
         ("--rounds", 5, 1, "queue: how often each key is queried for a second"),
         ("--seconds", 20, 1, "queue: how long the other table is read, each time"),
         ("--moves", 10_000, 10, "queue: rounds of the moving queue"),
-        ("--space-mib", 500, 1, "space: the size of the table"),
+        ("--space-mib", 500, 1, "space, expiry, handover: the size of the table"),
         ("--text-mib", 1024, 1, "text: the size of the table"),
-        ("--item-bytes", 1024, KEY_BYTES + 1, "space, text: the size of an item, as DynamoDB counts it"),
-        ("--quiet-seconds", 15, 1, "space, text: disk use has settled when it stays the same for this long"),
-        ("--patience", 240, 1, "space, text: seconds to wait for free space, or for disk use to settle"),
+        ("--item-bytes", 1024, KEY_BYTES + 1, "the size of an item, as DynamoDB counts it"),
+        ("--quiet-seconds", 15, 1, "disk use has settled when it stays the same for this long"),
+        ("--patience", 240, 1, "seconds to wait for free space, or for disk use to settle"),
     ]
     for flag, default, _, meaning in numbers:
         parser.add_argument(flag, type=int, default=default, metavar="N", help=f"{meaning} (default: {default})")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what global indexes and transactions cost on three local nodes.
+"""Measures what global indexes and transactions cost on three local nodes, and prints lines of JSON.
 
     cargo build --profile dist -p dynamo-cli
     docs/bench/features.py [--rounds 3] [--seconds 10] [--items 1000000] [--dynamo PROGRAM] [--etcd]
@@ -87,9 +87,8 @@ def cpu_seconds(pids: list[int]) -> float:
     return sum(int(its[11]) + int(its[12]) for its in fields) / os.sysconf("SC_CLK_TCK")
 
 
-def report(name: str, written: int, seconds: float, costs: list[float]) -> None:
-    cost = f"{costs[-1] * 1e6:.0f} us each, {costs[-1] / costs[0]:.2f} times"
-    print(f"{name}: {written / seconds:,.0f} items a second, {cost}", flush=True)
+def report(what: str, **figures: float | str) -> None:
+    print(json.dumps({"what": what} | figures), flush=True)
 
 
 def etcd_writes(chosen: argparse.Namespace) -> None:
@@ -99,11 +98,10 @@ def etcd_writes(chosen: argparse.Namespace) -> None:
     try:
         pids = [int(pid) for pid in cluster("pids").split(",")]
         for _ in range(chosen.rounds):
-            costs = []
             for together in [1, 2, 10]:
                 before, written = cpu_seconds(pids), asyncio.run(write(WRITERS, chosen.seconds, together))
-                costs.append((cpu_seconds(pids) - before) / written)
-                report(f"etcd by {together}", written, chosen.seconds, costs)
+                cost = (cpu_seconds(pids) - before) / written
+                report("etcd", together=together, items=written, us_per_item=round(cost * 1e6))
     finally:
         cluster("wipe")
 
@@ -181,18 +179,17 @@ class Bench:
         rates: list[float] = []
         lags: list[float] = []
         for _ in range(self.chosen.rounds):
-            costs = []
             for table, together in [("plain", 1), ("plain", 2), ("plain", 10), ("indexed", 1)]:
                 before, written = self.cpu_seconds(), await self.write(table, together)
                 await self.settle()
-                costs.append((self.cpu_seconds() - before) / written)
-                report(f"{table} by {together}", written, self.chosen.seconds, costs)
+                cost = (self.cpu_seconds() - before) / written
+                report(table, together=together, items=written, us_per_item=round(cost * 1e6))
             rates.append(written / self.chosen.seconds)
         for _ in range(self.chosen.rounds):
             load = asyncio.create_task(self.write("indexed", rate=statistics.median(rates) / 2))
             lags += itertools.chain(*await asyncio.gather(*(self.probe(load) for _ in range(PROBES))))
         cuts = statistics.quantiles(lags, n=100)
-        print(f"lag of {len(lags)} writes: p50 {cuts[49] * 1e3:.0f} ms, p99 {cuts[98] * 1e3:.0f} ms", flush=True)
+        report("lag", items=len(lags), p50_ms=round(cuts[49] * 1e3), p99_ms=round(cuts[98] * 1e3))
 
     async def fill(self, file: Path) -> None:
         with file.open("w") as lines:
@@ -201,8 +198,8 @@ class Bench:
         began, before = time.monotonic(), self.cpu_seconds()
         command += ["--endpoint", self.nodes[0]["endpoint"]]
         await asyncio.to_thread(subprocess.run, command, check=True, capture_output=True)
-        took = f"{time.monotonic() - began:.0f} s ({self.cpu_seconds() - before:.0f} s of the nodes' CPU)"
-        print(f"import: {took}, then {self.anonymous_mib()} MiB", flush=True)
+        seconds, cpu = round(time.monotonic() - began, 1), round(self.cpu_seconds() - before, 1)
+        report("import", items=self.chosen.items, seconds=seconds, cpu_s=cpu, anonymous_mib=self.anonymous_mib())
         await self.settle()
         began, before, most, index = time.monotonic(), self.cpu_seconds(), 0, {"IndexStatus": ""}
         create = {"AttributeDefinitions": attributes("g"), "GlobalSecondaryIndexUpdates": [{"Create": INDEX}]}
@@ -211,8 +208,8 @@ class Bench:
             await asyncio.sleep(1)
             most = max(most, self.anonymous_mib())
             index = (await self.call("DescribeTable", TableName="full"))["Table"]["GlobalSecondaryIndexes"][0]
-        took = f"{time.monotonic() - began:.0f} s ({self.cpu_seconds() - before:.0f} s of the nodes' CPU)"
-        print(f"fill: {took} for {index['ItemCount']} items, at most {most} MiB")
+        seconds, cpu = round(time.monotonic() - began, 1), round(self.cpu_seconds() - before, 1)
+        report("fill", items=index["ItemCount"], seconds=seconds, cpu_s=cpu, anonymous_mib=most)
 
 
 def main() -> None:

@@ -2,11 +2,12 @@
 """Measures how long writes to a partition key with very many items pause after `kill -9` of its leader.
 
     cargo build --profile dist -p dynamo-cli
-    docs/bench/large_key.py [--fill-seconds 60] [--rounds 2] [--dynamo PROGRAM]
+    docs/bench/large_key.py [--items 650000] [--rounds 2] [--dynamo PROGRAM]
 
 It fills one key on three nodes with items of 1 KiB. Then writers overwrite items through a follower, and the leader is
 killed. The pause is the longest time without an acknowledged write. In every other trial, the other follower stands
-still for the last second before the kill, so it misses writes. It needs Linux.
+still for the last second before the kill, so it misses writes. It prints a line of JSON for each trial, and
+needs Linux.
 """
 import argparse, http.client, itertools, json, os, pathlib, signal, subprocess, tempfile, threading, time
 from concurrent.futures import ThreadPoolExecutor
@@ -103,23 +104,27 @@ def measure(chosen, listing):
     def nodes():
         return json.loads(listing.read_text())["nodes"]
 
+    def fill(times):
+        for wanted in range(1, chosen.items // BATCH + 1):
+            wait_until(lambda: len(times) >= wanted)
+
     wait_until(listing.exists)
     assert call(connect(nodes()[0]), "CreateTable", TABLE), "the table was not created"
-    batches = write_during(nodes()[0], lambda _: time.sleep(chosen.fill_seconds))
-    print(f"{BATCH * len(batches):,} items", flush=True)
+    batches = write_during(nodes()[0], fill)
     for lags in [False, True] * chosen.rounds:
         time.sleep(1)
         wait_until(lambda: not any(gauge(number, "dynamo_table_partitions_behind") for number in range(3)))
         leader, *followers = leader_first(nodes())
         seconds = pause(leader, *followers, lags)
-        print(f"{leader['id']} killed, {'one' if lags else 'no'} follower held back: {seconds:.2f} s", flush=True)
+        row = {"items": BATCH * len(batches), "follower_held_back": lags, "pause_s": round(seconds, 2)}
+        print(json.dumps(row), flush=True)
         restart = [chosen.dynamo, "local", "restart-node", leader["id"], "--dir", listing.parent]
         subprocess.run(restart, check=True, stdout=subprocess.DEVNULL)
 
 
 def main():
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    arguments.add_argument("--fill-seconds", type=float, default=60)
+    arguments.add_argument("--items", type=int, default=650_000)
     arguments.add_argument("--rounds", type=int, default=2)
     arguments.add_argument("--dynamo", default=os.environ.get("CARGO_TARGET_DIR", "target") + "/dist/dynamo")
     chosen = arguments.parse_args()

@@ -9,13 +9,17 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::flags::{Beside, Output};
+use super::{
+    flags::{Beside, Output},
+    session::Session,
+};
 use crate::{
     cell::Cells,
     costs::Counter,
     drivers::{Interface, dynamodb::Calls},
     rows::{self, append},
     show::{self, Format},
+    stores::peers::Peer,
     usage::until_settled,
     workload::closed::Outcome,
 };
@@ -27,7 +31,9 @@ twice as large as its memory.
 Examples:
   DYNAMO_PEERS=docs/bench/peers dynamo-bench disk --peers cassandra
   dynamo-bench disk --memory-mib 4096 --keys 8388608 --cells 1024:95:32
-  dynamo-bench disk --api --text Packages --keys 2097152 --cells 1024:50:32 --peers cassandra-lwt
+  dynamo-bench disk --api --text Packages --keys 2097152 --cells 1024:50:32 --peers cassandra,cassandra-lwt
+
+These two peers share one cluster. Ours is measured beside each of them.
 
 Appends a row a run to OUT/disk.jsonl.";
 
@@ -52,6 +58,9 @@ pub struct Command {
     /// Cut the values from this file, such as Debian's package index [default: random bytes]
     #[arg(long, value_name = "FILE")]
     text: Option<PathBuf>,
+    /// Replace this many random values after filling a store, so that its merges have their steady cost
+    #[arg(long, default_value_t = 0, value_name = "N")]
+    overwrite: u64,
     /// Parts of a run, in each of which the stores take turns
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     slices: u32,
@@ -89,12 +98,14 @@ impl Command {
     ///
     /// # Errors
     /// Memory can't be limited, or a store failed or lost acknowledged writes. The rows until then are kept.
-    pub async fn run(self) -> Result<()> {
+    pub async fn run(mut self) -> Result<()> {
         let first = self.cells.0[0];
         let one_size = self.cells.0.iter().all(|cell| cell.value_bytes == first.value_bytes);
         ensure!(one_size, "--cells: all need the same size of values, because the stores are filled once");
         let only_cassandra = self.beside.peers.iter().all(|peer| peer.label().0.starts_with("cassandra"));
         ensure!(only_cassandra, "--peers: only Cassandra's script can limit memory");
+        let has_both = [Peer::Cassandra, Peer::CassandraLwt].iter().all(|peer| self.beside.peers.contains(peer));
+        self.beside.peers.retain(|peer| !has_both || *peer != Peer::CassandraLwt);
         let source = self.source(first.value_bytes)?;
         let interface = if self.api { Interface::Api(Calls::Plain) } else { Interface::default() };
         let mut session = self.beside.session_through(interface)?;
@@ -104,9 +115,27 @@ impl Command {
         let mut settled = Vec::new();
         for store in 0..session.stores.len() {
             session.fill_one(store, load).await?;
+            session.overwrite(store, load, self.overwrite).await?;
             settled.push(until_settled(&session.stores[store].pids(), Duration::from_secs(self.settle)).await);
             session.stores[store].pause()?;
         }
+        let (mut rows, last) = (self.measure(&mut session, &settled).await?, session.stores.len() - 1);
+        if has_both && let Some(heat) = session.stores[last].begin_transactions() {
+            session.heat(last, load, heat).await?;
+            session.stores[last].pause()?;
+            rows.extend(self.measure(&mut session, &settled).await?);
+        }
+        for store in 0..session.stores.len() {
+            session.crash(store, load).await?;
+        }
+        session.end().await?;
+        match self.output.output {
+            Format::Json => show::print(&serde_json::to_string_pretty(&rows)?),
+            Format::Text => show::print(&text(&rows)),
+        }
+    }
+
+    async fn measure(&self, session: &mut Session, settled: &[bool]) -> Result<Vec<Row>> {
         let mut rows = Vec::new();
         for &cell in &self.cells.0 {
             for round in 0..self.beside.loading.rounds {
@@ -119,14 +148,7 @@ impl Command {
                 }
             }
         }
-        for store in 0..session.stores.len() {
-            session.crash(store, load).await?;
-        }
-        session.end().await?;
-        match self.output.output {
-            Format::Json => show::print(&serde_json::to_string_pretty(&rows)?),
-            Format::Text => show::print(&text(&rows)),
-        }
+        Ok(rows)
     }
 
     fn source(&self, value_bytes: usize) -> Result<Option<Bytes>> {

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::task::AbortHandle;
 
@@ -34,6 +34,7 @@ const HEAT_CLIENTS: usize = 64;
 /// A JVM is warm once its compilers, though they have priority, take less of its CPU time than this for one step.
 const WARM_PERCENT: f64 = 4.0;
 const HEAT_STEP: Duration = Duration::from_secs(10);
+const OVERWRITE_STEP: Duration = Duration::from_secs(10);
 /// The warm-up before the first run of a combination. Later runs have a shorter one.
 const WARMUP_FIRST: Duration = Duration::from_secs(10);
 const WARMUP: Duration = Duration::from_secs(3);
@@ -136,6 +137,26 @@ impl Session {
             if compilers.is_some() && jit < WARM_PERCENT {
                 break;
             }
+        }
+        Ok(())
+    }
+
+    /// Replaces at least this many random values without measuring.
+    ///
+    /// # Errors
+    /// The store takes no writes.
+    pub async fn overwrite(&mut self, store: usize, load: Load, count: u64) -> Result<()> {
+        let (load, store) = (Load { read_percent: 0, ..load }, &mut self.stores[store]);
+        self.bar.reset();
+        self.bar.set_length(count);
+        self.bar.set_message(format!("{}: replacing {count} values", store.label()));
+        let mut done = 0;
+        while done < count {
+            let run = Run { warmup: Duration::ZERO, measured: OVERWRITE_STEP, servers: store.pids(), seed: !done << 8 };
+            let written = closed::run(store.asking(load).await?, &run).await?.tally.operations();
+            ensure!(written > 0, "{} has taken no write in {OVERWRITE_STEP:?}", store.label());
+            done += written;
+            self.bar.set_position(done);
         }
         Ok(())
     }

@@ -114,6 +114,14 @@ impl Store {
         Ok(())
     }
 
+    /// See [`peers::Cluster::begin_transactions`]. The store keeps its keys.
+    pub fn begin_transactions(&mut self) -> Option<Duration> {
+        let Kind::Peer(cluster) = &mut self.kind else { return None };
+        let heat = cluster.begin_transactions()?;
+        (self.label.store, self.driver) = (cluster.peer().label().0.to_owned(), None);
+        Some(heat)
+    }
+
     /// Whether it is this project's store, and the load goes to a table.
     pub fn has_tables(&self) -> bool {
         let Kind::Ours { settings, .. } = &self.kind else { return false };

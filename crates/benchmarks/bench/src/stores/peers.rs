@@ -168,6 +168,12 @@ impl Cluster {
         self.peer
     }
 
+    /// Asks plain Cassandra with lightweight transactions from now on. Returns how long it has to warm up for these,
+    /// or None for another peer.
+    pub fn begin_transactions(&mut self) -> Option<Duration> {
+        (self.peer == Peer::Cassandra).then(|| self.peer = Peer::CassandraLwt).map(|()| JIT)
+    }
+
     /// The running processes.
     pub fn pids(&self) -> Vec<u32> {
         self.pids.clone()

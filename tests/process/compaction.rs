@@ -105,9 +105,7 @@ fn fill_two_tables(nodes: &Nodes) {
 /// Returns when these nodes have given the deleted data's space back, one at a time.
 fn until_compacted(nodes: &Nodes, compacting: &[&str]) {
     let all = |what, holds: &dyn Fn(&str) -> bool| nodes.until(what, || compacting.iter().all(|name| holds(name)));
-    let completed =
-        |name: &str| http::gauge(&nodes.http_address(name), "dynamo_compactions_total{result=\"completed\"}");
-    all("each node has compacted", &|name| completed(name) > 0);
+    all("each node has compacted", &|name| nodes.log(name).contains("the compaction has ended"));
     all("the space is back", &|name| stored(nodes, name) < 10 * MIB);
 
     let [begins, ends] = ["begins", "ends"].map(|word| format!("the turn to compact {word}"));
@@ -141,6 +139,8 @@ fn replicas_take_turns_to_give_back_the_space_of_a_deleted_table_and_one_without
     restart(&[]);
     until_compacted(&nodes, &ALL);
     check_kept(&nodes);
+    let completed = |name| http::gauge(&nodes.http_address(name), "dynamo_compactions_total{result=\"completed\"}");
+    nodes.until("the metrics count it", || ALL.into_iter().all(|name| completed(name) > 0));
     nodes.until("the status shows it", || {
         let Some(status) = nodes.json(&["status"]) else { return false };
         let mut shown = status["nodes"].as_array().unwrap().iter().map(|node| &node["compaction"]);

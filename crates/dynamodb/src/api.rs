@@ -18,7 +18,7 @@ use crate::{
     program::Touch,
     rights::Access,
     schema::Schema,
-    tables,
+    streams, tables,
 };
 
 /// One node's DynamoDB API. It holds the cache of the tables' definitions, and the node's background tasks.
@@ -126,6 +126,7 @@ impl Context<'_> {
             Operation::ExecuteStatement => items::execute(self).boxed(),
             Operation::BatchExecuteStatement => items::execute_batch(self).boxed(),
             Operation::ExecuteTransaction => items::execute_transaction(self).boxed(),
+            operation if operation.is_of_streams() => streams::run(self).boxed(),
             _ => tables::run(self).boxed(),
         }
     }

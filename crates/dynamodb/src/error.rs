@@ -75,6 +75,8 @@ pub(crate) enum ErrorKind {
     NotFound,
     TableNotFound,
     InUse,
+    ExpiredIterator,
+    Trimmed,
     LimitExceeded,
     Throttling,
     Unavailable,
@@ -200,6 +202,11 @@ impl ApiError {
         }
     }
 
+    /// Whether the same call may succeed later.
+    pub fn may_pass(&self) -> bool {
+        matches!(self.kind, ErrorKind::Throttling | ErrorKind::Unavailable | ErrorKind::Internal)
+    }
+
     /// The error's type, for example `ValidationException`.
     pub fn name(&self) -> &'static str {
         self.namespace_and_name().1
@@ -252,6 +259,8 @@ impl ApiError {
             ErrorKind::NotFound => (DYNAMODB, "ResourceNotFoundException"),
             ErrorKind::TableNotFound => (DYNAMODB, "TableNotFoundException"),
             ErrorKind::InUse => (DYNAMODB, "ResourceInUseException"),
+            ErrorKind::ExpiredIterator => (DYNAMODB, "ExpiredIteratorException"),
+            ErrorKind::Trimmed => (DYNAMODB, "TrimmedDataAccessException"),
             ErrorKind::LimitExceeded => (DYNAMODB, "LimitExceededException"),
             ErrorKind::Throttling => (AVAILABILITY, "ThrottlingException"),
             ErrorKind::Unavailable => (AVAILABILITY, "ServiceUnavailable"),
@@ -297,7 +306,7 @@ impl From<Error> for ApiError {
             Error::Dropped => return Self::not_found(),
             Error::NoMajority | Error::TimedOut | Error::NotReady | Error::DiskFull => ErrorKind::Unavailable,
             Error::MayBeWritten | Error::Damaged | Error::NewerFormat => ErrorKind::Internal,
-            Error::Overloaded | Error::Behind => ErrorKind::Throttling,
+            Error::Overloaded | Error::Behind | Error::ShardClosed => ErrorKind::Throttling,
             Error::Invalid => ErrorKind::Validation,
         };
         Self::new(kind, error.to_string())

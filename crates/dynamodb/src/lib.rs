@@ -12,7 +12,7 @@
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
 //! | `program` | a write as the leader runs it |
-//! | `items`, `tables` | the operations |
+//! | `items`, `tables`, [`streams`] | the operations |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -31,6 +31,7 @@ mod program;
 mod rights;
 mod schema;
 pub mod signature;
+pub mod streams;
 mod tables;
 mod value;
 

@@ -32,6 +32,7 @@ operations! {
     CreateTable DescribeTable UpdateTable DeleteTable ListTables
     UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
     DescribeContinuousBackups UpdateContinuousBackups DescribeLimits DescribeEndpoints
+    ListStreams DescribeStream GetShardIterator GetRecords
 }
 
 impl Operation {
@@ -40,15 +41,25 @@ impl Operation {
     /// # Errors
     /// `UnknownOperationException`.
     pub fn from_target(target: &str) -> Result<Operation, ApiError> {
-        let name = target.strip_prefix("DynamoDB_20120810.");
-        Self::ALL.iter().copied().find(|operation| Some(operation.name()) == name).ok_or_else(|| {
+        let (service, name) = target.split_once("_20120810.").unwrap_or(("", target));
+        let is_meant = |operation: &Operation| operation.name() == name && operation.service() == service;
+        Self::ALL.iter().copied().find(is_meant).ok_or_else(|| {
             let message = format!(
-                "the operation \"{}\" is not supported: nothing was read or written; this store has no streams, \
-                 and the command `dynamo` makes its backups and exports, see docs/using/DYNAMODB-SUPPORT.md",
-                name.unwrap_or(target)
+                "the operation \"{name}\" is not supported: nothing was read or written; the command `dynamo` makes \
+                 this store's backups and exports, see docs/using/DYNAMODB-SUPPORT.md"
             );
             ApiError::new(ErrorKind::UnknownOperation, message)
         })
+    }
+
+    /// Whether it belongs to DynamoDB Streams. All of these only read.
+    pub fn is_of_streams(self) -> bool {
+        matches!(self, Self::ListStreams | Self::DescribeStream | Self::GetShardIterator | Self::GetRecords)
+    }
+
+    /// The first word of its `X-Amz-Target`.
+    pub fn service(self) -> &'static str {
+        if self.is_of_streams() { "DynamoDBStreams" } else { "DynamoDB" }
     }
 
     /// An upper estimate of the memory that a call needs, with its body and its answer. It assumes items of 400 KB of
@@ -56,7 +67,7 @@ impl Operation {
     pub fn memory_bytes(self, body: &[u8]) -> usize {
         let body_len = body.len();
         let answer_mib = match self {
-            Self::Query | Self::Scan => 6,
+            Self::Query | Self::Scan | Self::GetRecords => 6,
             // A key takes at least 16 bytes of the body.
             Self::BatchGetItem => (body_len / 16).clamp(1, 24),
             Self::TransactGetItems => (body_len / 48).clamp(1, 12),

@@ -188,6 +188,13 @@ pub(crate) fn check_name(name: &str, at: &str) -> Result<()> {
     Err(violation(Some(name), at, "satisfy regular expression pattern: [a-zA-Z0-9_.-]+"))
 }
 
+/// The account in all ARNs.
+pub(crate) const ACCOUNT: &str = "000000000000";
+
+pub(crate) fn table_arn(region: &str, name: &str) -> String {
+    format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{name}")
+}
+
 /// The table's name in an ARN. Region and account do not matter.
 pub(crate) fn name_in_arn(arn: &str) -> Option<&str> {
     arn.strip_prefix("arn:").filter(|_| arn.len() <= 1024)?.splitn(5, ':').nth(4)?.strip_prefix("table/")

@@ -22,6 +22,7 @@ mod ring;
 mod status;
 mod tasks;
 mod verify;
+mod watch;
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -62,6 +63,7 @@ enum Command {
     Get(get::Command),
     Delete(delete::Command),
     List(list::Command),
+    Watch(watch::Command),
     Bucket(bucket::Command),
     Ring(ring::Command),
     Node(node::Command),
@@ -120,6 +122,7 @@ impl Cli {
             Command::Get(command) => command.run().await,
             Command::Delete(command) => command.run().await,
             Command::List(command) => command.run().await,
+            Command::Watch(command) => command.run().await,
             Command::Bucket(command) => command.run().await,
             Command::Ring(command) => command.run().await,
             Command::Node(command) => command.run().await,

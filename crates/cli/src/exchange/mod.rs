@@ -5,7 +5,7 @@
 //! - `checkpoint`: the file from which an interrupted command resumes
 //! - `export`, `import`: the two directions
 
-mod checkpoint;
+pub mod checkpoint;
 pub mod export;
 mod header;
 pub mod import;

@@ -173,8 +173,8 @@ impl Attempts {
         let nodes = status.map(|status| status.into_inner().nodes).unwrap_or_default();
         let old = nodes.iter().filter(|node| node.peer_protocol < PEER_PROTOCOL_SCANS);
         let old = old.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
-        let old = if old.is_empty() { &*self.address } else { old.as_str() };
-        let why = format!("some nodes run a release without scans: nothing was read or written; upgrade {old} first");
+        let (old, lack) = if old.is_empty() { (&*self.address, "this call") } else { (old.as_str(), "scans") };
+        let why = format!("some nodes run a release without {lack}: nothing was read or written; upgrade {old} first");
         Error::new(Code::InvalidArgument, why)
     }
 }

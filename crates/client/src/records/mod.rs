@@ -12,7 +12,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use dynamo_ring::Partition;
 use dynamo_wire::v1::{
     Coverage, CreateDatasetRequest, CreateDatasetResponse, Dataset, DescribeDatasetsRequest, DescribeDatasetsResponse,
-    ScanRequest, ScanResponse,
+    ReadStreamRequest, ReadStreamResponse, ScanRequest, ScanResponse,
 };
 use parking_lot::Mutex;
 use tokio::{
@@ -93,6 +93,15 @@ impl Records {
         let request = CreateDatasetRequest { dataset: Some(dataset) };
         let mut attempts = Attempts::new(self, None);
         attempts.call(&request, |mut node, request| async move { node.create_dataset(request).await }).await
+    }
+
+    /// Makes a call of DynamoDB Streams.
+    ///
+    /// # Errors
+    /// Too few nodes answer. An error of that API is a part of the response.
+    pub async fn read_stream(&self, request: ReadStreamRequest) -> Result<ReadStreamResponse, Error> {
+        let mut attempts = Attempts::new(self, None);
+        attempts.call(&request, |mut node, request| async move { node.read_stream(request).await }).await
     }
 
     /// Reads one page of a partition, at one of its homes if it can.

@@ -39,7 +39,7 @@ impl<'a> GlobalRead<'a> {
         };
         ensure!(!selection.consistent, "Consistent reads are not supported on global secondary indexes");
         let serving = table.definition.global_indexes[number].serving;
-        let Some(consumer) = table.definition.consumers().find(|consumer| Some(consumer.id.0) == serving) else {
+        let Some(consumer) = table.definition.index_tables().find(|consumer| Some(consumer.id.0) == serving) else {
             refuse!("Cannot read from backfilling global secondary index: {name}");
         };
         let read = GlobalRead { table, index: &table.schema.globals[number], consumer };

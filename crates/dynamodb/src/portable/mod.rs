@@ -66,7 +66,7 @@ pub async fn create(api: &Api, backend: &dyn Backend, name: &str, definition: &s
     check_name(name, "tableName")?;
     let definition = template::read(definition)?;
     let wanted = ItemFormat::new(&definition)?;
-    let (table, created) = api.catalog.find_or_create(backend, name, definition).await?;
+    let (table, created) = api.catalog.find_or_create(backend, name, definition, None).await?;
     let found = ItemFormat::new(&table.definition)?;
     if !found.is_compatible(&wanted) {
         let (found, wanted) = (found.show_schema(), wanted.show_schema());

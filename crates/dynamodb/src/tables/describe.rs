@@ -5,14 +5,18 @@ use std::collections::BTreeMap;
 use dynamo_database::{
     backend::{CONCURRENCY, ResponseExt, eventual, send_all},
     definition::{Billing, Definition, Encryption, GlobalIndexDefinition, IndexDefinition},
+    streams::Phase,
 };
 use dynamo_item::{Action, Count, TableId};
 use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
-use crate::{Backend, Call, definition::Table};
-
-const ACCOUNT: &str = "000000000000";
+use crate::{
+    Backend, Call,
+    definition::Table,
+    parameters::{ACCOUNT, table_arn},
+    streams::names,
+};
 
 /// The sizes of a table and of its global indexes, by id.
 pub(super) type Counts = BTreeMap<u64, Count>;
@@ -39,12 +43,17 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
 pub(super) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
     let (definition, id, region) = (&table.definition, table.id.0, call.region);
     let count = counts.get(&id).copied().unwrap_or_default();
-    let arn = format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{}", table.name);
+    let arn = table_arn(region, &table.name);
+    let status = match definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
+        _ if definition.deleting => "DELETING",
+        true => "ACTIVE",
+        false => "UPDATING",
+    };
     let mut description = json!({
         "TableName": *table.name,
         "TableArn": arn,
         "TableId": format!("{:08x}-0000-4000-8000-{:012x}", id >> 32, id as u32),
-        "TableStatus": if definition.deleting { "DELETING" } else { "ACTIVE" },
+        "TableStatus": status,
         "CreationDateTime": definition.created_ms as f64 / 1000.0,
         "AttributeDefinitions": attributes(definition),
         "KeySchema": key_schema(definition, definition.sort_key.as_deref()),
@@ -61,6 +70,14 @@ pub(super) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
     }
     if let Some(wanted) = definition.billing.encryption.as_ref().filter(|_| call.volumes_encrypted) {
         description["SSEDescription"] = encryption(wanted, region);
+    }
+    if let Some(stream) = definition.stream() {
+        let view = names::view_name(stream.view);
+        description["StreamSpecification"] = json!({ "StreamEnabled": true, "StreamViewType": view });
+    }
+    if let Some(created_ms) = definition.latest_stream_ms() {
+        description["LatestStreamArn"] = names::arn(region, &table.name, created_ms).into();
+        description["LatestStreamLabel"] = names::label(created_ms).into();
     }
     add_billing(definition, &mut description);
     description

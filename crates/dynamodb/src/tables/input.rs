@@ -1,11 +1,13 @@
 //! The parameters of the operations on tables. They share one structure, so that its parser is compiled once.
 
+use dynamo_database::streams::View;
 use serde::{Deserialize, de::IgnoredAny};
 
 use crate::{
     Operation,
-    error::{Result, ensure, refuse},
-    parameters::{List, check_text, name_in_arn, required, table_name},
+    error::{INVALID, Result, ensure, refuse},
+    parameters::{List, check_text, name_in_arn, one_of, required, table_name},
+    streams::names::VIEWS,
 };
 
 /// Longer than any valid list, so that the checks can name the real limit.
@@ -95,6 +97,7 @@ pub(super) struct Switch {
     #[serde(alias = "StreamEnabled", alias = "PointInTimeRecoveryEnabled")]
     enabled: Option<bool>,
     attribute_name: Option<String>,
+    stream_view_type: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -132,6 +135,22 @@ impl Input {
         Ok((required(switch.enabled, "timeToLiveSpecification.enabled")?, attribute))
     }
 
+    /// The view of the stream that the call switches on.
+    pub fn view(&self) -> Result<Option<View>> {
+        let Some(switch) = self.stream_specification.as_ref().filter(|its| its.enabled == Some(true)) else {
+            return Ok(None);
+        };
+        let at = "streamSpecification.streamViewType";
+        let name = one_of(switch.stream_view_type.as_deref(), at, &VIEWS.map(|(_, name)| name))?;
+        ensure!(name.is_some(), "{INVALID} If Stream is Enabled, StreamViewType must be specified");
+        Ok(VIEWS.into_iter().find_map(|(view, its)| (name == Some(its)).then_some(view)))
+    }
+
+    /// Whether the call switches the stream off.
+    pub fn ends_stream(&self) -> bool {
+        self.stream_specification.as_ref().is_some_and(|its| its.enabled == Some(false))
+    }
+
     /// Refuses features on which an application would rely, and which the store does not have.
     pub fn check_supported(&self) -> Result<()> {
         let has = |list: &Few<IgnoredAny>| list.as_ref().is_some_and(|list| !list.is_empty());
@@ -139,7 +158,6 @@ impl Input {
         let features = [
             (has(&self.vector_indexes) || has(&self.vector_index_updates), "vector indexes"),
             (has(&self.replica_updates) || self.global_table_source_arn.is_some(), "global tables"),
-            (is_on(&self.stream_specification), "streams"),
             (is_on(&self.point_in_time_recovery_specification), "continuous backups"),
         ];
         let Some((_, feature)) = features.into_iter().find(|(is_asked_for, _)| *is_asked_for) else { return Ok(()) };

@@ -10,7 +10,7 @@ pub(crate) mod template;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_database::{backend::Feature, catalog, definition::Definition};
+use dynamo_database::{backend::Feature, catalog, definition::Definition, streams};
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
 
@@ -98,7 +98,8 @@ async fn change(
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
     context.call.rights.check(Access::Manage, name)?;
-    let (table, true) = context.catalog.find_or_create(context.backend, name, define(input)?).await? else {
+    let (definition, view) = (define(input)?, input.view()?);
+    let (table, true) = context.catalog.find_or_create(context.backend, name, definition, view).await? else {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
     };
     context.used.push(table.name.clone());
@@ -113,16 +114,27 @@ fn define(input: &Input) -> Result<Definition> {
 }
 
 async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let (backend, updates) = (context.backend, global::updates(input));
-    let before = if updates.is_empty() { None } else { Some(find(context, input, Access::Manage).await?) };
-    if let Some(before) = before.as_ref().filter(|_| updates.iter().any(|update| update.create.is_some())) {
+    let (backend, updates, view) = (context.backend, global::updates(input), input.view()?);
+    let is_plain = updates.is_empty() && view.is_none();
+    let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };
+    let needs_logs = view.is_some() || updates.iter().any(|update| update.create.is_some());
+    if let Some(before) = before.as_ref().filter(|_| needs_logs) {
         // A call that is refused must leave the way back to an earlier release open.
         settings::update(input, &mut before.definition.clone(), backend)?;
         backend.activate(Feature::Logs).await?;
     }
-    let table = change(context, input, &|input, definition| settings::update(input, definition, backend)).await?;
+    let stream = if let Some(view) = view { Some(streams::prepare(backend, view).await?) } else { None };
+    let edit = |input: &Input, definition: &mut Definition| {
+        settings::update(input, definition, backend)?;
+        stream.iter().for_each(|stream| settings::add_stream(stream, definition));
+        Ok(())
+    };
+    let mut table = change(context, input, &edit).await?;
+    // If a partition is down, background tasks finish the work.
+    if input.stream_specification.is_some() {
+        table = streams::settle(context.catalog, backend, table.clone()).await.ok().flatten().unwrap_or(table);
+    }
     if !table.definition.retired.is_empty() {
-        // If a partition is down, a background task finishes the work.
         context.catalog.finish_retirement(backend, &table).await.ok();
     }
     let mut description = describe::table(&table, &describe::count(backend, &table).await, &context.call);

@@ -1,6 +1,9 @@
 //! The parts of a definition that can change.
 
-use dynamo_database::definition::{Definition, Encryption};
+use dynamo_database::{
+    definition::{Definition, Encryption},
+    streams::Stream,
+};
 
 use super::{
     global,
@@ -36,6 +39,12 @@ pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn B
         "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates or \
          SSESpecification or ReplicaUpdates is required"
     );
+    if input.view()?.is_some() {
+        let name = input.table_name.as_deref().unwrap_or_default();
+        ensure!(definition.stream().is_none(), "Table already has an enabled stream: TableName: {name}");
+    } else if input.ends_stream() {
+        definition.streams.iter_mut().for_each(Stream::disable);
+    }
     let was_provisioned = definition.billing.provisioned.is_some();
     apply(input, was_provisioned, definition)?;
     if was_provisioned && definition.billing.provisioned.is_none() {
@@ -46,6 +55,12 @@ pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn B
         global::update(input, definition, backend)?;
     }
     global::check_billing(definition)
+}
+
+/// A stream's label is the time of its beginning, so no two streams of a table may share that.
+pub(super) fn add_stream(stream: &Stream, definition: &mut Definition) {
+    let created_ms = definition.latest_stream_ms().map_or(0, |ms| ms + 1).max(stream.created_ms);
+    definition.streams.push(Stream { created_ms, ..stream.clone() });
 }
 
 /// Checks the billing mode and the throughput, each by itself.

@@ -56,6 +56,9 @@ pub(crate) fn write(definition: &Definition) -> String {
         billing,
         global_indexes,
         retired: _,
+        // As on AWS, a copy has no stream. Its consumers would take each restored item for a new change.
+        streams: _,
+        former_stream_ms: _,
     } = definition;
     let mut template = json!({
         "AttributeDefinitions": describe::attributes(definition),

@@ -5,7 +5,8 @@ use dynamo_dynamodb::evaluate;
 use dynamo_item::{
     Action, Decision, Item, Key, Mutation, Stamp, TableId,
     codec::Codec,
-    log::{self, Copying, Cursor, Cursors, Entry, Head},
+    log::{self, Change, Copying, Cursor, Cursors, Entry, Head},
+    stream::{Chunk, Event, Record, ShardState},
     transaction::{Attempt, Decided, Lock, Pending, Reason, Verdict},
 };
 
@@ -143,8 +144,12 @@ fn the_records_of_a_log_have_these_bytes() {
     let cursor = |copying| Cursor { consumer, position: 2, copying };
     let list = vec![cursor(Copying::After(Some(key()))), cursor(Copying::Ended(3))];
     let (id, key_hex) = ("0000000000000007", "00000001 70 00000001 73");
+    let change = Change { key: key(), old: None, new: Some("v".into()), time_us: 9, is_expiry: true };
+    let without_time = Entry::decode(bytes(&format!("01 {key_hex} 00 01 00000001 76")));
+    assert_eq!(without_time, Some(Entry::Changed(Change { time_us: 0, is_expiry: false, ..change.clone() })));
+    assert_eq!(Head::decode(bytes("0000000000000005 01")), Some(Head { last: 5, is_on: true, clock_us: 0 }));
     for (record, hex) in [
-        (Head { last: 5, is_on: true }.encode(), "0000000000000005 01".to_owned()),
+        (Head { last: 5, is_on: true, clock_us: 9 }.encode(), "0000000000000005 01 0000000000000009".to_owned()),
         (
             Cursors { trimmed: 1, is_new: false, list }.encode(),
             format!(
@@ -152,9 +157,16 @@ fn the_records_of_a_log_have_these_bytes() {
                 {id} 0000000000000002 02 0000000000000003"
             ),
         ),
+        (Entry::Changed(change.clone()).encode(), format!("01 {key_hex} 00 01 00000001 76 0000000000000009 01")),
         (
-            Entry::Changed { key: key(), old: None, new: Some("v".into()) }.encode(),
-            format!("01 {key_hex} 00 01 00000001 76"),
+            ShardState { last: 5, trimmed: 1, bytes: 2, time_us: 9, is_closed: true, sources: vec![(3, 4)] }.encode(),
+            "0000000000000005 0000000000000001 0000000000000002 0000000000000009 01 00000001 0003 0000000000000004"
+                .into(),
+        ),
+        (Chunk { time_us: 9, records: vec!["r".into()] }.encode(), "0000000000000009 00000001 00000001 72".into()),
+        (
+            Record { event: Event::Expire, time_us: 9, key: key(), old: Some("v".into()), new: None }.encode(),
+            format!("04 0000000000000009 {key_hex} 01 00000001 76 00"),
         ),
         (
             Entry::Copied { consumer, key: key(), value: None, suspect: Some(key()) }.encode(),

@@ -106,7 +106,7 @@ pub fn check_throttling(node: &Node) {
     let large = |number| json!({"Item": with(in_one(number, "down"), json!({"shown": {"S": "x".repeat(400_000)}}))});
     let refused = (10..200).find(|number| node.call("PutItem", large(*number)).is_err()).expect("no write is refused");
     assert_eq!(refused - 10, (log::BYTES_MAX as usize).div_ceil(400_100));
-    node.refuses("PutItem", large(refused), "ThrottlingException: the table's global indexes are too far behind");
+    node.refuses("PutItem", large(refused), "ThrottlingException: the table's global indexes or its stream are");
     assert_eq!(node.get(key("one", refused)), Json::Null);
     node.put(item(500, "up"));
 

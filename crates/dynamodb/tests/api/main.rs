@@ -13,6 +13,7 @@ mod ranges;
 mod rubbish;
 mod signatures;
 mod statements;
+mod streams;
 mod support;
 mod tables;
 mod tasks;

@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, future::poll_fn, task::Poll};
 
 use bytes::Bytes;
-use dynamo_database::{DatabaseError, backend::Feature, tasks::TaskBackend};
+use dynamo_database::{DatabaseError, backend::Feature, streams::StreamLimits, tasks::TaskBackend};
 use dynamo_dynamodb::{Backend, BoxFuture, evaluate, is_deletion};
 use dynamo_item::{
     Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, PageSize, Query, Request, Response, Stamp,
-    TableId,
+    TableId, WallClock,
     log::{self, Logged},
     transaction::Locked,
 };
@@ -35,6 +35,7 @@ pub struct State {
     /// Whether a node is of a release without logs.
     pub has_old_node: bool,
     pub losses: u64,
+    pub stream_limits: StreamLimits,
     /// A request for which this is true fails with this error. With the flag, it is served all the same.
     pub sabotage: Option<Sabotage>,
     pub known_bad: Option<KnownBad>,
@@ -66,6 +67,10 @@ impl Draft for MemoryDraft<'_> {
 
     fn stamp(&self) -> Stamp {
         Ballot::default().at(self.state.counter)
+    }
+
+    fn clock(&self) -> WallClock {
+        WallClock { us: (START_SECONDS * 1000 + self.state.now_ms) * 1000, is_confirmed: true }
     }
 
     fn count(&self, table: TableId) -> Count {
@@ -254,6 +259,10 @@ impl Backend for Memory {
 
     fn cluster_ms(&self) -> Option<u64> {
         Some(self.wall_ms())
+    }
+
+    fn stream_limits(&self) -> StreamLimits {
+        self.0.lock().stream_limits
     }
 
     fn random(&self) -> u64 {

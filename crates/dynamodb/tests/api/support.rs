@@ -84,7 +84,8 @@ impl Node {
     }
 
     pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
-        let operation = Operation::from_target(&format!("DynamoDB_20120810.{operation}"))?;
+        let of_streams = Operation::from_target(&format!("DynamoDBStreams_20120810.{operation}"));
+        let operation = of_streams.or_else(|_| Operation::from_target(&format!("DynamoDB_20120810.{operation}")))?;
         let call = Call {
             operation,
             body: body.into(),

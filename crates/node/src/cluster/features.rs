@@ -26,7 +26,7 @@ use crate::{
 pub enum Feature {
     /// Tables of both kinds.
     Tables,
-    /// Tables with logs, which global indexes and transactions need.
+    /// Tables with logs, which global indexes, transactions and streams need.
     Logs,
     /// Deleting buckets.
     BucketDeletion,
@@ -86,7 +86,7 @@ impl Feature {
     fn occasion(self) -> &'static str {
         match self {
             Self::Tables => "a cluster's first table",
-            Self::Logs => "a cluster's first global index or transaction",
+            Self::Logs => "a cluster's first global index, transaction or stream",
             Self::BucketDeletion => "deleting a bucket",
         }
     }

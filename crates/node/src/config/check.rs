@@ -130,6 +130,8 @@ impl Config {
             ("dynamodb.transfer_ms", dynamodb.transfer_ms, 10..=MS),
             ("dynamodb.max_age_ms", dynamodb.max_age_ms, 10..=MS),
             ("dynamodb.quiet_ms", dynamodb.quiet_ms, 0..=MS),
+            ("dynamodb.stream_shard_ms", dynamodb.stream_shard_ms, 1000..=MS),
+            ("dynamodb.stream_retention_ms", dynamodb.stream_retention_ms, 1000..=7 * MS),
         ]
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use dynamo_database::streams::StreamLimits;
 use serde::{Deserialize, Serialize};
 
 use super::check::Problems;
@@ -46,6 +47,10 @@ pub struct DynamoDbConfig {
     pub allowed_origins: Vec<String>,
     /// Declares that the volumes are encrypted, so that descriptions of tables show their `SSESpecification`.
     pub volumes_encrypted: bool,
+    /// Milliseconds after which a stream's shard with records is closed.
+    pub stream_shard_ms: u64,
+    /// Milliseconds for which streams keep their records.
+    pub stream_retention_ms: u64,
 }
 
 impl Default for DynamoDbConfig {
@@ -64,13 +69,21 @@ impl Default for DynamoDbConfig {
             quiet_ms: 5000,
             allowed_origins: Vec::new(),
             volumes_encrypted: false,
+            stream_shard_ms: StreamLimits::default().shard_ms,
+            stream_retention_ms: StreamLimits::default().retention_ms,
         }
     }
 }
 
 impl DynamoDbConfig {
     /// The keys that nodes of release 0.2 refuse.
-    pub(super) const NEWER_KEYS: [&str; 4] = ["max_age_ms", "quiet_ms", "allowed_origins", "volumes_encrypted"];
+    pub(super) const NEWER_KEYS: [&str; 6] =
+        ["max_age_ms", "quiet_ms", "allowed_origins", "volumes_encrypted", "stream_shard_ms", "stream_retention_ms"];
+
+    /// The limits of streams. They apply also to a node without the port.
+    pub fn stream_limits(&self) -> StreamLimits {
+        StreamLimits { shard_ms: self.stream_shard_ms, retention_ms: self.stream_retention_ms, ..Default::default() }
+    }
 
     pub(super) fn check(&self, found: &mut Problems) {
         let Some(listen) = &self.listen else { return };

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use dynamo_database::{
     Backend, DatabaseError,
     backend::Feature,
+    streams::StreamLimits,
     tasks::{TaskBackend, TaskReport},
     transactions::request_past_locks,
 };
@@ -34,6 +35,7 @@ const SAMPLE: Duration = Duration::from_secs(2);
 pub struct NodeApi {
     node: Arc<LocalNode>,
     membership: Arc<Membership>,
+    stream_limits: StreamLimits,
     pub(super) metrics: ApiMetrics,
 }
 
@@ -42,8 +44,8 @@ struct Background<'a>(&'a NodeApi);
 
 impl NodeApi {
     /// Registers the API's metrics.
-    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Arc<Self> {
-        Arc::new(Self { node, membership, metrics: ApiMetrics::new() })
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>, stream_limits: StreamLimits) -> Arc<Self> {
+        Arc::new(Self { node, membership, stream_limits, metrics: ApiMetrics::new() })
     }
 
     /// The API, for calls that don't come over HTTP.
@@ -61,7 +63,8 @@ impl NodeApi {
         self.api().tasks(self.now_ms())
     }
 
-    pub(super) async fn call(&self, call: Call<'_>) -> Outcome {
+    /// Runs a call whose caller is authenticated.
+    pub async fn call(&self, call: Call<'_>) -> Outcome {
         self.api().call(self, call).await
     }
 
@@ -153,6 +156,10 @@ impl Backend for NodeApi {
         self.node.tables.look(|tables| tables.cluster_ms(self.node.clock.now_us()))
     }
 
+    fn stream_limits(&self) -> StreamLimits {
+        self.stream_limits
+    }
+
     fn random(&self) -> u64 {
         rand::random()
     }
@@ -193,6 +200,10 @@ impl Backend for Background<'_> {
 
     fn cluster_ms(&self) -> Option<u64> {
         self.0.cluster_ms()
+    }
+
+    fn stream_limits(&self) -> StreamLimits {
+        self.0.stream_limits
     }
 
     fn random(&self) -> u64 {

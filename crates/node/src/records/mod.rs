@@ -8,6 +8,7 @@
 //! | `datasets` | finds, describes and creates buckets and DynamoDB tables |
 //! | `pages`, `listing` | one page of a scan, and a stream of keys that is made of pages |
 //! | `store` | writes records |
+//! | `streams` | reads the streams of DynamoDB tables |
 //! | `peers`, `replica` | asks other nodes, and answers them |
 //! | `throttle` | makes scans yield to requests |
 //! | `observe` | metrics |
@@ -20,6 +21,7 @@ mod peers;
 mod replica;
 mod service;
 mod store;
+mod streams;
 mod throttle;
 
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use axum::{
 };
 use dynamo_wire::v1::{
     CreateDatasetRequest, CreateDatasetResponse, DescribeDatasetsRequest, DescribeDatasetsResponse, ListKeysRequest,
-    ListKeysResponse, ScanRequest, ScanResponse, StoreRequest, StoreResponse,
+    ListKeysResponse, ReadStreamRequest, ReadStreamResponse, ScanRequest, ScanResponse, StoreRequest, StoreResponse,
     records_server::{Records, RecordsServer},
 };
 use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
@@ -84,6 +84,10 @@ impl Records for RecordsService {
 
     async fn scan(&self, request: Request<ScanRequest>) -> Answer<ScanResponse> {
         self.0.page(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn read_stream(&self, request: Request<ReadStreamRequest>) -> Answer<ReadStreamResponse> {
+        self.0.read_stream(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
     async fn store(&self, request: Request<StoreRequest>) -> Answer<StoreResponse> {

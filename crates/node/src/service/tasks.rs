@@ -81,6 +81,9 @@ fn of_leader(report: TaskReport) -> Task {
         TaskKind::Upkeep => ("index-upkeep", "partitions"),
         TaskKind::Resolve => ("resolve-locks", "items"),
         TaskKind::Forget => ("forget-transactions", "items"),
+        TaskKind::StreamSwitch => ("stream-switch", "items"),
+        TaskKind::Shards => ("stream-shards", "records"),
+        TaskKind::EndedStreams => ("ended-streams", "items"),
         TaskKind::Check => ("index-check", "partitions"),
     };
     let progress = report.progress.map(|progress| (0, progress.left));

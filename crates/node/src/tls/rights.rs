@@ -18,7 +18,7 @@ pub enum Right {
     Write,
     /// List the keys of buckets.
     List,
-    /// Scan all buckets and DynamoDB tables.
+    /// Scan all buckets and DynamoDB tables, and read their streams.
     Backup,
     /// Create buckets and DynamoDB tables, and store records in them.
     Restore,
@@ -90,7 +90,9 @@ impl Right {
             | "/dynamo.v1.RingAdmin/Receipt"
             | "/dynamo.v1.RingAdmin/View" => Self::Read,
             "/dynamo.v1.Records/ListKeys" => Self::List,
-            "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" => Self::Backup,
+            "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" | "/dynamo.v1.Records/ReadStream" => {
+                Self::Backup
+            }
             "/dynamo.v1.Records/CreateDataset" | "/dynamo.v1.Records/Store" => Self::Restore,
             _ => {
                 let open = ["/grpc.health.v1.Health/", "/grpc.reflection."];
@@ -227,6 +229,7 @@ mod tests {
                 path if writing.contains(&path) => Right::Write,
                 "/dynamo.v1.Records/ListKeys" => Right::List,
                 "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" => Right::Backup,
+                "/dynamo.v1.Records/ReadStream" => Right::Backup,
                 path if path.starts_with("/dynamo.v1.Records/") => Right::Restore,
                 _ => Right::Read,
             };

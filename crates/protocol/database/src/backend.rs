@@ -10,6 +10,7 @@ use futures_util::{
 
 use crate::{
     error::{DatabaseError, Result},
+    streams::StreamLimits,
     transactions::request_past_locks,
 };
 
@@ -21,7 +22,7 @@ pub const CONCURRENCY: usize = 32;
 pub enum Feature {
     /// Tables.
     Tables,
-    /// Tables with logs and locks.
+    /// Tables with logs, locks and streams.
     Logs,
 }
 
@@ -49,6 +50,8 @@ pub trait Backend: Send + Sync {
     fn token_ms(&self) -> u64 {
         10 * 60 * 1000
     }
+    /// How long shards stay open, and how long records stay.
+    fn stream_limits(&self) -> StreamLimits;
     /// A random number.
     fn random(&self) -> u64;
 }

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_item::{Action, Condition, Item, Key, Mutation, PageSize, Query, Request, Response, TableId, partition_of};
-use futures_util::{FutureExt, StreamExt, future::BoxFuture};
+use futures_util::{StreamExt, future::BoxFuture};
 use parking_lot::RwLock;
 
 use crate::{
@@ -21,6 +21,7 @@ use crate::{
     backend::{CONCURRENCY, Feature, ResponseExt, eventual, get_request, send_all, write_request},
     definition::{Definition, Table},
     error::{DatabaseError, Result},
+    streams::{self, Phase, Stream, View},
 };
 
 /// Each node keeps all definitions in memory.
@@ -138,15 +139,16 @@ impl<S: TableSchema> Catalog<S> {
         }
     }
 
-    /// The table of this name, and whether it is new.
+    /// The table of this name, and whether it is new. With a `view`, a new table has a stream.
     pub async fn find_or_create(
         &self,
         backend: &dyn Backend,
         name: &str,
         mut definition: Definition,
+        view: Option<View>,
     ) -> Result<(Arc<Table<S>>, bool)> {
-        let (id, feature) = match definition.global_indexes[..] {
-            [] => (TableId::from_random(backend.random()), Feature::Tables),
+        let (id, feature) = match (&definition.global_indexes[..], view) {
+            ([], None) => (TableId::from_random(backend.random()), Feature::Tables),
             _ => (TableId::born_with_log(backend.random()), Feature::Logs),
         };
         (definition.id, definition.created_ms) = (id.0, backend.wall_ms());
@@ -160,13 +162,17 @@ impl<S: TableSchema> Catalog<S> {
                 if !old.definition.deleting {
                     return Ok((old, false));
                 }
-                finish_deletion(backend, &old).await.map_err(|_| DatabaseError::BeingDeleted(name.to_owned()))?;
+                self.finish_deletion(backend, old).await.map_err(|_| DatabaseError::BeingDeleted(name.to_owned()))?;
             }
             if count(backend).await? >= TABLES_MAX {
                 return Err(DatabaseError::TooManyTables);
             }
             // As late as possible, because it ends the way back to an earlier release.
             backend.activate(feature).await?;
+            if let Some(view) = view.filter(|_| definition.streams.is_empty()) {
+                let stream = streams::prepare(backend, view).await?;
+                definition.streams.push(Stream { phase: Phase::Enabled, is_original: true, ..stream });
+            }
             if let Some(table) = self.write(backend, name, &definition, Condition::Absent).await? {
                 return Ok((table, true));
             }
@@ -194,11 +200,57 @@ impl<S: TableSchema> Catalog<S> {
         name: &str,
         allow: fn(&Definition) -> Result<(), E>,
     ) -> Result<Option<Arc<Table<S>>>, E> {
-        let decide = |definition: &mut Definition| allow(definition).map(|()| definition.deleting = true);
+        let decide = |definition: &mut Definition| {
+            definition.streams.iter_mut().for_each(Stream::disable);
+            allow(definition).map(|()| definition.deleting = true)
+        };
         let Some(table) = self.edit_unless_deleting(backend, name, &decide).await? else { return Ok(None) };
         // The deletion is decided. If a partition is down, a background task finishes the work.
-        finish_deletion(backend, &table).await.ok();
+        self.finish_deletion(backend, table.clone()).await.ok();
         Ok(Some(table))
+    }
+
+    /// Ends the streams of a table whose entry says `deleting`, marks it in all partitions, and then removes the
+    /// entry. Any node may do this, also again or while another one does.
+    pub(crate) fn finish_deletion<'a>(
+        &'a self,
+        backend: &'a dyn Backend,
+        table: Arc<Table<S>>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let Some(table) = streams::settle(self, backend, table).await? else { return Ok(()) };
+            mark(backend, table.definition.ids().collect()).await?;
+            let remove = Mutation::Delete(Condition::Version(table.version));
+            backend.request(write_request(backend, TableId::CATALOG, entry_key(&table.name), remove)).await?;
+            Ok(())
+        })
+    }
+
+    /// Edits the newest streams of a table, also while it is being deleted. `None` if the table is gone.
+    pub(crate) async fn change_streams(
+        &self,
+        backend: &dyn Backend,
+        table: &Table<S>,
+        edit: &(dyn Fn(&mut Vec<Stream>) + Sync),
+    ) -> Result<Option<Arc<Table<S>>>> {
+        for _ in 0..ATTEMPTS_MAX {
+            let newest = self.read(backend, &table.name).await?;
+            let Some(newest) = newest.filter(|its| its.id == table.id) else { return Ok(None) };
+            let (mut definition, condition) = (newest.definition.clone(), Condition::Version(newest.version));
+            edit(&mut definition.streams);
+            if definition.streams == newest.definition.streams {
+                return Ok(Some(newest));
+            }
+            if definition.streams.len() < newest.definition.streams.len() {
+                let kept = |old: &&Stream| definition.streams.iter().any(|its| its.id == old.id);
+                let gone = newest.definition.streams.iter().filter(|old| !kept(old)).map(|old| old.created_ms).max();
+                definition.former_stream_ms = definition.former_stream_ms.max(gone);
+            }
+            if let Some(changed) = self.write(backend, &table.name, &definition, condition).await? {
+                return Ok(Some(changed));
+            }
+        }
+        Err(DatabaseError::Contended)
     }
 
     /// Marks the former indexes of a table in all partitions, and then forgets their ids.
@@ -252,19 +304,8 @@ impl<S: TableSchema> Catalog<S> {
     }
 }
 
-/// Marks a table whose entry says `deleting` in all partitions, and then removes the entry. Any node may do this, also
-/// again or while another one does.
-pub(crate) fn finish_deletion<'a, S: Sync>(backend: &'a dyn Backend, table: &'a Table<S>) -> BoxFuture<'a, Result<()>> {
-    async move {
-        mark(backend, table.definition.ids().collect()).await?;
-        let remove = Mutation::Delete(Condition::Version(table.version));
-        backend.request(write_request(backend, TableId::CATALOG, entry_key(&table.name), remove)).await?;
-        Ok(())
-    }
-    .boxed()
-}
-
-async fn mark(backend: &dyn Backend, tables: Vec<TableId>) -> Result<()> {
+/// Puts the drop markers of these tables into all partitions.
+pub(crate) async fn mark(backend: &dyn Backend, tables: Vec<TableId>) -> Result<()> {
     let value = backend.wall_ms().to_be_bytes().to_vec().into();
     let mark = Action::Write { key: marker_key(), mutation: Mutation::Put { condition: Condition::Absent, value } };
     for table in tables {

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use dynamo_item::{Error, Item, Key, Stamp, TableId};
 use serde::{Deserialize, Serialize};
 
+use crate::streams::{Phase, Stream};
+
 /// The most local indexes of a table.
 pub const INDEXES_MAX: usize = 5;
 /// The most global indexes of a table.
@@ -44,6 +46,12 @@ pub struct Definition {
     /// The ids of former global indexes that may lack their drop markers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retired: Vec<u64>,
+    /// Its stream, behind any that are ending.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub streams: Vec<Stream>,
+    /// When the newest of its former streams began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_stream_ms: Option<u64>,
 }
 
 /// A global index. Its entries are the items of a table of their own.
@@ -75,7 +83,7 @@ pub struct GlobalIndexDefinition {
 pub struct Consumer {
     /// Its id.
     pub id: TableId,
-    /// Its place in [`Definition::global_indexes`].
+    /// Its place in [`Definition::global_indexes`], or in [`Definition::streams`].
     pub index: usize,
     /// Whether it is as old as the indexed table.
     pub is_original: bool,
@@ -90,8 +98,31 @@ impl GlobalIndexDefinition {
 }
 
 impl Definition {
-    /// The tables of its global indexes.
+    /// The tables of its global indexes, and its streams that take changes.
     pub fn consumers(&self) -> impl Iterator<Item = Consumer> {
+        let streams = self.streams.iter().enumerate().filter(|(_, its)| its.phase < Phase::Closing);
+        let consumer = |(index, its): (_, &Stream)| Consumer { id: its.table(), index, is_original: its.is_original };
+        self.index_tables().chain(streams.map(consumer))
+    }
+
+    /// Its stream, unless that is switched off.
+    pub fn stream(&self) -> Option<&Stream> {
+        self.streams.last().filter(|its| its.phase <= Phase::Enabled)
+    }
+
+    /// When its newest stream began, even if that has ended.
+    pub fn latest_stream_ms(&self) -> Option<u64> {
+        self.streams.last().map(|its| its.created_ms).max(self.former_stream_ms)
+    }
+
+    /// The names and types of the attributes in its key.
+    pub fn keys(&self) -> Vec<(String, String)> {
+        let names = std::iter::once(&self.partition_key).chain(&self.sort_key);
+        names.filter_map(|name| self.attributes.iter().find(|(own, _)| own == name).cloned()).collect()
+    }
+
+    /// The tables of its global indexes.
+    pub fn index_tables(&self) -> impl Iterator<Item = Consumer> {
         self.global_indexes.iter().enumerate().flat_map(|(index, its)| {
             let consumer = |id, is_original| Consumer { id: TableId(id), index, is_original };
             [its.serving.map(|id| consumer(id, its.is_original)), its.filling.map(|id| consumer(id, false))]
@@ -107,7 +138,7 @@ impl Definition {
 
     /// Its own table, and those of its present and former indexes.
     pub fn ids(&self) -> impl Iterator<Item = TableId> {
-        let indexes = self.consumers().map(|consumer| consumer.id).chain(self.retired.iter().copied().map(TableId));
+        let indexes = self.index_tables().map(|consumer| consumer.id).chain(self.retired.iter().copied().map(TableId));
         std::iter::once(TableId(self.id)).chain(indexes)
     }
 }

@@ -8,7 +8,8 @@
 //! | [`backend`] | what this crate needs from its node |
 //! | [`definition`] | what is stored about a table |
 //! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
-//! | [`indexes`] | sends the entries of logs to global indexes, and checks the indexes |
+//! | [`indexes`] | sends the entries of logs to global indexes and streams, and checks the indexes |
+//! | [`streams`] | begins and ends streams, replaces their shards, and reads their records |
 //! | [`transactions`] | coordinates transactions, and lets other requests wait for them |
 //! | [`tasks`] | the background tasks of a partition's leader |
 //!
@@ -21,6 +22,7 @@ pub mod catalog;
 pub mod definition;
 mod error;
 pub mod indexes;
+pub mod streams;
 pub mod tasks;
 pub mod transactions;
 

@@ -29,17 +29,25 @@ pub trait Codec: Sized {
     }
 }
 
-/// Encodes the named fields of a struct, in this order.
+/// Encodes the named fields of a struct, in this order. Fields behind a semicolon were added later, and get their
+/// default if the input ends before them.
 #[macro_export]
 macro_rules! struct_codec {
-    ($name:ty { $($field:tt),* $(,)? }) => {
+    ($name:ty { $($field:tt),* $(,)? $(; $($later:ident),*)? }) => {
         impl $crate::codec::Codec for $name {
             fn put(&self, out: &mut Vec<u8>) {
                 $($crate::codec::Codec::put(&self.$field, out);)*
+                $($($crate::codec::Codec::put(&self.$later, out);)*)?
             }
 
             fn take(input: &mut $crate::codec::Bytes) -> Option<Self> {
-                Some(Self { $($field: $crate::codec::Codec::take(input)?),* })
+                Some(Self {
+                    $($field: $crate::codec::Codec::take(input)?,)*
+                    $($($later: match input.is_empty() {
+                        true => Default::default(),
+                        false => $crate::codec::Codec::take(input)?,
+                    },)*)?
+                })
             }
         }
     };

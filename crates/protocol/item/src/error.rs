@@ -52,10 +52,13 @@ pub enum Error {
     Invalid,
     /// The table's log in the partition has reached [`BYTES_MAX`](crate::log::BYTES_MAX).
     #[error(
-        "the table's global indexes are too far behind: nothing was written; try again later, and see `dynamo tasks` \
-         if this goes on"
+        "the table's global indexes or its stream are too far behind: nothing was written; try again later, and see \
+         `dynamo tasks` if this goes on"
     )]
     Behind,
+    /// A shard takes no more records.
+    #[error("the stream's shard is closed, and its child is not known yet: the changes wait in the table's log")]
+    ShardClosed,
 }
 
 enum_codec!(Error {
@@ -70,4 +73,5 @@ enum_codec!(Error {
     9 => Invalid,
     10 => TimedOut,
     11 => Behind,
+    12 => ShardClosed,
 });

@@ -21,6 +21,8 @@ pub enum Mutation {
     Add(i64),
     /// A change that the node's [`Evaluate`] function understands.
     Program(Bytes),
+    /// Deletes the item because its time has passed, if it still has this version. It never leaves the leader's node.
+    Expire(Stamp),
 }
 
 /// What must hold for a write to happen.
@@ -34,7 +36,13 @@ pub enum Condition {
     Version(Stamp),
 }
 
-enum_codec!(Mutation { 1 => Put { condition, value }, 2 => Delete(condition), 3 => Add(amount), 4 => Program(bytes) });
+enum_codec!(Mutation {
+    1 => Put { condition, value },
+    2 => Delete(condition),
+    3 => Add(amount),
+    4 => Program(bytes),
+    5 => Expire(version),
+});
 enum_codec!(Condition { 1 => Always, 2 => Absent, 3 => Version(stamp) });
 
 /// Runs a [`Mutation::Program`] on an item. It runs on the thread that applies all of a node's writes. So it must be
@@ -78,7 +86,8 @@ impl Mutation {
         let decision = match self {
             Mutation::Put { condition, value } if condition.holds(item) => put(value),
             Mutation::Delete(condition) if condition.holds(item) => Decision::Delete,
-            Mutation::Put { .. } | Mutation::Delete(_) => Decision::Refuse,
+            Mutation::Expire(version) if Condition::Version(*version).holds(item) => Decision::Delete,
+            Mutation::Put { .. } | Mutation::Delete(_) | Mutation::Expire(_) => Decision::Refuse,
             Mutation::Add(amount) => match add(item, *amount) {
                 Some(answer) => return Evaluated { decision: put(&answer), answer },
                 None => Decision::Refuse,
@@ -92,7 +101,7 @@ impl Mutation {
     pub fn bytes(&self) -> usize {
         match self {
             Mutation::Put { value: bytes, .. } | Mutation::Program(bytes) => bytes.len(),
-            Mutation::Delete(_) | Mutation::Add(_) => 0,
+            Mutation::Delete(_) | Mutation::Add(_) | Mutation::Expire(_) => 0,
         }
     }
 }

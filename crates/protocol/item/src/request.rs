@@ -8,6 +8,7 @@ use crate::{
     codec::Codec,
     enum_codec,
     log::{LogAction, LogState, Shipment},
+    stream::{ShardAction, ShardState},
     struct_codec,
     transaction::{Decided, Finding, Intent, Locked, Step},
 };
@@ -86,7 +87,7 @@ pub enum Action {
     WriteMany(Vec<(Key, Mutation)>),
     /// Changes the table's log: [`Response::Log`].
     Log(Box<LogAction>),
-    /// Changes global indexes, whatever the request's table is: [`Response::Delivered`].
+    /// Changes global indexes or one shard of a stream, whatever the request's table is: [`Response::Delivered`].
     Deliver {
         /// For each index and log, they must continue what the partition has, in order and without a gap. Those of
         /// one position come together.
@@ -98,6 +99,13 @@ pub enum Action {
     Transact(Box<Step>),
     /// A read that takes no notice of locks, because it has waited for those that it found at first.
     PastLocks(Box<Read>),
+    /// Changes the shard with this id in the request's table, which is a stream: [`Response::Shard`].
+    Shard {
+        /// The shard.
+        id: u64,
+        /// The change.
+        change: ShardAction,
+    },
 }
 
 /// An action that reads, and that locks can block.
@@ -224,6 +232,8 @@ pub enum Response {
     },
     /// The response to [`Step::Forget`].
     Forgotten,
+    /// The shard after the write, if it exists.
+    Shard(Option<Box<ShardState>>),
 }
 
 struct_codec!(Key { partition_key, sort_key });
@@ -244,6 +254,7 @@ enum_codec!(Action {
     10 => Deliver { shipments, uses_reserve },
     11 => Transact(step),
     12 => PastLocks(read),
+    13 => Shard { id, change },
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -259,6 +270,7 @@ enum_codec!(Response {
     11 => Decided(decided),
     12 => Unlocked { passed, ended },
     13 => Forgotten,
+    14 => Shard(state),
 });
 
 impl Action {
@@ -329,7 +341,7 @@ impl Request {
     /// upkeep of a log may use it too, because a deletion frees nothing while the log has the old value.
     pub fn may_use_reserve(&self, is_deletion: IsDeletion) -> bool {
         let may = |(_, mutation): (&Key, &Mutation)| match mutation {
-            Mutation::Delete(_) => true,
+            Mutation::Delete(_) | Mutation::Expire(_) => true,
             Mutation::Program(program) => is_deletion(program),
             Mutation::Put { condition: Condition::Version(_), .. } => self.table.is_metadata(),
             Mutation::Put { .. } | Mutation::Add(_) => self.table.marks().is_some(),
@@ -337,6 +349,9 @@ impl Request {
         match &self.action {
             Action::Log(action) => !matches!(**action, LogAction::Copy { .. } | LogAction::Repair { .. }),
             Action::Deliver { uses_reserve, .. } => *uses_reserve,
+            // A table's deletion ends its stream first.
+            Action::Shard { .. } => true,
+            action if self.table == TableId::ENDED_STREAMS => action.is_write(),
             // A lock that stays blocks reads, so all that ends one gets through.
             Action::Transact(step) => match &**step {
                 Step::Lock { intents, .. } => {
@@ -367,6 +382,7 @@ impl Request {
                 Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),
             },
             Action::PastLocks(_) => false,
+            Action::Shard { .. } => self.table.is_stream(),
             Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => is_key(key),
             Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
             Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),

@@ -5,12 +5,13 @@
 //! | `1xxxxxxx` | a bucket |
 //! | `x1xxxxxx` | the drop marker of the table with the other bits |
 //! | `001xxxxx` | a DynamoDB table |
-//! | `0001xxxx` | a DynamoDB table that was created with global indexes |
+//! | `0001xxxx` | a DynamoDB table that was created with global indexes or a stream |
+//! | 5 | the shards of a stream |
 //! | 4 | the locks on the items of the table with the same other bytes |
 //! | 3 | a global index |
 //! | 2 | what the index with the same other bytes has received from each log |
 //! | 1 | the log of the table with the same other bytes |
-//! | 0 | the catalog, and the decisions of transactions |
+//! | 0 | the tables with a constant of their own |
 
 use dynamo_ring::Position;
 
@@ -27,10 +28,13 @@ impl TableId {
     pub const DECISIONS: TableId = TableId(1);
     /// Its only item in a partition says which attempts are too old for a decision.
     pub const HORIZONS: TableId = TableId(2);
+    /// The table that describes the streams that have ended, for as long as they can be read.
+    pub const ENDED_STREAMS: TableId = TableId(3);
     const BUCKET: u64 = 1 << 63;
     const MARKER: u64 = 1 << 62;
     const CREATED: u64 = 1 << 61;
     const BORN_WITH_LOG: u64 = 1 << 60;
+    const STREAM: u8 = 5;
     const LOCKS: u8 = 4;
     const INDEX: u8 = 3;
     const POSITIONS: u8 = 2;
@@ -75,6 +79,16 @@ impl TableId {
         Self::of_kind(Self::INDEX, random >> 8)
     }
 
+    /// The id of a new [stream](crate::stream).
+    pub fn of_stream(random: u64) -> TableId {
+        Self::of_kind(Self::STREAM, random >> 8)
+    }
+
+    /// Whether this is a stream.
+    pub fn is_stream(self) -> bool {
+        self.kind() == Self::STREAM
+    }
+
     /// Whether this is a DynamoDB table.
     pub fn is_dynamodb(self) -> bool {
         (Self::BORN_WITH_LOG..Self::MARKER).contains(&self.0)
@@ -114,10 +128,10 @@ impl TableId {
         if self.kind() == Self::INDEX { self.positions() } else { self.log() }
     }
 
-    /// Whether it serves indexes or transactions, so that no client has written its items.
+    /// Whether it serves indexes, streams or transactions, so that no client has written its items.
     pub fn is_derived(self) -> bool {
-        matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX | Self::LOCKS)
-            || matches!(self, Self::DECISIONS | Self::HORIZONS)
+        matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX | Self::LOCKS | Self::STREAM)
+            || matches!(self, Self::DECISIONS | Self::HORIZONS | Self::ENDED_STREAMS)
     }
 
     /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail

@@ -4,7 +4,8 @@
 use crate::{
     Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Response,
     Stamp, TableId,
-    log::{self, Entry, write::Appender},
+    log::{self, write::Appender},
+    stream,
     transaction::{self, write::lock_on},
 };
 
@@ -17,6 +18,9 @@ pub trait Draft {
     /// The stamp that the write takes if it changes anything.
     fn stamp(&self) -> Stamp;
 
+    /// The leader's time.
+    fn clock(&self) -> WallClock;
+
     /// The size of a table in the partition, before this write. It needs no disk.
     fn count(&self, table: TableId) -> Count;
 
@@ -25,6 +29,15 @@ pub trait Draft {
 
     /// Replaces an item. `None` deletes it.
     fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Self::Failure>;
+}
+
+/// A reading of a leader's wall clock.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WallClock {
+    /// The time since 1970.
+    pub us: u64,
+    /// Whether it is within a second of most nodes' clocks. Otherwise the leader has not heard enough of them.
+    pub is_confirmed: bool,
 }
 
 /// What a write does about a damaged record.
@@ -63,6 +76,12 @@ pub fn write<D: Draft>(
             Ok(Response::WrittenMany(applied))
         }
         Action::Log(action) => Ok(Response::Log(Box::new(log::write::act(draft, table, action)?))),
+        Action::Deliver { shipments, .. } if shipments.first().is_some_and(|first| first.index.is_stream()) => {
+            stream::write::deliver(draft, shipments).map(|()| Response::Delivered)
+        }
+        Action::Shard { id, change } => {
+            Ok(Response::Shard(stream::write::act(draft, table, *id, change)?.map(Box::new)))
+        }
         Action::Deliver { shipments, .. } => log::deliver::deliver(draft, shipments).map(|()| Response::Delivered),
         Action::Transact(step) => transaction::write::act(draft, step, evaluate),
         _ => Err(Error::Invalid.into()),
@@ -104,7 +123,7 @@ fn mutate<D: Draft>(
         if old != new {
             bytes = 2 * bytes + old.as_ref().map_or(0, |old| old.len());
             log.check_room(draft)?;
-            log.append(draft, &Entry::Changed { key: key.clone(), old, new })?;
+            log.append_change(draft, key, (old, new), matches!(mutation, Mutation::Expire(_)))?;
         }
     }
     draft.set(table, key, new)?;

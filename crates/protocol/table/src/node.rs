@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_item::{Ballot, Evaluate, IsDeletion};
+use dynamo_item::{Ballot, Evaluate, IsDeletion, WallClock};
 use dynamo_maintenance::loss::PossibleLoss;
 use dynamo_request::Class;
 use dynamo_ring::NodeId;
@@ -160,6 +160,8 @@ pub(crate) struct Node {
     pub started_at: u64,
     /// The wall clock minus `now`.
     pub wall_offset_ms: Option<u64>,
+    /// The same, kept near the median of the cluster's clocks.
+    pub confirmed_offset_ms: Option<u64>,
     /// Whether the cluster has logs, so that all peers know [`Question::WallPing`].
     pub has_logs: bool,
     pub fitness: Fitness,
@@ -195,6 +197,7 @@ impl Node {
             now,
             started_at: now,
             wall_offset_ms: None,
+            confirmed_offset_ms: None,
             has_logs: false,
             fitness,
             verified,
@@ -220,6 +223,11 @@ impl Node {
 
     pub fn clock(&self) -> Moment {
         Moment { nonce: self.settings.nonce, us: self.now }
+    }
+
+    pub fn wall_clock(&self) -> WallClock {
+        let ms = self.confirmed_offset_ms.or(self.wall_offset_ms).map_or(0, |its| its.wrapping_add(self.now / 1000));
+        WallClock { us: ms.saturating_mul(1000), is_confirmed: self.confirmed_offset_ms.is_some() }
     }
 
     /// A number above all earlier ones.

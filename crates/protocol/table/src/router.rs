@@ -30,6 +30,8 @@ const TICK_US: u64 = 50_000;
 const TICK_WAITING_US: u64 = 5_000;
 /// A call ends after this time, even if its peer answers others.
 const CALL_US: u64 = 10_000_000;
+/// The time of a write differs from the median of the cluster's clocks by at most this.
+const SKEW_MS: u64 = 1000;
 
 /// The tables of one node. After each call, the driver carries out [`Tables::next_effect`] until there is none.
 ///
@@ -357,9 +359,11 @@ impl Tables {
         self.replicas.iter().filter(|(_, replica)| replica.leads_full_homes(&self.node)).map(|(its, _)| *its).collect()
     }
 
-    /// Tells the machine the time since 1970. Only [`Tables::cluster_ms`] depends on it.
+    /// Tells the machine the time since 1970. Only [`Tables::cluster_ms`] and the times in logs depend on it.
     pub fn set_wall_clock(&mut self, wall_ms: u64, now: u64) {
         self.node.wall_offset_ms = Some(wall_ms.wrapping_sub(now / 1000));
+        let confirmed_ms = self.cluster_ms(now).map(|ms| wall_ms.clamp(ms.saturating_sub(SKEW_MS), ms + SKEW_MS));
+        self.node.confirmed_offset_ms = confirmed_ms.map(|ms| ms.wrapping_sub(now / 1000));
     }
 
     /// The time since 1970 by the median of the clocks of this node and its neighbours. So one wrong clock has no

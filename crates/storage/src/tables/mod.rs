@@ -19,7 +19,7 @@ pub(crate) mod undo;
 pub use aside::SetAside;
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Error, Evaluate, Item, Request, Response, Stamp, TableId, log, struct_codec,
+    Action, Ballot, Error, Evaluate, Item, Request, Response, Stamp, TableId, WallClock, log, struct_codec,
     transaction::{Lock, Pending},
 };
 pub use layout::{cursor_of, key_at};
@@ -66,6 +66,8 @@ pub enum TableOp {
         evaluate: Evaluate,
         /// Whether the write may use the disk's reserve.
         uses_reserve: bool,
+        /// The time for the entries of logs.
+        clock: WallClock,
     },
     /// As the leader, deletes some items of a table under the next stamp.
     Purge {

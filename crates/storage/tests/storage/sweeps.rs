@@ -74,6 +74,7 @@ fn item(number: u16) -> Op {
     Op::Table(
         0,
         TableOp::Write {
+            clock: Default::default(),
             ballot: BALLOT,
             table: TABLE,
             action: Action::Write { key, mutation },

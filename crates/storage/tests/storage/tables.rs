@@ -34,7 +34,14 @@ fn key(partition_key: &[u8], sort_key: &[u8]) -> Key {
 
 fn write(table: TableId, key: Key, value: Option<&[u8]>) -> TableOp {
     let mutation = value.map_or(Mutation::Delete(Condition::Always), |value| Mutation::Program(value.to_vec().into()));
-    TableOp::Write { ballot: FIRST, table, action: Action::Write { key, mutation }, evaluate, uses_reserve: false }
+    TableOp::Write {
+        ballot: FIRST,
+        table,
+        action: Action::Write { key, mutation },
+        evaluate,
+        uses_reserve: false,
+        clock: Default::default(),
+    }
 }
 
 fn apply(store: &Store<Tell>, op: TableOp) -> TableOutcome {
@@ -324,7 +331,17 @@ fn a_write_of_several_items_takes_one_stamp_or_changes_nothing() {
     lead(&store);
     let many = |writes: &[(&[u8], Mutation)]| {
         let action = Action::WriteMany(writes.iter().map(|(name, it)| (key(name, b""), it.clone())).collect());
-        apply(&store, TableOp::Write { ballot: FIRST, table: TABLE, action, evaluate, uses_reserve: false })
+        apply(
+            &store,
+            TableOp::Write {
+                ballot: FIRST,
+                table: TABLE,
+                action,
+                evaluate,
+                uses_reserve: false,
+                clock: Default::default(),
+            },
+        )
     };
     let absent = |value: Bytes| Mutation::Put { condition: Condition::Absent, value };
     let made = many(&[

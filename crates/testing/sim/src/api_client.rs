@@ -12,6 +12,7 @@ use crate::{
     bank_client::BankClients,
     chance::{Chance, For},
     index_client,
+    stream_client::StreamClient,
     table_client::DEADLINE_US,
     world::{EPOCH_MS, Kernel, say},
 };
@@ -43,6 +44,7 @@ pub struct ApiClients {
     /// The items that the nodes' checkers of indexes have had repaired.
     pub repairs: u64,
     pub bank: BankClients,
+    pub stream: StreamClient,
     /// The number that each item of `numbers` had in its last answer.
     seen: BTreeMap<u16, Value>,
     chance: Chance,
@@ -54,12 +56,13 @@ impl ApiClients {
             calls: Vec::new(),
             repairs: 0,
             bank: BankClients::default(),
+            stream: StreamClient::default(),
             seen: BTreeMap::new(),
             chance: Chance::new(seed, For::Api, 1),
         }
     }
 
-    fn compose(&mut self, call: ApiCall, now_us: u64) -> (Operation, Json, Option<Command>) {
+    fn compose(&mut self, call: ApiCall, now_us: u64) -> Option<(Operation, Json, Option<Command>)> {
         use CallKind::*;
         let now_seconds = (EPOCH_MS + now_us / 1000) / 1000;
         let (key, number) = (json!({ "S": format!("item-{}", call.item) }), self.chance.below(1 << 48) as i64);
@@ -74,7 +77,7 @@ impl ApiClients {
             object[name] = value;
             object
         };
-        match call.what {
+        Some(match call.what {
             CreateNumbers | CreateSessions | CreateScratch => {
                 let attributes = json!([{ "AttributeName": "k", "AttributeType": "S" }]);
                 let keys = json!([{ "AttributeName": "k", "KeyType": "HASH" }]);
@@ -122,9 +125,14 @@ impl ApiClients {
             }
             CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
                 let (operation, body) = index_client::compose(call, &mut self.chance);
+                self.stream.note_write(self.calls.len(), &body);
                 (operation, body, None)
             }
-        }
+            CreateStreamed | EnableStream | DisableStream | Follow => {
+                let (operation, body) = self.stream.compose(self.calls.len(), call, &mut self.chance, now_us)?;
+                (operation, body, None)
+            }
+        })
     }
 
     fn is_crowded(&self, item: u16, now: u64) -> bool {
@@ -151,7 +159,7 @@ impl Kernel {
         if let Some(create) = self.shape.plan.calls.iter().find(|its| its.what == CallKind::CreateBank) {
             clients.bank.accounts = clients.bank.accounts.max(create.item);
         }
-        let (operation, mut body, command) = clients.compose(call, now);
+        let (operation, mut body, command) = clients.compose(call, now)?;
         if command.is_some_and(Command::is_write) && clients.is_crowded(call.item, now) {
             return None;
         }
@@ -179,6 +187,7 @@ impl Kernel {
     pub fn api_answer(&mut self, number: usize, result: &Result<Bytes, ApiError>) {
         say!(self, "call {number} is answered: {result:?}");
         self.api_clients.bank.answer(number, result, self.now);
+        self.api_clients.stream.answer(number, result, self.now);
         let called = &mut self.api_clients.calls[number];
         called.ended_us = self.now;
         called.outcome = match result {

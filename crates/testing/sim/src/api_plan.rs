@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The table with global indexes.
+/// The table with global indexes and a stream.
 pub const TAGGED: &str = "tagged";
 
 /// The table with transactions.
@@ -23,7 +23,7 @@ pub struct ApiCall {
 }
 
 /// What a client does. The table `numbers` is never deleted, the items of `sessions` expire, and `scratch` is created
-/// and deleted over and over. The table `tagged` has global indexes, and `bank` has transactions.
+/// and deleted over and over. The table `tagged` has global indexes and a stream, and `bank` has transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CallKind {
@@ -79,6 +79,14 @@ pub enum CallKind {
     ScanTagged,
     /// Describes the table.
     DescribeTagged,
+    /// Creates `tagged` with the index `by_g` and a stream.
+    CreateStreamed,
+    /// Switches its stream on.
+    EnableStream,
+    /// Switches it off.
+    DisableStream,
+    /// The next call of the stream's reader.
+    Follow,
     /// Creates `bank`. The call's item is the number of its accounts.
     CreateBank,
     /// Moves money from the item to another account, in a transaction that may check a third one.
@@ -102,6 +110,7 @@ impl CallKind {
             CreateSessions | EnableExpiry | OpenSession | Prolong | GetSession => "sessions",
             CreateScratch | DeleteScratch | DescribeScratch | PutScratch | GetScratch => "scratch",
             CreateBank | Transfer | Repeat | Note | Balance | Audit => BANK,
+            CreateStreamed | EnableStream | DisableStream | Follow => TAGGED,
             CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
                 TAGGED
             }

@@ -131,6 +131,16 @@ pub enum BadTable {
     IndexNotRebuilt,
     /// A node reads an index without first delivering its own writes.
     IndexIgnoresOwnWrites,
+    /// A shard takes records that it has had before.
+    StreamTakesRepeats,
+    /// A new shard does not know what its parent has had.
+    StreamChildInheritsNothing,
+    /// A shard gets its children while it still takes records.
+    StreamParentStaysOpen,
+    /// The catalog lists the end of a shard before its last record.
+    StreamEndsEarly,
+    /// Streams go on as they are after a possible loss.
+    StreamNotReplaced,
     /// A consistent read does not look for locks.
     ReadsIgnoreLocks,
     /// An atomic read does not notice that an item has changed between its two readings.
@@ -154,7 +164,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 63] = [
+    pub const ALL: [(Self, &'static str); 68] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -198,6 +208,11 @@ impl KnownBad {
         (Self::Table(BadTable::IndexStaleCopy), "index-stale-copy"),
         (Self::Table(BadTable::IndexNotRebuilt), "index-not-rebuilt"),
         (Self::Table(BadTable::IndexIgnoresOwnWrites), "index-ignores-own-writes"),
+        (Self::Table(BadTable::StreamTakesRepeats), "stream-takes-repeats"),
+        (Self::Table(BadTable::StreamChildInheritsNothing), "stream-child-inherits-nothing"),
+        (Self::Table(BadTable::StreamParentStaysOpen), "stream-parent-stays-open"),
+        (Self::Table(BadTable::StreamEndsEarly), "stream-ends-early"),
+        (Self::Table(BadTable::StreamNotReplaced), "stream-not-replaced"),
         (Self::Table(BadTable::ReadsIgnoreLocks), "transaction-reads-ignore-locks"),
         (Self::Table(BadTable::OneReading), "transaction-one-reading"),
         (Self::Table(BadTable::ResolverDecidesAlone), "transaction-resolver-alone"),

@@ -37,6 +37,7 @@ mod run;
 mod scenario;
 mod scenarios;
 mod shrink;
+mod stream_client;
 mod table_client;
 pub mod table_plan;
 mod trace;

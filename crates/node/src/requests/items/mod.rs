@@ -182,7 +182,7 @@ pub fn refusal(error: Error) -> Refused {
     let code = match error {
         Error::NoMajority | Error::TimedOut => ErrorCode::NotEnoughReplicas,
         Error::MayBeWritten => ErrorCode::MayBeWritten,
-        Error::Overloaded | Error::Behind => ErrorCode::Overloaded,
+        Error::Overloaded | Error::Behind | Error::ShardClosed => ErrorCode::Overloaded,
         Error::DiskFull => ErrorCode::DiskFull,
         Error::NotReady => ErrorCode::NotReady,
         Error::Dropped => ErrorCode::UnknownBucket,

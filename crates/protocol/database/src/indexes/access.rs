@@ -69,7 +69,7 @@ impl<'a> LogAccess<'a> {
         self.request(self.table, Action::Log(Box::new(action))).await.log()
     }
 
-    /// The state, in which each index of the definition has a cursor.
+    /// The state, in which each consumer of the definition has a cursor.
     pub async fn subscribe(self, definition: &Definition) -> Result<LogState> {
         let state = self.state().await?;
         if !state.cursors.is_new && definition.consumers().all(|consumer| state.cursor(consumer.id).is_some()) {

@@ -95,7 +95,7 @@ fn rotated<T>(mut all: Vec<T>, backend: &dyn Backend) -> Vec<T> {
 /// The indexes that are filled, and are not being built again.
 fn settled<S>(table: &Table<S>) -> Vec<Consumer> {
     let definition = &table.definition;
-    definition.consumers().filter(|consumer| definition.global_indexes[consumer.index].filling.is_none()).collect()
+    definition.index_tables().filter(|consumer| definition.global_indexes[consumer.index].filling.is_none()).collect()
 }
 
 /// An item, and a key in an index under which it stands or should stand.
@@ -181,7 +181,7 @@ impl<S: TableSchema> Check<'_, S> {
             return Ok(());
         }
         let (shipments, true) = load_missing(backend, table, pair.consumer, from).await? else { return Ok(()) };
-        let shipments = shipments.into_iter().filter(|(to, _)| *to == target).map(|(_, shipment)| shipment);
+        let shipments = shipments.into_iter().filter(|(to, _)| to.partition == target).map(|(_, shipment)| shipment);
         send(backend, target, shipments.collect(), false).await?;
         if self.get(pair.consumer.id, &pair.entry_key, true).await? != entry
             || self.get(table.id, &pair.item_key, true).await? != item

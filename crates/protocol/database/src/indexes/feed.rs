@@ -8,6 +8,7 @@ use std::{
 
 use dynamo_item::{Ballot, log::LogState};
 
+use super::shipping::Target;
 use crate::{
     DatabaseError,
     definition::{Consumer, Table},
@@ -51,7 +52,7 @@ pub(super) struct Sending<S> {
     /// The position of all targets that are not in `owed`.
     read: u64,
     /// The targets that have missed a shipment. Their positions are below `read`.
-    owed: BTreeMap<u16, u64>,
+    owed: BTreeMap<Target, u64>,
 }
 
 impl<S> Clone for Sending<S> {
@@ -86,7 +87,7 @@ impl<S> Feed<S> {
         self.is_unsure |= self.sending.as_ref().is_some_and(|sending| sending.read >= self.last);
     }
 
-    pub fn wants_turn(&self, down: &BTreeSet<u16>) -> bool {
+    pub fn wants_turn(&self, down: &BTreeSet<Target>) -> bool {
         self.is_unsure || self.is_outdated || self.sending.as_ref().is_none_or(|its| its.start(down) < self.last)
     }
 
@@ -104,7 +105,7 @@ impl<S> Feed<S> {
 }
 
 impl<S> Sending<S> {
-    /// Begins at the cursors of the table's indexes.
+    /// Begins at the cursors of the table's consumers.
     pub fn new(table: Arc<Table<S>>, stored: &LogState) -> Self {
         let with_cursor = |consumer: Consumer| Some((consumer, stored.cursor(consumer.id)?.position));
         let consumers: Arc<[_]> = table.definition.consumers().filter_map(with_cursor).collect();
@@ -112,7 +113,7 @@ impl<S> Sending<S> {
         Sending { table, consumers, read, owed: BTreeMap::new() }
     }
 
-    pub fn position_of(&self, target: u16) -> u64 {
+    pub fn position_of(&self, target: Target) -> u64 {
         self.owed.get(&target).copied().unwrap_or(self.read)
     }
 
@@ -122,17 +123,17 @@ impl<S> Sending<S> {
     }
 
     /// The position that all targets have that are not down.
-    pub fn start(&self, down: &BTreeSet<u16>) -> u64 {
+    pub fn start(&self, down: &BTreeSet<Target>) -> u64 {
         self.owed.iter().filter(|(target, _)| !down.contains(target)).map(|(_, at)| *at).fold(self.read, u64::min)
     }
 
-    pub fn owed_targets(&self) -> impl Iterator<Item = u16> {
+    pub fn owed_targets(&self) -> impl Iterator<Item = Target> {
         self.owed.keys().copied()
     }
 
     /// The entries from [`Sending::start`] to `end` have been sent to the targets that were not down. Those in `missed`
     /// should have got something, and may not have.
-    pub fn advance(&mut self, end: u64, down: &BTreeSet<u16>, missed: &BTreeSet<u16>) {
+    pub fn advance(&mut self, end: u64, down: &BTreeSet<Target>, missed: &BTreeSet<Target>) {
         for target in missed {
             self.owed.entry(*target).or_insert(self.read);
         }

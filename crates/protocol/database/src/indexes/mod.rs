@@ -1,4 +1,5 @@
-//! Keeps global indexes equal to their tables. docs/internals/INDEXES.md has the rules.
+//! Delivers the logs of tables to their global indexes and [streams](crate::streams), and keeps the indexes equal to
+//! their tables. docs/internals/INDEXES.md has the rules.
 //!
 //! | module | subject |
 //! | --- | --- |
@@ -18,7 +19,7 @@ mod checker;
 mod feed;
 mod own_writes;
 mod sender;
-mod shipping;
+pub(crate) mod shipping;
 mod trimming;
 mod waiting;
 
@@ -29,7 +30,7 @@ use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 
 pub use self::own_writes::{OwnWrites, key_hash};
-use self::{checker::Checker, feed::Feed, waiting::Signal};
+use self::{checker::Checker, feed::Feed, shipping::Target, waiting::Signal};
 use crate::{
     DatabaseError, TableSchema,
     catalog::Catalog,
@@ -39,12 +40,12 @@ use crate::{
 /// A partition, and a log in it.
 type FeedId = (u16, TableId);
 
-/// One node's work for global indexes.
+/// One node's work for global indexes and streams.
 pub struct Indexes<S> {
     state: Mutex<State<S>>,
     /// A feed may have something to send.
     has_news: Signal,
-    /// A feed's table is not in the node's cache.
+    /// A feed's table is not in the node's cache, or a shard is closed that the cache has as open.
     has_stranger: Signal,
     /// A target has failed.
     has_failure: Signal,
@@ -54,8 +55,8 @@ pub struct Indexes<S> {
 struct State<S> {
     /// The logs that have had entries lately.
     feeds: BTreeMap<FeedId, Feed<S>>,
-    /// The partitions that take no shipments at present, with or without their reserve, and why.
-    down: BTreeMap<(u16, bool), DatabaseError>,
+    /// The targets that take no shipments at present, with or without their reserve, and why.
+    down: BTreeMap<(Target, bool), DatabaseError>,
 }
 
 /// What the loops work with.

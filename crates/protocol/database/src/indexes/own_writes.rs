@@ -10,7 +10,7 @@ use dynamo_item::{TableId, partition_of};
 use futures_util::{StreamExt, future::select, stream};
 use parking_lot::Mutex;
 
-use super::shipping::{Cargo, load_missing, send};
+use super::shipping::{Cargo, Target, load_missing, send};
 use crate::{
     Backend, TableSchema,
     backend::CONCURRENCY,
@@ -102,13 +102,13 @@ async fn deliver_logs<S: TableSchema>(
     let (mut cargo, mut bytes) = (Cargo::new(), 0);
     while let Some(loaded) = loads.next().await.filter(|_| bytes < CARGO_BYTES) {
         for (target, shipment) in loaded.unwrap_or_default().0 {
-            if only.is_none_or(|only| only == target) {
+            if only.is_none_or(|only| only == target.partition) {
                 bytes += shipment.bytes();
                 cargo.entry(target).or_default().push(shipment);
             }
         }
     }
-    let send = |(target, shipments)| send(backend, target, shipments, false);
+    let send = |(target, shipments): (Target, _)| send(backend, target.partition, shipments, false);
     stream::iter(cargo).map(send).buffer_unordered(CONCURRENCY).boxed().count().await;
 }
 

@@ -20,10 +20,10 @@ use super::{
     FeedId, Work,
     access::{Entries, LogAccess, PAGE_BYTES, Way},
     feed::{Feed, Sending},
-    shipping::{Cargo, Packer, send},
+    shipping::{Cargo, Packer, Target, send},
     waiting::while_answered,
 };
-use crate::{TableSchema, backend::CONCURRENCY, error::Result};
+use crate::{DatabaseError, TableSchema, backend::CONCURRENCY, error::Result};
 
 /// A round begins to read no further log once it holds this much. An entry counts for `ENTRY_BYTES` more.
 const ROUND_BYTES: usize = 8 << 20;
@@ -51,8 +51,8 @@ struct Turn<S> {
     entries: usize,
     /// Whether the log had more than one page.
     has_more: bool,
-    shipments: Vec<(u16, Shipment)>,
-    targets: BTreeSet<u16>,
+    shipments: Vec<(Target, Shipment)>,
+    targets: BTreeSet<Target>,
 }
 
 /// How much a round reads.
@@ -115,8 +115,11 @@ impl<S: TableSchema> Work<'_, S> {
             cargo.entry(target).or_default().push(shipment);
         }
 
-        let mut failures: BTreeMap<_, _> = cargo.keys().map(|target| (*target, Error::TimedOut.into())).collect();
-        let send = |(target, all)| async move { (target, send(self.backend, target, all, uses_reserve).await) };
+        let mut failures: BTreeMap<_, DatabaseError> =
+            cargo.keys().map(|target| (*target, Error::TimedOut.into())).collect();
+        let send = |(target, all): (Target, _)| async move {
+            (target, send(self.backend, target.partition, all, uses_reserve).await)
+        };
         let writes = stream::iter(cargo).map(send).buffer_unordered(WRITES_IN_FLIGHT).boxed();
         let (results, all_sent) = while_answered(self.backend, patience_ms, writes).await;
         for (target, result) in results {
@@ -131,6 +134,9 @@ impl<S: TableSchema> Work<'_, S> {
             self.with_feed(id, ballot, |feed| feed.end_turn(sending));
             (entries, has_more) = (entries + read as u64, has_more || is_cut);
         }
+        if failures.values().any(|why| *why == Error::ShardClosed.into()) {
+            self.indexes.has_stranger.raise();
+        }
         if !failures.is_empty() {
             self.indexes
                 .state
@@ -144,7 +150,7 @@ impl<S: TableSchema> Work<'_, S> {
     }
 
     /// The feeds of the chosen partitions that have something to do, and the targets that are down for them.
-    fn due(&self, uses_reserve: bool, is_chosen: &dyn Fn(u16) -> bool) -> (Vec<FeedId>, BTreeSet<u16>) {
+    fn due(&self, uses_reserve: bool, is_chosen: &dyn Fn(u16) -> bool) -> (Vec<FeedId>, BTreeSet<Target>) {
         let (now_ms, state) = (self.backend.now_ms(), self.indexes.state.lock());
         let down = state.down.keys().filter(|(_, its)| *its == uses_reserve).map(|(target, _)| *target).collect();
         let chosen = state.feeds.iter().filter(|((partition, _), _)| is_chosen(*partition));
@@ -159,7 +165,7 @@ impl<S: TableSchema> Work<'_, S> {
         self.indexes.state.lock().feeds.get_mut(&id).filter(|feed| feed.ballot == ballot).map(change)
     }
 
-    async fn read(&self, id: FeedId, down: &BTreeSet<u16>, room: &Room) -> Option<Turn<S>> {
+    async fn read(&self, id: FeedId, down: &BTreeSet<Target>, room: &Room) -> Option<Turn<S>> {
         let now_ms = self.backend.now_ms();
         let (ballot, sending, is_unsure) = {
             let mut state = self.indexes.state.lock();
@@ -220,7 +226,7 @@ impl<S: TableSchema> Work<'_, S> {
         ballot: Ballot,
         sending: Sending<S>,
         last: u64,
-        down: &BTreeSet<u16>,
+        down: &BTreeSet<Target>,
         room: &Room,
     ) -> Result<Turn<S>> {
         let access = LogAccess { way: Way::Leading(self.backend, ballot), partition, table: sending.table.id };
@@ -231,7 +237,7 @@ impl<S: TableSchema> Work<'_, S> {
         }
         let (mut shipments, mut targets, partitions) = (Vec::new(), BTreeSet::new(), self.backend.partitions());
         for &(consumer, first) in sending.consumers.iter() {
-            let packer = Packer { schema: &sending.table.schema, partitions, consumer, from: partition };
+            let packer = Packer { table: &sending.table, partitions, consumer, from: partition };
             let entries = page.list.iter().filter(|(position, _)| *position > first);
             for (target, shipment) in entries.flat_map(|(position, entry)| packer.pack(*position, entry)) {
                 if shipment.position > sending.position_of(target) {
@@ -251,7 +257,9 @@ impl<S: TableSchema> Work<'_, S> {
         loop {
             self.indexes.has_failure.wait().await;
             let down: Vec<_> = self.indexes.state.lock().down.keys().copied().collect();
-            let probe = |way: (u16, bool)| async move { (way, send(self.backend, way.0, Vec::new(), way.1).await) };
+            let probe = |way: (Target, bool)| async move {
+                (way, send(self.backend, way.0.partition, Vec::new(), way.1).await)
+            };
             let mut results = stream::iter(down).map(probe).buffer_unordered(WRITES_IN_FLIGHT).boxed();
             while let Some((way, result)) = results.next().await {
                 let mut state = self.indexes.state.lock();
@@ -263,15 +271,16 @@ impl<S: TableSchema> Work<'_, S> {
         }
     }
 
-    /// Reads the catalog when a new table is written before the next survey has found it.
+    /// Reads the catalog when a new table or a new shard is needed before the next survey has found it.
     pub async fn learn_tables(&self) {
         loop {
             self.indexes.has_stranger.wait().await;
             let known = self.catalog.read_all(self.backend).await.unwrap_or_default();
-            let logs: BTreeSet<_> = known.iter().map(|table| table.id.log()).collect();
+            let versions: BTreeMap<_, _> = known.iter().map(|table| (table.id.log(), table.version)).collect();
             for ((_, log), feed) in &mut self.indexes.state.lock().feeds {
-                if feed.sending.is_none() && logs.contains(log) {
-                    feed.retry_ms = 0;
+                let used = feed.sending.as_ref().map(|sending| sending.table.version);
+                if versions.get(log).is_some_and(|version| used != Some(*version)) {
+                    (feed.retry_ms, feed.is_outdated) = (0, true);
                 }
             }
             self.indexes.has_news.raise();

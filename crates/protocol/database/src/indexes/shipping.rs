@@ -1,10 +1,10 @@
-//! Turns the entries of a log into shipments, and sends these to their *targets*: the partitions of the indexes.
+//! Turns the entries of a log into shipments, and sends these to their targets.
 
 use std::collections::BTreeMap;
 
 use dynamo_item::{
     Action, Key, Response, TableId,
-    log::{Entry, Shipment},
+    log::{Change, Entry, LogState, Shipment},
     partition_of,
 };
 use dynamo_ring::PartitionCount;
@@ -21,23 +21,46 @@ use crate::{
 const WRITE_SHIPMENTS: usize = 1024;
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Shipments by target. Those of one index and one log are in order.
-pub(super) type Cargo = BTreeMap<u16, Vec<Shipment>>;
+/// A partition of the indexes, or a shard. A shard gets writes of its own, because it may be closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Target {
+    pub partition: u16,
+    shard: Option<u64>,
+}
 
-/// Makes the shipments of one log for one index.
+/// Shipments by target. Those of one consumer and one log are in order.
+pub(super) type Cargo = BTreeMap<Target, Vec<Shipment>>;
+
+/// Makes the shipments of one log for one consumer.
 pub(super) struct Packer<'a, S> {
-    pub schema: &'a S,
+    pub table: &'a Table<S>,
     pub partitions: PartitionCount,
     pub consumer: Consumer,
     pub from: u16,
 }
 
 impl<S: TableSchema> Packer<'_, S> {
-    /// What an entry changes in the index, with the target of each shipment.
-    pub fn pack(&self, position: u64, entry: &Entry) -> impl Iterator<Item = (u16, Shipment)> + use<S> {
-        let in_index = |value: &Option<_>| self.schema.index_entry(self.consumer.index, value.as_ref()?);
+    /// What an entry means for the consumer, with the target of each shipment.
+    pub fn pack(&self, position: u64, entry: &Entry) -> impl Iterator<Item = (Target, Shipment)> + use<S> {
+        let shipments = match entry {
+            _ if !self.consumer.id.is_stream() => self.for_index(position, entry),
+            Entry::Changed(change) => [Some(self.for_stream(position, change)), None],
+            Entry::Copied { .. } | Entry::Listed { .. } => [None, None],
+        };
+        shipments.into_iter().flatten()
+    }
+
+    fn for_stream(&self, position: u64, change: &Change) -> (Target, Shipment) {
+        let stream = &self.table.definition.streams[self.consumer.index];
+        let shard = stream.shard_for(self.from);
+        let target = Target { partition: shard.partition, shard: Some(shard.id) };
+        (target, stream.record_of(change).ship(stream.table(), shard.id, self.from, position))
+    }
+
+    fn for_index(&self, position: u64, entry: &Entry) -> [Option<(Target, Shipment)>; 2] {
+        let in_index = |value: &Option<_>| self.table.schema.index_entry(self.consumer.index, value.as_ref()?);
         let (old_key, put) = match entry {
-            Entry::Changed { old, new, .. } => match (in_index(old), in_index(new)) {
+            Entry::Changed(Change { old, new, .. }) => match (in_index(old), in_index(new)) {
                 (old, new) if old == new => (None, None),
                 (old, new) => (old.map(|(key, _)| key), new),
             },
@@ -46,16 +69,15 @@ impl<S: TableSchema> Packer<'_, S> {
             Entry::Copied { value, suspect, .. } => (suspect.clone(), in_index(value)),
         };
         let delete = old_key.filter(|old| put.as_ref().is_none_or(|(new, _)| old != new));
-        let target = |key: &Key| partition_of(self.partitions, &key.partition_key);
+        let target = |key: &Key| Target { partition: partition_of(self.partitions, &key.partition_key), shard: None };
         let (leaves, enters) = (delete.as_ref().map(target), put.as_ref().map(|(key, _)| target(key)));
         let shipment = |delete, put| Shipment { index: self.consumer.id, from: self.from, position, delete, put };
-        let shipments = match (leaves, enters) {
+        match (leaves, enters) {
             (Some(leaves), Some(enters)) if leaves != enters => {
                 [Some((leaves, shipment(delete, None))), Some((enters, shipment(None, put)))]
             }
             _ => [leaves.or(enters).map(|target| (target, shipment(delete, put))), None],
-        };
-        shipments.into_iter().flatten()
+        }
     }
 }
 
@@ -82,22 +104,54 @@ pub(super) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>,
     }
 }
 
-/// What an index may lack of one log, for any node to send. It begins at the stored cursor, which all targets have
-/// reached. Also returns whether that is all: it reads only one page.
+/// The position that all targets of a consumer have reached. `None` if the log has nothing for it.
+fn stored_position(state: &LogState, consumer: Consumer) -> Option<u64> {
+    let position = state.cursor(consumer.id).map(|cursor| cursor.position);
+    position.or((state.cursors.is_new && consumer.is_original).then_some(0))
+}
+
+/// The shipments for one page of a log's entries behind a position, and the position that they reach.
+async fn load<S: TableSchema>(
+    backend: &dyn Backend,
+    packer: &Packer<'_, S>,
+    after: u64,
+    last: u64,
+) -> Result<(Vec<(Target, Shipment)>, u64)> {
+    let log = LogAccess { way: Way::Asking(backend), partition: packer.from, table: packer.table.id };
+    let entries = log.entries(after, last, Some(packer.consumer.id), PAGE_BYTES).await?;
+    Ok((entries.list.iter().flat_map(|(position, entry)| packer.pack(*position, entry)).collect(), entries.end))
+}
+
+/// What an index may lack of one log, for any node to send. Also returns whether that is all: it reads only one page.
 pub(super) async fn load_missing<S: TableSchema>(
     backend: &dyn Backend,
     table: &Table<S>,
     consumer: Consumer,
     from: u16,
-) -> Result<(Vec<(u16, Shipment)>, bool)> {
-    let log = LogAccess { way: Way::Asking(backend), partition: from, table: table.id };
-    let state = log.state().await?;
-    let position = state.cursor(consumer.id).map(|cursor| cursor.position);
-    let Some(position) = position.or((state.cursors.is_new && consumer.is_original).then_some(0)) else {
-        return Ok((Vec::new(), false));
-    };
-    let entries = log.entries(position, state.head.last, Some(consumer.id), PAGE_BYTES).await?;
-    let packer = Packer { schema: &table.schema, partitions: backend.partitions(), consumer, from };
-    let shipments = entries.list.iter().flat_map(|(position, entry)| packer.pack(*position, entry)).collect();
-    Ok((shipments, entries.end >= state.head.last))
+) -> Result<(Vec<(Target, Shipment)>, bool)> {
+    let state = LogAccess { way: Way::Asking(backend), partition: from, table: table.id }.state().await?;
+    let Some(position) = stored_position(&state, consumer) else { return Ok((Vec::new(), false)) };
+    let packer = Packer { table, partitions: backend.partitions(), consumer, from };
+    let (shipments, end) = load(backend, &packer, position, state.head.last).await?;
+    Ok((shipments, end >= state.head.last))
+}
+
+/// Delivers all that a log has now for a stream. It may use the disks' reserve, because a table's deletion waits.
+pub(crate) async fn drain<S: TableSchema>(
+    backend: &dyn Backend,
+    table: &Table<S>,
+    consumer: Consumer,
+    from: u16,
+) -> Result<()> {
+    let state = LogAccess { way: Way::Asking(backend), partition: from, table: table.id }.state().await?;
+    let packer = Packer { table, partitions: backend.partitions(), consumer, from };
+    let mut position = stored_position(&state, consumer).unwrap_or(u64::MAX);
+    while position < state.head.last {
+        let (shipments, end) = load(backend, &packer, position, state.head.last).await?;
+        if let Some(&(Target { partition, .. }, _)) = shipments.first() {
+            send(backend, partition, shipments.into_iter().map(|(_, shipment)| shipment).collect(), true).await?;
+        }
+        position = end;
+    }
+    Ok(())
 }

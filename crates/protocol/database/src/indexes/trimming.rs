@@ -32,7 +32,7 @@ struct Trim<S> {
     ballot: Ballot,
     table: Arc<Table<S>>,
     positions: Vec<(TableId, u64)>,
-    /// Cursors that the feed's definition does not have. They are of deleted indexes, or of very new ones.
+    /// Cursors that the feed's definition does not have. They are of deleted consumers, or of very new ones.
     strangers: Vec<TableId>,
 }
 

@@ -12,7 +12,7 @@ use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
 use crate::{
     DatabaseError, TableSchema,
     backend::ResponseExt,
-    catalog::{MARKER_MS, finish_deletion, marker_key},
+    catalog::{MARKER_MS, marker_key},
     definition::Table,
     error::Result,
 };
@@ -25,7 +25,7 @@ pub(super) struct Deletion<S>(pub Arc<Table<S>>);
 
 impl<S: TableSchema> Task<S> for Deletion<S> {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(async { finish_deletion(turn.backend, &self.0).await.map(|()| Step::default()) })
+        Box::pin(async { turn.catalog.finish_deletion(turn.backend, self.0.clone()).await.map(|()| Step::default()) })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Deletes the expired items of one table in one partition. A pass reads all of them.
 
-use dynamo_item::{Action, Condition, Key, Mutation, PageSize, Response, Stamp};
+use dynamo_item::{Action, Key, Mutation, PageSize, Response, Stamp};
 use futures_util::future::BoxFuture;
 
 use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
@@ -59,7 +59,7 @@ impl Expiry {
                 Some(time) if time >= now => next_seconds = next_seconds.min(time),
                 // An item that a client has written since then stays.
                 Some(time) if now - time <= AGE_MAX_SECONDS => {
-                    deletions.push((key.clone(), Mutation::Delete(Condition::Version(item.version))));
+                    deletions.push((key.clone(), Mutation::Expire(item.version)));
                     continue;
                 }
                 _ => {}

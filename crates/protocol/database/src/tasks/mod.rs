@@ -9,6 +9,7 @@
 mod deletion;
 mod expiry;
 mod indexing;
+mod streams;
 mod survey;
 mod task;
 mod transactions;
@@ -27,7 +28,9 @@ use self::{
     survey::{Census, TaskId, Wanted},
     task::{Next, Step, Task, Turn},
 };
-use crate::{DatabaseError, TableSchema, catalog::Catalog, definition::Table, error::Result, indexes::Indexes};
+use crate::{
+    DatabaseError, TableSchema, catalog::Catalog, definition::Table, error::Result, indexes::Indexes, streams::Stream,
+};
 
 /// The time between two surveys, and what each table adds to it.
 const SURVEY_MS: u64 = 2000;
@@ -86,7 +89,7 @@ pub struct Worked {
 pub struct TaskReport {
     /// Their kind.
     pub kind: TaskKind,
-    /// The table's name, or its id if the node never knew the name. Empty for markers and decisions.
+    /// The table's name, or its id if the node never knew the name. Empty if the tasks are of no single table.
     pub table: Arc<str>,
     /// How many tasks there are.
     pub tasks: u64,
@@ -175,10 +178,8 @@ impl<S: TableSchema> Tasks<S> {
     pub fn reports(&self) -> Vec<TaskReport> {
         let mut reports = BTreeMap::new();
         for (id, slot) in &self.0.lock().slots {
-            let (kind, table) = (
-                id.kind,
-                if matches!(id.kind, TaskKind::Marker | TaskKind::Forget) { Arc::default() } else { slot.name.clone() },
-            );
+            let is_nameless = matches!(id.kind, TaskKind::Marker | TaskKind::Forget | TaskKind::EndedStreams);
+            let (kind, table) = (id.kind, if is_nameless { Arc::default() } else { slot.name.clone() });
             let report = reports.entry((kind, table.clone())).or_insert_with(|| TaskReport::new(kind, table));
             report.add(slot.progress, slot.problem.as_ref());
         }
@@ -188,7 +189,8 @@ impl<S: TableSchema> Tasks<S> {
 
 /// All ids under which a table has items, each with the table's name.
 fn names_of<S>(table: &Table<S>) -> impl Iterator<Item = (TableId, Arc<str>)> {
-    table.definition.ids().flat_map(|id| [id, id.companion(), id.locks()]).map(|id| (id, table.name.clone()))
+    let own = table.definition.ids().flat_map(|id| [id, id.companion(), id.locks()]);
+    own.chain(table.definition.streams.iter().map(Stream::table)).map(|id| (id, table.name.clone()))
 }
 
 impl<S: TableSchema> Schedule<S> {

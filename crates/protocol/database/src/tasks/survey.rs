@@ -13,6 +13,7 @@ use super::{
     deletion::{Deletion, Marker, Purge},
     expiry::Expiry,
     indexing::{Fill, Upkeep},
+    streams::{EndedStreams, Shards, Switch},
     task::{Task, TaskBackend, TaskKind},
     transactions::{Forget, Resolve},
 };
@@ -66,6 +67,15 @@ pub(super) fn wanted<S: TableSchema>(
     let is_filling = |table: &&Arc<Table<S>>| !table.definition.deleting && table.definition.filling().next().is_some();
     let filling: Vec<_> = tables.values().filter(is_filling).collect();
     let version = |table: &Table<S>| Some(format!("{:?}", table.version));
+    let alive = || tables.values().filter(|table| !table.definition.deleting);
+    let streams = alive().filter_map(|table| Some((table.definition.stream()?, table)));
+    let mut shards = BTreeMap::<u16, BTreeMap<TableId, &Arc<Table<S>>>>::new();
+    for (stream, table) in streams {
+        stream
+            .shards
+            .iter()
+            .for_each(|shard| _ = shards.entry(shard.partition).or_default().insert(stream.table(), table));
+    }
     for (Leadership { partition, chosen }, counts) in census {
         let mut want = |kind, table, setting, task: Box<dyn Task<S>>| {
             let id = TaskId { kind, table, partition: *partition, ballot: chosen.ballot };
@@ -87,8 +97,14 @@ pub(super) fn wanted<S: TableSchema>(
                 }
                 _ if id.is_locks() => want(TaskKind::Resolve, *id, None, Box::<Resolve>::default()),
                 _ if *id == TableId::DECISIONS => want(TaskKind::Forget, *id, None, Box::<Forget>::default()),
+                _ if *id == TableId::ENDED_STREAMS => {
+                    want(TaskKind::EndedStreams, *id, None, Box::<EndedStreams>::default());
+                }
                 _ => {}
             }
+        }
+        for (stream, table) in shards.remove(partition).unwrap_or_default() {
+            want(TaskKind::Shards, stream, version(table), Box::new(Shards::new(table.clone())));
         }
         for table in &filling {
             want(TaskKind::Fill, table.id, version(table), Box::new(Fill::new(Arc::clone(table))));
@@ -103,6 +119,10 @@ pub(super) fn wanted<S: TableSchema>(
         let losses = backend.losses();
         for table in tables.values().filter(|table| Upkeep::<S>::is_needed(&table.definition, losses)) {
             want(TaskKind::Upkeep, table.id, version(table), Box::new(Upkeep::new(table.clone())));
+        }
+        // One at a time, like the deletions.
+        if let Some(table) = alive().find(|table| table.definition.streams.iter().any(|its| !its.is_settled(losses))) {
+            want(TaskKind::StreamSwitch, table.id, version(table), Box::new(Switch(table.clone())));
         }
     }
     wanted

@@ -37,7 +37,7 @@ pub enum TaskKind {
     Expiry,
     /// Removes the marker of a deleted table when no cache can have the table any more.
     Marker,
-    /// Sends the entries of a log to the global indexes.
+    /// Sends the entries of a log to the global indexes and the stream.
     Delivery,
     /// Copies the existing items into the log, for a new index.
     Fill,
@@ -49,6 +49,12 @@ pub enum TaskKind {
     Resolve,
     /// Deletes the decisions of old transactions.
     Forget,
+    /// Finishes switching a stream on or off, and replaces it after a possible loss.
+    StreamSwitch,
+    /// Closes the shards of a stream, and deletes their old records.
+    Shards,
+    /// Deletes the streams that have ended long ago.
+    EndedStreams,
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the

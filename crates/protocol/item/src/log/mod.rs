@@ -1,7 +1,8 @@
 //! The change log of a table in one partition: its records, and the requests about it (docs/internals/INDEXES.md).
 //!
-//! The leader appends an *entry* in the write that changes an item. A *consumer*, such as a global index, reads the
-//! entries in order. Its *cursor* says how far it has come, and the log keeps an entry until all cursors have passed.
+//! The leader appends an *entry* in the write that changes an item. A *consumer*, such as a global index or a stream,
+//! reads the entries in order. Its *cursor* says how far it has come, and the log keeps an entry until all cursors have
+//! passed.
 //!
 //! | record | partition key | sort key |
 //! | --- | --- | --- |
@@ -43,6 +44,8 @@ pub struct Head {
     pub last: u64,
     /// Whether the leader logs the table's writes.
     pub is_on: bool,
+    /// The log's *clock*: the highest time of its entries. It never goes back.
+    pub clock_us: u64,
 }
 
 /// The consumers of a log.
@@ -76,18 +79,26 @@ pub enum Copying {
     Ended(u64),
 }
 
+/// What a write has done to an item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    /// The item.
+    pub key: Key,
+    /// Its value before.
+    pub old: Option<Bytes>,
+    /// Its value afterwards.
+    pub new: Option<Bytes>,
+    /// The time since 1970. It rises with each change of an item.
+    pub time_us: u64,
+    /// Whether the item was deleted because its time had passed.
+    pub is_expiry: bool,
+}
+
 /// One step of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
     /// A write has changed an item.
-    Changed {
-        /// The item.
-        key: Key,
-        /// Its value before.
-        old: Option<Bytes>,
-        /// Its value afterwards.
-        new: Option<Bytes>,
-    },
+    Changed(Change),
     /// An item as it is at this position, for one consumer.
     Copied {
         /// The consumer.
@@ -150,10 +161,11 @@ pub enum LogAction {
     },
 }
 
-/// What an entry changes for one item in one partition of an index.
+/// What an entry changes for one item in one partition of an index. For a stream it has a
+/// [record](crate::stream::Record::ship).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shipment {
-    /// The index.
+    /// The index or the stream.
     pub index: TableId,
     /// The partition whose log has the entry.
     pub from: u16,
@@ -178,14 +190,15 @@ pub struct Logged {
     pub last: u64,
 }
 
-struct_codec!(Head { last, is_on });
+struct_codec!(Head { last, is_on; clock_us });
+struct_codec!(Change { key, old, new; time_us, is_expiry });
 struct_codec!(Cursors { trimmed, is_new, list });
 struct_codec!(Cursor { consumer, position, copying });
 struct_codec!(LogState { head, cursors });
 struct_codec!(Shipment { index, from, position, delete, put });
 enum_codec!(Copying { 1 => After(key), 2 => Ended(position) });
 enum_codec!(Entry {
-    1 => Changed { key, old, new },
+    1 => Changed(change),
     2 => Copied { consumer, key, value, suspect },
     3 => Listed { consumer, keys },
 });
@@ -213,7 +226,7 @@ impl LogState {
     pub fn of(table: TableId, head: Option<Item>, cursors: Option<Item>) -> Result<LogState, Error> {
         let is_new = table.is_born_with_log() && head.is_none() && cursors.is_none();
         Ok(LogState {
-            head: head.map_or(Ok(Head { last: 0, is_on: is_new }), decode)?,
+            head: head.map_or(Ok(Head { is_on: is_new, ..Head::default() }), decode)?,
             cursors: cursors.map_or(Ok(Cursors { is_new, ..Cursors::default() }), decode)?,
         })
     }

@@ -1,6 +1,10 @@
 //! How a leader changes a log: it appends the entries of clients' writes, and carries out [`LogAction`]s.
 
-use super::{BYTES_MAX, CURSORS, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, decode, entry_key};
+use bytes::Bytes;
+
+use super::{
+    BYTES_MAX, CURSORS, Change, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, decode, entry_key,
+};
 use crate::{Draft, Error, IfDamaged, Item, Key, TableId, codec::Codec};
 
 /// The entries that one write deletes, and about the bytes that it reads for this. Other writes wait meanwhile.
@@ -34,7 +38,22 @@ impl Appender {
         if draft.count(self.log).bytes < BYTES_MAX { Ok(()) } else { Err(Error::Behind) }
     }
 
-    pub fn append<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
+    /// Appends the entry of a write, with the item's old and new value.
+    pub fn append_change<D: Draft>(
+        &mut self,
+        draft: &mut D,
+        key: &Key,
+        (old, new): (Option<Bytes>, Option<Bytes>),
+        is_expiry: bool,
+    ) -> Result<(), D::Failure> {
+        // One node with next year's date must not put the log's clock there.
+        let wall_us = Some(draft.clock()).filter(|clock| clock.is_confirmed).map_or(0, |clock| clock.us);
+        self.head.clock_us = wall_us.max(self.head.clock_us + 1);
+        let change = Change { key: key.clone(), old, new, time_us: self.head.clock_us, is_expiry };
+        self.append(draft, &Entry::Changed(change))
+    }
+
+    fn append<D: Draft>(&mut self, draft: &mut D, entry: &Entry) -> Result<(), D::Failure> {
         if draft.count(self.log).items == 0 {
             store(draft, self.log, &CURSORS, &Cursors { is_new: true, ..Cursors::default() })?;
         }
@@ -104,13 +123,13 @@ fn subscribe(state: &mut LogState, consumers: &[(TableId, bool)], has_items: boo
         let (position, copying) = match (is_as_old && state.cursors.is_new, has_items) {
             _ if state.cursor(consumer).is_some() => continue,
             (true, _) => (0, Copying::Ended(0)),
-            (false, true) => (last, Copying::After(None)),
-            (false, false) => (last, Copying::Ended(last)),
+            (false, true) if !consumer.is_stream() => (last, Copying::After(None)),
+            (false, _) => (last, Copying::Ended(last)),
         };
         state.cursors.list.push(Cursor { consumer, position, copying });
     }
     state.cursors.is_new = false;
-    state.head = Head { last, is_on: !state.cursors.list.is_empty() };
+    state.head = Head { last, is_on: !state.cursors.list.is_empty(), ..state.head };
 }
 
 fn advance<D: Draft>(

@@ -6,7 +6,7 @@ use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending,
 use crate::{
     Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Response, Stamp, TableId,
     log::{
-        Entry, decode,
+        decode,
         write::{Appender, store},
     },
 };
@@ -133,7 +133,7 @@ fn unlock<D: Draft>(
             let old = draft.get(*table, key, IfDamaged::Fail)?.map(|item| item.value);
             bytes += old.as_ref().map_or(0, Bytes::len);
             if old != value {
-                log.append(draft, &Entry::Changed { key: key.clone(), old, new: value })?;
+                log.append_change(draft, key, (old, value), false)?;
             }
         }
         draft.set(*table, key, new)?;

@@ -55,8 +55,8 @@ struct Held {
     /// 0 if it needs none.
     round: u64,
     wrote: bool,
-    /// The log to which the write has appended, and its last position.
-    logged: Option<(TableId, u64)>,
+    /// The logs to which the write has appended, each with its last position.
+    logged: Vec<(TableId, u64)>,
     since: u64,
 }
 
@@ -77,7 +77,7 @@ impl Requests {
             self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
         {
             node.finish(origin, Served::Done { result, chosen });
-            if let Some((log, last)) = logged {
+            for (log, last) in logged {
                 node.effects.push_back(Effect::Logged(Logged { partition, ballot: chosen.ballot, log, last }));
             }
         }
@@ -144,7 +144,9 @@ impl Leader {
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
             Action::Purge => TableOp::Purge { ballot, table },
-            action if action.is_write() => TableOp::Write { ballot, table, action, evaluate, uses_reserve },
+            action if action.is_write() => {
+                TableOp::Write { ballot, table, action, evaluate, uses_reserve, clock: node.wall_clock() }
+            }
             _ if request.consistent => {
                 let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);
                 let confirmed = self.has_majority(|other| Some(other.node) == witness);
@@ -232,7 +234,7 @@ impl Replica {
                 leader.round += 1;
             }
             let (shows, round) = (outcome.state.applied, if wrote { 0 } else { leader.round });
-            let (result, logged) = (result.clone(), changes.iter().find_map(Change::log_head));
+            let (result, logged) = (result.clone(), changes.iter().filter_map(Change::log_head).collect());
             leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since: node.now });
         } else {
             node.finish(origin, refusal(Ok(outcome)));
@@ -277,7 +279,7 @@ impl Replica {
         match (self.leading(ballot), result) {
             (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
                 let shows = shown_by(&result, &state);
-                let (wrote, logged, since) = (false, None, node.now);
+                let (wrote, logged, since) = (false, Vec::new(), node.now);
                 leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since });
                 self.lead(node);
             }

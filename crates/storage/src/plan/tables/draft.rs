@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use bytes::Bytes;
-use dynamo_item::{Count, Draft, IfDamaged, Item, Key, Stamp, TableId};
+use dynamo_item::{Count, Draft, IfDamaged, Item, Key, Stamp, TableId, WallClock};
 use dynamo_version::SiblingSet;
 
 use crate::{
@@ -16,6 +16,7 @@ pub(super) struct StoreDraft<'a, 'b> {
     planner: &'a mut Planner<'b>,
     partition: u16,
     stamp: Stamp,
+    clock: WallClock,
     opened: BTreeMap<Bytes, Opened>,
 }
 
@@ -33,8 +34,8 @@ impl Opened {
 }
 
 impl<'a, 'b> StoreDraft<'a, 'b> {
-    pub fn new(planner: &'a mut Planner<'b>, partition: u16, stamp: Stamp) -> Self {
-        StoreDraft { planner, partition, stamp, opened: BTreeMap::new() }
+    pub fn new(planner: &'a mut Planner<'b>, partition: u16, stamp: Stamp, clock: WallClock) -> Self {
+        StoreDraft { planner, partition, stamp, clock, opened: BTreeMap::new() }
     }
 
     fn open(&mut self, slot: Bytes) -> Result<&mut Opened, Failure> {
@@ -69,6 +70,10 @@ impl Draft for StoreDraft<'_, '_> {
 
     fn stamp(&self) -> Stamp {
         self.stamp
+    }
+
+    fn clock(&self) -> WallClock {
+        self.clock
     }
 
     fn count(&self, table: TableId) -> Count {

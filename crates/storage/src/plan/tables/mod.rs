@@ -69,11 +69,11 @@ impl Planner<'_> {
                 (state.complete, state.applied) = (ballot.at(0), ballot.at(0));
                 (state.incarnation, state.leading) = (Some(incarnation), true);
             }
-            TableOp::Write { ballot, table, action, evaluate, .. } => {
+            TableOp::Write { ballot, table, action, evaluate, clock, .. } => {
                 require(state.leading && state.promised == ballot)?;
                 self.live.tables.check_not_dropped(partition, table)?;
                 let live = self.live;
-                let mut draft = StoreDraft::new(self, partition, state.applied.next());
+                let mut draft = StoreDraft::new(self, partition, state.applied.next(), clock);
                 let result = Ok(dynamo_item::write(&mut draft, table, &action, evaluate)?);
                 if draft.has_changes() {
                     advance(state);

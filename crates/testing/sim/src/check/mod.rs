@@ -6,6 +6,7 @@ mod expiry;
 mod index;
 mod losses;
 mod seals;
+mod stream;
 
 pub use self::{
     catalog::check_catalog,
@@ -13,4 +14,5 @@ pub use self::{
     index::check_indexes,
     losses::{Losses, check_losses, check_report},
     seals::Seals,
+    stream::check_stream,
 };

@@ -54,6 +54,36 @@ pub fn indexes_and_losses(seed: u64, shape: &mut Chance) -> Plan {
     with_indexes(plan.unwrap_or_else(|| losses::old_copy(seed, shape)), seed)
 }
 
+pub fn streams(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, mut chance) = (indexes(seed, shape), Chance::new(seed, For::Api, 1 << 32));
+    if chance.permille(300) {
+        let clock =
+            Fault::Clock { node: any_node(&plan, &mut chance), by_ms: *chance.pick(&[-86_400_000, 86_400_000]) };
+        add(&mut plan, chance.below(10_000), 15_000, clock);
+    }
+    with_stream(plan, &mut chance)
+}
+
+pub fn streams_and_losses(seed: u64, shape: &mut Chance) -> Plan {
+    with_stream(indexes_and_losses(seed, shape), &mut Chance::new(seed, For::Api, 1 << 32))
+}
+
+/// Adds a stream and its reader to a plan with indexes.
+fn with_stream(plan: Plan, chance: &mut Chance) -> Plan {
+    let create = *chance.pick(&[CreateStreamed, CreateTagged]);
+    let kind = |call: &ApiCall| if call.what == CreateTagged { create } else { call.what };
+    let mut calls = Vec::from_iter(plan.calls.iter().map(|call| (call.at_ms.into(), kind(call), call.item)));
+    let (first_ms, run_ms) = (chance.between(2_500, 6_000), u64::from(plan.run_ms));
+    for at_ms in (first_ms..15_000).step_by(1_500) {
+        calls.extend([(at_ms, EnableStream, 0), (at_ms + 700, DescribeTagged, 0)]);
+    }
+    if chance.permille(300) {
+        calls.push((chance.between(18_000, run_ms.max(18_001)), DisableStream, 0));
+    }
+    calls.extend((2_500..run_ms).step_by(*chance.pick(&[20, 200])).map(|at_ms| (at_ms, Follow, 0)));
+    with_calls(plan, calls, chance)
+}
+
 fn with_indexes(plan: Plan, seed: u64) -> Plan {
     let mut chance = Chance::new(seed, For::Api, 0);
     let has_index = u16::from(chance.permille(750));

@@ -237,6 +237,16 @@ pub const ALL: &[Scenario] = &[
         plan: api::indexes_and_losses,
     },
     Scenario {
+        name: "stream-faults",
+        about: "a stream whose shards roll over and split while it is read, among the faults of tables",
+        plan: api::streams,
+    },
+    Scenario {
+        name: "stream-losses",
+        about: "a stream while more disks are lost than the replicas can bear",
+        plan: api::streams_and_losses,
+    },
+    Scenario {
         name: "transaction-faults",
         about: "bank transfers, audits, plain writes and reads, among the faults of tables and a wrong clock",
         plan: api::transactions,

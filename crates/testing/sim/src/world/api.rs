@@ -13,7 +13,7 @@ use super::{Event, World};
 use crate::{
     api_client::Called,
     api_plan::{ApiCall, BANK, CallKind, TAGGED},
-    check::{check_catalog, check_expiry, check_indexes},
+    check::{check_catalog, check_expiry, check_indexes, check_stream},
     fault::Fault,
     history::Violation,
 };
@@ -25,6 +25,9 @@ const CALL_US: u64 = 1_000_000;
 /// How often a client reads its own write in the indexes, and how soon after the answer at the latest.
 const OWN_WRITES: u16 = 4;
 const AT_ONCE_US: u64 = 100;
+/// The reader of a stream gets so many steps to catch up, each of this time.
+const FOLLOW_STEPS: usize = 20_000;
+const FOLLOW_US: u64 = 3_000;
 
 impl World {
     pub(super) fn plan_calls(&mut self) {
@@ -51,7 +54,7 @@ impl World {
             return is_settled.then(|| self.check_bank()).flatten();
         }
         if self.kernel.shape.plan.calls_table(TAGGED) {
-            return is_settled.then(|| self.check_tagged()).flatten();
+            return is_settled.then(|| self.check_stream().or_else(|| self.check_tagged())).flatten();
         }
         self.last_calls([(CreateNumbers, 0), (CreateSessions, 0)]);
         self.last_calls([(EnableExpiry, 0)]);
@@ -110,6 +113,30 @@ impl World {
         let broken =
             sum.map(|what| Violation::new("atomic", None, what)).or_else(|| transactions::check(&bank.history));
         broken.or(left.map(|what| Violation::new("settle", None, what)))
+    }
+
+    /// After a possible loss a stream may be wrong, but then its reader must have come to its end.
+    fn check_stream(&mut self) -> Option<Violation> {
+        use CallKind::*;
+        self.kernel.shape.plan.calls.iter().find(|call| call.what == Follow)?;
+        self.last_calls([(CreateTagged, 0)]);
+        self.last_calls([(ScanTagged, 0)]);
+        let scan = self.kernel.api_clients.calls.last()?.answer.clone();
+        let mut pauses = 0;
+        for _ in 0..FOLLOW_STEPS {
+            self.begin_calls([(Follow, 0)]);
+            self.run_until(self.kernel.now + FOLLOW_US);
+            let stream = &self.kernel.api_clients.stream;
+            // The first round may have begun before the last record was there.
+            pauses += u32::from(stream.is_idle);
+            if pauses > 1 || stream.has_ended || stream.problem.is_some() {
+                break;
+            }
+        }
+        let clients = &self.kernel.api_clients;
+        let has_noticed = clients.stream.has_ended || clients.stream.problem.is_some();
+        let wrong = check_stream(clients, &scan).filter(|_| !(has_noticed && self.kernel.losses.were_accepted()));
+        wrong.map(|what| Violation::new("stream", None, what))
     }
 
     /// A loss may have taken the table or its index, and a plan may end without either.

@@ -8,7 +8,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use dynamo_database::{Backend, DatabaseError, backend::Feature, tasks::TaskBackend};
+use dynamo_database::{Backend, DatabaseError, backend::Feature, streams::StreamLimits, tasks::TaskBackend};
 use dynamo_dynamodb::BoxFuture;
 use dynamo_item::{Ballot, Error, Leadership, Request, Response};
 use dynamo_ring::PartitionCount;
@@ -135,6 +135,11 @@ impl Backend for SimBackend {
 
     fn token_ms(&self) -> u64 {
         TOKEN_MS
+    }
+
+    /// Shards roll over and split many times in a run. No record gets too old, whatever the clocks do.
+    fn stream_limits(&self) -> StreamLimits {
+        StreamLimits { shard_ms: 1500, split_bytes_per_s: 2000, retention_ms: u64::MAX / 4, ..Default::default() }
     }
 
     fn random(&self) -> u64 {

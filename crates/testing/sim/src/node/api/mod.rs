@@ -17,6 +17,7 @@ use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights};
 use dynamo_item::{
     Action, Error, Response,
     log::{LogAction, Logged},
+    stream::ShardAction,
     transaction::{Decided, Step, Verdict},
 };
 use parking_lot::Mutex;
@@ -147,7 +148,8 @@ impl Node {
         let mut mailbox = self.api.backend.0.lock();
         (mailbox.now_ms, mailbox.wall_ms) = (kernel.clock_us() / 1000, kernel.wall_ms(self.me));
         mailbox.leaderships = self.tables.machine.leaderships();
-        let heeds_losses = kernel.known_bad != Some(KnownBad::Table(BadTable::IndexNotRebuilt));
+        let heeds_losses =
+            !matches!(kernel.known_bad, Some(KnownBad::Table(BadTable::IndexNotRebuilt | BadTable::StreamNotReplaced)));
         mailbox.losses = if heeds_losses { self.maintenance.machine.extent_of_losses() } else { 0 };
         mailbox.cluster_ms = self.tables.machine.cluster_ms(kernel.clock_us());
         mailbox.full = self.tables.machine.full_partitions();
@@ -165,7 +167,11 @@ impl Node {
             }
             if matches!(
                 request.action,
-                Action::Log(_) | Action::Deliver { .. } | Action::Transact(_) | Action::PastLocks(_)
+                Action::Log(_)
+                    | Action::Deliver { .. }
+                    | Action::Transact(_)
+                    | Action::PastLocks(_)
+                    | Action::Shard { .. }
             ) {
                 say!(kernel, "node-{} in p{}: request {number}: {:?}", self.me, request.partition, request.action);
                 count(&request.action);
@@ -201,6 +207,7 @@ impl Node {
                 TaskKind::Deletion => cover!("task.deletion"),
                 TaskKind::Purge => cover!("task.purge"),
                 TaskKind::Upkeep if self.maintenance.machine.extent_of_losses() > 0 => cover!("index.rebuilt"),
+                TaskKind::StreamSwitch => cover!("stream.switched_by_task"),
                 _ => {}
             }
         }
@@ -210,7 +217,9 @@ impl Node {
 fn count(action: &Action) {
     match action {
         Action::Deliver { shipments, .. } if shipments.is_empty() => cover!("index.probed"),
+        Action::Deliver { shipments, .. } if shipments[0].index.is_stream() => cover!("stream.delivered"),
         Action::Deliver { .. } => cover!("index.delivered"),
+        Action::Shard { change: ShardAction::Close, .. } => cover!("stream.shard_closed"),
         Action::Log(action) if matches!(**action, LogAction::Copy { .. }) => cover!("index.copied"),
         Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)) => cover!("index.unsubscribed"),
         Action::PastLocks(_) => cover!("transaction.read_waited"),

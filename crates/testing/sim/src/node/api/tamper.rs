@@ -1,5 +1,5 @@
-//! The known-bad variants of the catalog, of expiry, of global indexes and of transactions. Each falsifies requests or
-//! their results.
+//! The known-bad variants of the catalog, of expiry, of global indexes, of streams and of transactions. Each falsifies
+//! requests or their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,8 @@ use dynamo_dynamodb::evaluate;
 use dynamo_item::{
     Action, Condition, Decision, Error, Item, Key, Mutation, Read, Request, Response, Stamp, TableId,
     codec::Codec,
-    log::{self, Entry, LogAction},
+    log::{self, Change, Entry, LogAction},
+    stream::ShardAction,
     transaction::{Decided, Intent, Step, Verdict},
 };
 
@@ -55,6 +56,19 @@ impl Tamper {
             }
             (BadTable::IndexTakesRepeats, Action::Deliver { shipments, .. }) => {
                 shipments.iter_mut().zip(now_us << 16..).for_each(|(shipment, position)| shipment.position = position);
+            }
+            (BadTable::StreamTakesRepeats, Action::Deliver { shipments, .. }) => {
+                let records = shipments.iter_mut().filter(|shipment| shipment.index.is_stream());
+                records.zip(now_us << 16..).for_each(|(shipment, position)| shipment.position = position);
+            }
+            (BadTable::StreamChildInheritsNothing, Action::Shard { change: ShardAction::Create(sources), .. }) => {
+                sources.clear();
+            }
+            (BadTable::StreamParentStaysOpen, Action::Shard { change: change @ ShardAction::Close, .. }) => {
+                *change = ShardAction::Trim(Vec::new());
+            }
+            (BadTable::StreamEndsEarly, Action::Shard { change: ShardAction::Close, .. }) => {
+                self.watched.insert(number);
             }
             (BadTable::IndexCursorAhead, Action::Log(action)) => {
                 if let LogAction::Advance(positions) = &mut **action {
@@ -135,6 +149,7 @@ impl Tamper {
             (BadTable::IndexLogsNoOldValue, true, Ok(Response::Page { items, .. })) => {
                 items.iter_mut().for_each(|(_, record)| drop_old_value(record));
             }
+            (BadTable::StreamEndsEarly, true, Ok(Response::Shard(Some(state)))) => state.last /= 2,
             (BadTable::IndexSkipsFailed, true, result) => *result = Ok(Response::Delivered),
             (BadTable::IndexStaleCopy, true, Ok(Response::Page { items, .. })) => {
                 self.scanned.extend(items.iter().map(|(key, item)| (key.clone(), item.value.clone())));
@@ -150,7 +165,7 @@ fn is_check(intent: &Intent) -> bool {
 }
 
 fn drop_old_value(record: &mut Item) {
-    if let Ok(Entry::Changed { key, new, .. }) = log::decode(record.clone()) {
-        record.value = Entry::Changed { key, old: None, new }.encode();
+    if let Ok(Entry::Changed(change)) = log::decode(record.clone()) {
+        record.value = Entry::Changed(Change { old: None, ..change }).encode();
     }
 }

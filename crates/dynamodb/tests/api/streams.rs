@@ -1,0 +1,327 @@
+//! Streams: their records, their shards, their end, and what they refuse.
+
+use dynamo_database::streams::StreamLimits;
+use dynamo_dynamodb::{
+    Rights,
+    streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
+};
+use dynamo_item::Error;
+
+use crate::{memory::START_SECONDS, support::*};
+
+const BOTH: &str = "NEW_AND_OLD_IMAGES";
+
+fn switch(view: &str) -> Json {
+    json!({"StreamSpecification": {"StreamEnabled": true, "StreamViewType": view}})
+}
+
+fn off() -> Json {
+    json!({"StreamSpecification": {"StreamEnabled": false}})
+}
+
+/// A node with the table, and the ARN of its stream.
+fn streamed(view: &str) -> (Node, Json) {
+    let node = Node::empty();
+    let arn = node.ok("CreateTable", with(definition("N"), switch(view)))["TableDescription"]["LatestStreamArn"].take();
+    (node, arn)
+}
+
+fn item(partition: &str, sort: usize, value: usize) -> Json {
+    with(key(partition, sort), json!({"v": {"N": value.to_string()}}))
+}
+
+fn describe(node: &Node, arn: &Json) -> Json {
+    node.ok("DescribeStream", json!({"StreamArn": arn}))["StreamDescription"].take()
+}
+
+fn shards(node: &Node, arn: &Json) -> Vec<Json> {
+    describe(node, arn)["Shards"].as_array().unwrap().clone()
+}
+
+fn is_open(shard: &Json) -> bool {
+    shard["SequenceNumberRange"]["EndingSequenceNumber"].is_null()
+}
+
+fn place(node: &Node, arn: &Json, kind: &str) -> Json {
+    json!({"StreamArn": arn, "ShardId": shards(node, arn)[0]["ShardId"], "ShardIteratorType": kind})
+}
+
+fn iterator(node: &Node, place: Json) -> Json {
+    json!({"ShardIterator": node.ok("GetShardIterator", place)["ShardIterator"]})
+}
+
+fn follower() -> Follower {
+    Follower::new(Bookmark::new("things"), Start::Oldest)
+}
+
+/// The records up to the follower's next pause, and whether the stream has ended instead.
+fn follow(node: &Node, follower: &mut Follower) -> Result<(Vec<Json>, bool), StreamProblem> {
+    let mut records = Vec::new();
+    loop {
+        match follower.next_step() {
+            NextStep::Call(operation, parameters) => {
+                let answer = node.call(operation.name(), parameters);
+                records.extend(follower.on_answer(answer.as_ref().cloned().map_err(|it| (it.name(), it.message())))?);
+            }
+            step => return Ok((records, step == NextStep::End)),
+        }
+    }
+}
+
+fn values(records: &[Json]) -> Vec<usize> {
+    records.iter().map(|record| record["dynamodb"]["NewImage"]["v"]["N"].as_str().unwrap().parse().unwrap()).collect()
+}
+
+#[test]
+fn each_view_shows_its_images_and_a_write_that_changes_nothing_has_no_record() {
+    for (view, has_old, has_new) in
+        [("KEYS_ONLY", false, false), ("NEW_IMAGE", false, true), ("OLD_IMAGE", true, false), (BOTH, true, true)]
+    {
+        let (node, _) = streamed(view);
+        [1, 1, 2].into_iter().for_each(|value| node.put(item("a", 7, value)));
+        (0..2).for_each(|_| drop(node.ok("DeleteItem", json!({"Key": key("a", 7)}))));
+        node.keep_indexes(500);
+        let (records, _) = follow(&node, &mut follower()).unwrap();
+        let image = |value: Option<usize>, shown: bool| json!(value.filter(|_| shown).map(|it| item("a", 7, it)));
+        let expected = [("INSERT", None, Some(1)), ("MODIFY", Some(1), Some(2)), ("REMOVE", Some(2), None)];
+        assert_eq!(records.len(), expected.len());
+        for (record, (name, old, new)) in records.iter().zip(expected) {
+            let change = &record["dynamodb"];
+            assert_eq!((&record["eventName"], &change["Keys"]), (&json!(name), &key("a", 7)));
+            assert_eq!((&change["OldImage"], &change["NewImage"]), (&image(old, has_old), &image(new, has_new)));
+            assert_eq!((&change["StreamViewType"], &record["userIdentity"]), (&json!(view), &Json::Null));
+            assert_eq!(change["ApproximateCreationDateTime"], START_SECONDS);
+            assert_eq!(change["SequenceNumber"].as_str().unwrap().len(), 28);
+        }
+    }
+}
+
+#[test]
+fn an_expiry_is_marked_and_a_transaction_has_a_record_for_each_item() {
+    let (node, _) = streamed(BOTH);
+    node.ok("UpdateTimeToLive", json!({"TimeToLiveSpecification": {"Enabled": true, "AttributeName": "v"}}));
+    let put = |partition| json!({"Put": {"TableName": "things", "Item": item(partition, 1, START_SECONDS as usize)}});
+    node.ok("TransactWriteItems", json!({"TransactItems": [put("a"), put("b")]}));
+    node.keep_indexes(10_000);
+    let (records, _) = follow(&node, &mut follower()).unwrap();
+    let seen = Vec::from_iter(records.iter().map(|it| (it["eventName"].as_str().unwrap(), it["userIdentity"].clone())));
+    let service = json!({"Type": "Service", "PrincipalId": "dynamodb.amazonaws.com"});
+    assert_eq!(
+        seen,
+        [("INSERT", Json::Null), ("INSERT", Json::Null), ("REMOVE", service.clone()), ("REMOVE", service)]
+    );
+}
+
+#[test]
+fn a_later_stream_has_the_writes_between_its_switches_and_outlives_them_by_a_day() {
+    let node = Node::with_table("N");
+    node.put(item("a", 1, 1));
+    let mut table = node.ok("UpdateTable", switch(BOTH))["TableDescription"].take();
+    assert_eq!(
+        (&table["TableStatus"], &table["StreamSpecification"]["StreamViewType"]),
+        (&json!("ACTIVE"), &json!(BOTH))
+    );
+    node.refuses("UpdateTable", switch("KEYS_ONLY"), "already has an enabled stream");
+    let (arn, mut first) = (table["LatestStreamArn"].take(), follower());
+    follow(&node, &mut first).unwrap();
+    // No sender runs, so only the switch can deliver this.
+    node.put(item("a", 1, 2));
+    let table = node.ok("UpdateTable", off())["TableDescription"].take();
+    assert_eq!((&table["StreamSpecification"], &table["LatestStreamArn"]), (&Json::Null, &arn));
+    node.put(item("a", 1, 3));
+    let second = node.ok("UpdateTable", switch(BOTH))["TableDescription"]["LatestStreamArn"].take();
+    node.put(item("a", 1, 4));
+    node.ok("DeleteTable", json!({}));
+
+    let (records, has_ended) = follow(&node, &mut first).unwrap();
+    assert_eq!((values(&records), has_ended), (vec![2], true));
+    assert_eq!(values(&follow(&node, &mut follower()).unwrap().0), [4]);
+    let page = node.ok("ListStreams", json!({"Limit": 1}));
+    let rest = node.ok("ListStreams", json!({"ExclusiveStartStreamArn": page["LastEvaluatedStreamArn"]}));
+    assert_eq!((&page["Streams"][0]["StreamArn"], &rest["Streams"][0]["StreamArn"]), (&arn, &second));
+    assert_eq!(describe(&node, &arn)["StreamStatus"], "DISABLED");
+
+    node.state().now_ms += 23 * 60 * MINUTE_MS;
+    node.sweep(MINUTE_MS);
+    assert_eq!(shards(&node, &arn).len(), 1);
+    node.state().now_ms += 61 * MINUTE_MS;
+    node.sweep(MINUTE_MS);
+    node.refuses("DescribeStream", json!({"StreamArn": arn}), "ResourceNotFound");
+    assert!(node.state().items.keys().all(|(_, table)| table.marks().is_some()));
+}
+
+#[test]
+fn a_task_finishes_a_switch_that_a_partition_has_held_up() {
+    let node = Node::with_table("N");
+    node.fail("a", Error::NoMajority);
+    let mut table = node.ok("UpdateTable", switch(BOTH))["TableDescription"].take();
+    let arn = table["LatestStreamArn"].take();
+    assert_eq!(
+        (&table["TableStatus"], &describe(&node, &arn)["StreamStatus"]),
+        (&json!("UPDATING"), &json!("ENABLING"))
+    );
+    node.state().failing.clear();
+    node.sweep(5000);
+    assert_eq!(describe(&node, &arn)["StreamStatus"], "ENABLED");
+
+    node.put(item("a", 1, 1));
+    node.fail("a", Error::NoMajority);
+    node.ok("UpdateTable", off());
+    assert_eq!(describe(&node, &arn)["StreamStatus"], "DISABLING");
+    node.state().failing.clear();
+    node.sweep(5000);
+    let (records, has_ended) = follow(&node, &mut follower()).unwrap();
+    assert_eq!((values(&records), has_ended), (vec![1], true));
+}
+
+#[test]
+fn a_table_with_a_stream_can_be_deleted_on_full_disks() {
+    let (node, arn) = streamed(BOTH);
+    node.put(item("a", 1, 1));
+    node.state().is_full = true;
+    node.ok("DeleteTable", json!({}));
+    node.refuses("DescribeTable", json!({}), "ResourceNotFound");
+    assert_eq!(describe(&node, &arn)["StreamStatus"], "DISABLED");
+}
+
+#[test]
+fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
+    let (node, arn) = streamed(BOTH);
+    let limits = StreamLimits { shard_ms: 1000, split_bytes_per_s: 1, retention_ms: 200_000, ..Default::default() };
+    node.state().stream_limits = limits;
+    node.keep_indexes(10_000);
+    assert_eq!(shards(&node, &arn).len(), 1);
+    let (mut reader, mut records) = (follower(), Vec::new());
+    for round in 0..20 {
+        (0..100).for_each(|partition| node.put(item(&partition.to_string(), 1, round)));
+        node.keep_indexes(4000);
+        records.extend(follow(&node, &mut reader).unwrap().0);
+    }
+    for partition in 0..100 {
+        let own = records.iter().filter(|record| record["dynamodb"]["Keys"] == key(&partition.to_string(), 1));
+        assert_eq!(values(&Vec::from_iter(own.cloned())), Vec::from_iter(0..20));
+    }
+    assert_eq!(follow(&node, &mut follower()).unwrap().0.len(), records.len());
+    let first = shards(&node, &arn)[0]["ShardId"].clone();
+    let children = json!({"StreamArn": arn, "ShardFilter": {"Type": "CHILD_SHARDS", "ShardId": first}});
+    assert_eq!(node.ok("DescribeStream", children)["StreamDescription"]["Shards"].as_array().unwrap().len(), 2);
+
+    node.sweep(2 * MINUTE_MS);
+    let all = node.ok("DescribeStream", json!({"StreamArn": arn, "ExclusiveStartShardId": first}));
+    assert!(all["StreamDescription"]["Shards"].as_array().unwrap().iter().filter(|it| is_open(it)).count() <= 16);
+    node.sweep(20 * MINUTE_MS);
+    assert_eq!(Vec::from_iter(shards(&node, &arn).iter().map(is_open)), [true]);
+    let stored = node.state().items.iter().filter(|((_, table), _)| table.is_stream()).flat_map(|(_, it)| it).count();
+    assert_eq!(stored, 1);
+    node.put(item("a", 1, 7));
+    node.keep_indexes(500);
+    assert_eq!(values(&follow(&node, &mut follower()).unwrap().0), [7]);
+}
+
+#[test]
+fn iterators_begin_where_they_say() {
+    let (node, arn) = streamed(BOTH);
+    for batch in 0..6 {
+        (0..100).for_each(|value| node.put(item("a", 1, 100 * batch + value)));
+        node.keep_indexes(1000);
+    }
+    let (all, _) = follow(&node, &mut follower()).unwrap();
+    assert_eq!(values(&all), Vec::from_iter(0..600));
+    let first = |kind, more| {
+        let page = with(iterator(&node, with(place(&node, &arn, kind), more)), json!({"Limit": 2}));
+        values(node.ok("GetRecords", page)["Records"].as_array().unwrap())
+    };
+    for at in [0, 1, 254, 255, 256, 597] {
+        let number = json!({"SequenceNumber": all[at]["dynamodb"]["SequenceNumber"]});
+        assert_eq!(first("AT_SEQUENCE_NUMBER", number.clone()), [at, at + 1]);
+        assert_eq!(first("AFTER_SEQUENCE_NUMBER", number), [at + 1, at + 2]);
+    }
+    for (seconds, expected) in [(-9.0, vec![0, 1]), (2.5, vec![300, 301]), (99.0, vec![])] {
+        assert_eq!(first("AT_TIMESTAMP", json!({"Timestamp": START_SECONDS as f64 + seconds})), expected);
+    }
+    assert_eq!((first("TRIM_HORIZON", json!({})), first("LATEST", json!({}))), (vec![0, 1], vec![]));
+}
+
+#[test]
+fn a_page_has_at_most_a_megabyte() {
+    let (node, arn) = streamed("NEW_IMAGE");
+    (0..4).for_each(|sort| node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(390_000)}}))));
+    node.keep_indexes(500);
+    let page = node.ok("GetRecords", iterator(&node, place(&node, &arn, "TRIM_HORIZON")));
+    assert_eq!(page["Records"].as_array().unwrap().len(), 2);
+    assert_eq!(follow(&node, &mut follower()).unwrap().0.len(), 4);
+}
+
+#[test]
+fn a_reader_hears_that_its_records_were_trimmed() {
+    let (node, arn) = streamed(BOTH);
+    node.state().stream_limits.retention_ms = MINUTE_MS;
+    let mut reader = follower();
+    follow(&node, &mut reader).unwrap();
+    node.put(item("a", 1, 1));
+    node.keep_indexes(500);
+    let [late, oldest] = [("AT_TIMESTAMP", json!({"Timestamp": 0})), ("TRIM_HORIZON", json!({}))]
+        .map(|(kind, more)| iterator(&node, with(place(&node, &arn, kind), more)));
+    let number = node.ok("GetRecords", late.clone())["Records"][0]["dynamodb"]["SequenceNumber"].take();
+    node.sweep(2 * MINUTE_MS);
+    node.put(item("a", 1, 2));
+    node.keep_indexes(500);
+
+    node.refuses("GetRecords", late, "TrimmedDataAccessException");
+    let at = with(place(&node, &arn, "AT_SEQUENCE_NUMBER"), json!({"SequenceNumber": number}));
+    node.refuses("GetShardIterator", at, "TrimmedDataAccessException");
+    assert_eq!(values(node.ok("GetRecords", oldest)["Records"].as_array().unwrap()), [2]);
+    assert_eq!(follow(&node, &mut reader), Err(StreamProblem::Missed));
+}
+
+#[test]
+fn a_possible_loss_ends_the_stream_and_begins_another() {
+    let (node, arn) = streamed(BOTH);
+    let mut reader = follower();
+    follow(&node, &mut reader).unwrap();
+    node.state().losses = 1;
+    node.keep_indexes(5000);
+    assert!(follow(&node, &mut reader).unwrap().1);
+    assert_ne!(node.ok("DescribeTable", json!({}))["Table"]["LatestStreamArn"], arn);
+    node.put(item("a", 1, 1));
+    node.keep_indexes(500);
+    assert_eq!(values(&follow(&node, &mut follower()).unwrap().0), [1]);
+}
+
+#[test]
+fn bad_iterators_numbers_and_rights_are_refused() {
+    let (mut node, arn) = streamed(BOTH);
+    let good = iterator(&node, place(&node, &arn, "LATEST"));
+    let text = good["ShardIterator"].as_str().unwrap();
+    for forged in
+        [text.replace("0|0|", "1|0|"), text.replace("|0|", "|1|"), format!("{text}0"), "|||".into(), "x".into()]
+    {
+        node.refuses("GetRecords", json!({"ShardIterator": forged}), "Invalid ShardIterator");
+    }
+    for number in ["1000000000000000000000000001", "1000000100000000000000000000", "17", "é".repeat(28).as_str()] {
+        let at = with(place(&node, &arn, "AT_SEQUENCE_NUMBER"), json!({"SequenceNumber": number}));
+        node.refuses("GetShardIterator", at, "Invalid SequenceNumber");
+    }
+    node.refuses("GetShardIterator", place(&node, &arn, "AT_SEQUENCE_NUMBER"), "need a SequenceNumber");
+    node.refuses(
+        "GetShardIterator",
+        with(place(&node, &arn, "LATEST"), json!({"ShardId": "x"})),
+        "Shard does not exist",
+    );
+    node.refuses("GetRecords", with(good.clone(), json!({"Limit": 1001})), "less than or equal to 1000");
+    node.refuses("DescribeStream", json!({"StreamArn": "things"}), "Invalid StreamArn");
+    node.refuses("DescribeStream", json!({"StreamArn": format!("{}1", arn.as_str().unwrap())}), "ResourceNotFound");
+    node.refuses("ListStreams", json!({"TableName": "others"}), "ResourceNotFound");
+    node.refuses("UpdateTable", json!({"StreamSpecification": {"StreamEnabled": true}}), "StreamViewType must be");
+
+    let latest = place(&node, &arn, "LATEST");
+    node.rights = Rights { read: vec!["others".into()], write: vec!["things".into()], ..Rights::default() };
+    node.refuses("GetRecords", good.clone(), "not authorized to read");
+    node.refuses("GetShardIterator", latest, "not authorized to read");
+    node.rights.write.clear();
+    assert_eq!(node.raw("ListStreams", b"{}".into()).unwrap(), json!({"Streams": []}));
+
+    node.rights = Rights::all();
+    node.state().now_ms += 15 * MINUTE_MS + 1;
+    node.refuses("GetRecords", good, "ExpiredIteratorException");
+}

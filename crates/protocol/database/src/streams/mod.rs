@@ -1,0 +1,48 @@
+//! The streams of tables. docs/internals/STREAMS.md has the rules.
+//!
+//! A stream is a consumer of its table's logs, so the [sender](crate::indexes) delivers the changes to its shards.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `definition` | what the catalog stores about a stream |
+//! | `phases` | begins a stream, and ends it without losing a change |
+//! | `shards` | reads a shard's records, and replaces shards by their children |
+//! | `ended` | the streams that have ended, and can still be read |
+//!
+//! Two [tasks](crate::tasks) close shards, and delete old records and old streams.
+
+mod definition;
+pub mod ended;
+mod phases;
+pub mod shards;
+
+pub use self::{
+    definition::{Phase, Shard, ShardEnd, ShardName, Stream, View},
+    phases::{prepare, settle},
+};
+use crate::Backend;
+
+/// When a shard is closed, and how long its records stay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StreamLimits {
+    /// A shard with records is closed at this age.
+    pub shard_ms: u64,
+    /// Or at this size.
+    pub shard_bytes: u64,
+    /// A shard that has grown faster than this gets two children.
+    pub split_bytes_per_s: u64,
+    /// How long records stay, and streams that have ended.
+    pub retention_ms: u64,
+}
+
+impl Default for StreamLimits {
+    fn default() -> Self {
+        const HOUR_MS: u64 = 60 * 60 * 1000;
+        Self { shard_ms: 4 * HOUR_MS, shard_bytes: 4 << 30, split_bytes_per_s: 2_000_000, retention_ms: 24 * HOUR_MS }
+    }
+}
+
+/// The time for names and for ages whose error does no harm.
+pub fn about_now_ms(backend: &dyn Backend) -> u64 {
+    backend.cluster_ms().unwrap_or_else(|| backend.wall_ms())
+}

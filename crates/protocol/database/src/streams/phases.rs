@@ -1,0 +1,143 @@
+//! Takes a stream through its [phases](Phase). Any node may make each step, also again or while another one does.
+
+use std::sync::Arc;
+
+use dynamo_item::{Error, TableId, stream::ShardAction};
+use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+
+use super::{Phase, ShardEnd, ShardName, Stream, View, about_now_ms, ended, shards};
+use crate::{
+    Backend, DatabaseError, TableSchema,
+    backend::CONCURRENCY,
+    catalog::Catalog,
+    definition::Table,
+    error::Result,
+    indexes::{
+        access::{LogAccess, Way},
+        shipping::drain,
+    },
+};
+
+/// More steps than this are needed only if other calls switch the table's stream all the time.
+const STEPS_MAX: usize = 32;
+/// Each may hold a page of a log.
+const DRAINS_IN_FLIGHT: usize = 16;
+
+type Newest<S> = Result<Option<Arc<Table<S>>>>;
+
+/// A new stream, whose first shard is stored. No definition has it yet.
+pub async fn prepare(backend: &dyn Backend, view: View) -> Result<Stream> {
+    let (id, created_ms) = (TableId::of_stream(backend.random()), about_now_ms(backend));
+    let name = ShardName { created_ms, number: 0 };
+    let first = shards::create(backend, id, name, 0..backend.partitions().get(), Vec::new()).await?;
+    let (phase, losses) = (Phase::Enabling, backend.losses());
+    Ok(Stream { id: id.0, created_ms, view, phase, is_original: false, losses, shards: vec![first] })
+}
+
+/// Works until the table has an enabled stream or none. Returns its definition, unless the table is gone.
+pub fn settle<'a, S: TableSchema>(
+    catalog: &'a Catalog<S>,
+    backend: &'a dyn Backend,
+    mut table: Arc<Table<S>>,
+) -> BoxFuture<'a, Newest<S>> {
+    Box::pin(async move {
+        for _ in 0..STEPS_MAX {
+            let losses = backend.losses();
+            // The newest first, so that a stream that can't end does not keep its successor from beginning.
+            let Some(stream) = table.definition.streams.iter().rfind(|its| !its.is_settled(losses)) else {
+                return Ok(Some(table));
+            };
+            let step = PhaseStep { catalog, backend, table: &table, stream };
+            let newest = match stream.phase {
+                Phase::Closing | Phase::Ended => step.close().await?,
+                _ if stream.losses < losses => step.replace().await?,
+                Phase::Draining => step.drain().await?,
+                Phase::Enabling | Phase::Enabled => step.subscribe().await?,
+            };
+            let Some(newest) = newest else { return Ok(None) };
+            table = newest;
+        }
+        Err(DatabaseError::Contended)
+    })
+}
+
+struct PhaseStep<'a, S> {
+    catalog: &'a Catalog<S>,
+    backend: &'a dyn Backend,
+    table: &'a Table<S>,
+    stream: &'a Stream,
+}
+
+impl<S: TableSchema> PhaseStep<'_, S> {
+    fn partitions(&self) -> Vec<u16> {
+        self.backend.partitions().iter().map(|each| each.0).collect()
+    }
+
+    async fn reach(&self, phase: Phase) -> Newest<S> {
+        let raise = |streams: &mut Vec<Stream>| {
+            streams.iter_mut().filter(|its| its.id == self.stream.id).for_each(|its| its.phase = its.phase.max(phase));
+        };
+        self.catalog.change_streams(self.backend, self.table, &raise).await
+    }
+
+    async fn subscribe(&self) -> Newest<S> {
+        let (way, table) = (Way::Asking(self.backend), self.table);
+        let subscribe = |partition| LogAccess { way, partition, table: table.id }.subscribe(&table.definition);
+        let all = stream::iter(self.partitions()).map(subscribe).buffer_unordered(CONCURRENCY).boxed();
+        all.try_collect::<Vec<_>>().await?;
+        self.reach(Phase::Enabled).await
+    }
+
+    /// Delivers each change that was acknowledged before the stream was switched off.
+    async fn drain(&self) -> Newest<S> {
+        let PhaseStep { catalog, backend, table, stream } = *self;
+        let consumer = table.definition.consumers().find(|its| its.id == stream.table()).expect("it takes changes");
+        let drains = stream::iter(self.partitions()).map(|from| drain(backend, table, consumer, from));
+        let Err(error) = drains.buffer_unordered(DRAINS_IN_FLIGHT).boxed().try_collect::<Vec<()>>().await else {
+            return self.reach(Phase::Closing).await;
+        };
+        // The definition may be outdated, or the task that has closed a shard may have stopped halfway.
+        let newest = catalog.read(backend, &table.name).await?.filter(|its| its.id == table.id);
+        if newest.as_ref().is_none_or(|its| its.version != table.version) {
+            return Ok(newest);
+        }
+        for shard in stream.open_shards().filter(|_| error == Error::ShardClosed.into()).collect::<Vec<_>>() {
+            if shards::state(backend, stream, shard).await?.is_some_and(|state| state.is_closed) {
+                return shards::roll_over(catalog, backend, table, stream, &[shard]).await;
+            }
+        }
+        Err(error)
+    }
+
+    async fn close(&self) -> Newest<S> {
+        let mut ended = Stream { phase: Phase::Ended, ..self.stream.clone() };
+        for shard in &mut ended.shards {
+            if shard.end.is_none() {
+                let state = shards::change(self.backend, self.stream.table(), shard, ShardAction::Close).await?;
+                shard.end = Some(ShardEnd { last: state.map_or(0, |its| its.last), at_ms: about_now_ms(self.backend) });
+            }
+        }
+        // In this order, so that a reader always finds the stream in one of the two places.
+        ended::add(self.backend, self.table, ended).await?;
+        let remove = |streams: &mut Vec<Stream>| streams.retain(|its| its.id != self.stream.id);
+        self.catalog.change_streams(self.backend, self.table, &remove).await
+    }
+
+    /// After a possible loss, a log may use a position twice, and a shard may lack what it had confirmed. The stream
+    /// ends, so that its readers notice.
+    async fn replace(&self) -> Newest<S> {
+        if self.stream.phase == Phase::Draining {
+            return self.reach(Phase::Closing).await;
+        }
+        let successor = prepare(self.backend, self.stream.view).await?;
+        let replace = |streams: &mut Vec<Stream>| {
+            if let Some(old) = streams.last_mut().filter(|its| its.id == self.stream.id && its.phase <= Phase::Enabled)
+            {
+                old.phase = Phase::Closing;
+                let created_ms = successor.created_ms.max(old.created_ms + 1);
+                streams.push(Stream { created_ms, ..successor.clone() });
+            }
+        };
+        self.catalog.change_streams(self.backend, self.table, &replace).await
+    }
+}

@@ -1,0 +1,167 @@
+//! The three tasks of streams: one finishes switching a stream on or off, one looks after its shards in a partition,
+//! and one deletes streams that have ended.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use dynamo_item::{
+    PageSize,
+    stream::{ShardAction, ShardState},
+};
+use futures_util::future::BoxFuture;
+
+use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use crate::{
+    TableSchema,
+    definition::Table,
+    error::Result,
+    streams::{self, Shard, Stream, ended, shards},
+};
+
+/// How often an open shard's age and size are checked.
+const LOOK_MS: u64 = 2000;
+const TRIM_PAGE: PageSize = PageSize { items: 256, bytes: 4 << 20 };
+/// Records stay longer by up to this part of their time, so that many go in one write.
+const SLACK: u64 = 100;
+
+/// The leader of the catalog's partition runs it for a table with a stream that is not settled.
+pub(super) struct Switch<S>(pub Arc<Table<S>>);
+
+impl<S: TableSchema> Task<S> for Switch<S> {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async { streams::settle(turn.catalog, turn.backend, self.0.clone()).await.map(|_| Step::default()) })
+    }
+}
+
+/// It ends when it has changed the definition. The next survey begins a new one.
+pub(super) struct Shards<S> {
+    table: Arc<Table<S>>,
+    /// For each shard: the time before which it has nothing to delete.
+    quiet_until_ms: BTreeMap<u64, u64>,
+}
+
+impl<S: TableSchema> Shards<S> {
+    pub fn new(table: Arc<Table<S>>) -> Self {
+        Shards { table, quiet_until_ms: BTreeMap::new() }
+    }
+
+    async fn look(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
+        let (table, rest) = (self.table.clone(), Step { next: Next::Rest(LOOK_MS), ..Step::default() });
+        // Without the catalog a closed shard would get no child. By one wrong clock, records would go too early.
+        let now_ms = turn.backend.cluster_ms().filter(|_| turn.knows_catalog);
+        let (Some(stream), Some(now_ms)) = (table.definition.stream(), now_ms) else { return Ok(rest) };
+        // The open shards first, so that they do not wait for the deletion of old records.
+        for shard in stream.shards.iter().rev() {
+            let is_quiet = self.quiet_until_ms.get(&shard.id).is_some_and(|until_ms| now_ms < *until_ms);
+            if shard.partition != turn.leadership.partition || is_quiet && shard.end.is_some() {
+                continue;
+            }
+            let state = shards::state(turn.backend, stream, shard).await?.unwrap_or_default();
+            if let Some(parents) = due_to_close(turn, stream, shard, &state, now_ms).await? {
+                shards::roll_over(turn.catalog, turn.backend, &table, stream, &parents).await?;
+                return Ok(Step::default());
+            }
+            if !is_quiet && let Some(step) = self.trim(turn, stream, shard, &state, now_ms).await? {
+                return Ok(step);
+            }
+        }
+        Ok(rest)
+    }
+
+    /// Deletes a page of old records, or the shard itself. `None` if nothing is old enough.
+    async fn trim(
+        &mut self,
+        turn: &Turn<'_, S>,
+        stream: &Stream,
+        shard: &Shard,
+        state: &ShardState,
+        now_ms: u64,
+    ) -> Result<Option<Step>> {
+        let (backend, retention_ms) = (turn.backend, turn.backend.stream_limits().retention_ms);
+        let is_old = |ms: u64| ms.saturating_add(retention_ms) <= now_ms;
+        let mut oldest_ms = shard.end.map_or(now_ms, |end| end.at_ms);
+        if state.trimmed < state.last {
+            let chunks = shards::chunks(backend, stream, shard, state.trimmed + 1, TRIM_PAGE).await?;
+            oldest_ms = chunks.first().map_or(now_ms, |(_, chunk)| chunk.time_us / 1000);
+            let old = Vec::from_iter(chunks.iter().take_while(|(_, chunk)| is_old(chunk.time_us / 1000)));
+            if let Some((last, _)) = old.last() {
+                let trim = ShardAction::Trim(old.iter().map(|(last, _)| *last).collect());
+                shards::change(backend, stream.table(), shard, trim).await?;
+                // Clients have written these at full speed, so their reading counts only in part.
+                let read: usize = old.iter().flat_map(|(_, chunk)| &chunk.records).map(Bytes::len).sum();
+                let progress = Progress { left: state.last.saturating_sub(*last), backlog: 0 };
+                return Ok(Some(Step {
+                    bytes: old.len() * DELETION_BYTES + read / 8,
+                    expired: 0,
+                    next: Next::Work(progress),
+                }));
+            }
+        } else if shard.end.is_some_and(|end| is_old(end.at_ms)) {
+            shards::change(backend, stream.table(), shard, ShardAction::Remove).await?;
+            let forget = |streams: &mut Vec<Stream>| {
+                streams.iter_mut().for_each(|stream| stream.shards.retain(|its| its.id != shard.id));
+            };
+            turn.catalog.change_streams(backend, &self.table, &forget).await?;
+            return Ok(Some(Step::default()));
+        }
+        self.quiet_until_ms.insert(shard.id, oldest_ms.saturating_add(retention_ms + retention_ms / SLACK));
+        Ok(None)
+    }
+}
+
+/// The shards to close now because of this one: itself, or all of a stream that has no records left.
+async fn due_to_close<'a, S: TableSchema>(
+    turn: &Turn<'_, S>,
+    stream: &'a Stream,
+    shard: &'a Shard,
+    state: &ShardState,
+    now_ms: u64,
+) -> Result<Option<Vec<&'a Shard>>> {
+    let limits = turn.backend.stream_limits();
+    let is_old = state.last > 0 && now_ms >= shard.name.created_ms.saturating_add(limits.shard_ms);
+    if shard.end.is_none() && (state.is_closed || is_old || state.bytes >= limits.shard_bytes) {
+        return Ok(Some(vec![shard]));
+    }
+    let open = Vec::from_iter(stream.open_shards());
+    if open.len() < 2 || open.len() < stream.shards.len() || shard.sources.start > 0 {
+        return Ok(None);
+    }
+    for other in &open {
+        if shards::state(turn.backend, stream, other).await?.is_none_or(|its| its.last > 0 || its.is_closed) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(open))
+}
+
+impl<S: TableSchema> Task<S> for Shards<S> {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.look(turn))
+    }
+}
+
+/// Reads the ended streams in passes.
+#[derive(Default)]
+pub(super) struct EndedStreams {
+    after: Bytes,
+}
+
+impl<S: TableSchema> Task<S> for EndedStreams {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async {
+            let retention_ms = turn.backend.stream_limits().retention_ms;
+            let page = ended::page(turn.backend, None, &self.after).await?;
+            let (Some(now_ms), Some(last)) = (turn.backend.cluster_ms(), page.last()) else {
+                self.after.clear();
+                return Ok(Step { next: Next::Rest(LOOK_MS.max(retention_ms / SLACK)), ..Step::default() });
+            };
+            let is_old = |shard: &Shard| shard.end.is_some_and(|end| end.at_ms.saturating_add(retention_ms) <= now_ms);
+            let old = page.iter().find(|ended| ended.stream.shards.iter().all(is_old));
+            if let Some(old) = old {
+                ended::remove(turn.backend, old).await?;
+            }
+            self.after = old.unwrap_or(last).sort_key();
+            Ok(Step { bytes: page.len() * DELETION_BYTES, expired: 0, next: Next::Work(Progress::default()) })
+        })
+    }
+}

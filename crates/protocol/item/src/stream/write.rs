@@ -1,0 +1,76 @@
+//! How the leader of a shard's partition takes records, and carries out [`ShardAction`]s.
+
+use super::{Chunk, ShardAction, ShardState, chunk_key, state_key};
+use crate::{
+    Draft, Error, IfDamaged, TableId,
+    codec::Codec,
+    log::{GROUP, Shipment, decode, write::store},
+};
+
+/// A chunk ends with the record that reaches this size.
+const CHUNK_BYTES: usize = 128 << 10;
+
+fn load<D: Draft>(draft: &mut D, stream: TableId, shard: u64) -> Result<Option<ShardState>, D::Failure> {
+    Ok(draft.get(stream, &state_key(shard), IfDamaged::Fail)?.map(decode).transpose()?)
+}
+
+/// Takes shipments for one shard. It skips those that it has, so a late or repeated one does no harm.
+pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result<(), D::Failure> {
+    let Some(Shipment { index: stream, put: Some((key, _)), .. }) = shipments.first() else {
+        return Err(Error::Invalid.into());
+    };
+    let (stream, shard) = (*stream, u64::decode(key.partition_key.clone()).ok_or(Error::Invalid)?);
+    if draft.count(stream.drop_marker()).items > 0 {
+        return Ok(());
+    }
+    // A missing shard was closed long ago. If it began anew, no reader would find its records.
+    let mut state = load(draft, stream, shard)?.filter(|state| !state.is_closed).ok_or(Error::ShardClosed)?;
+    let (before, time_us) = (state.last, state.time_us.max(draft.clock().us));
+    let (mut chunk, mut bytes) = (Chunk { time_us, records: Vec::new() }, 0);
+    for Shipment { index, from, position, put, .. } in shipments {
+        let (_, record) = put.as_ref().filter(|(its, _)| *index == stream && its == key).ok_or(Error::Invalid)?;
+        match state.sources.binary_search_by_key(from, |(partition, _)| *partition) {
+            Ok(at) if *position <= state.sources[at].1 => continue,
+            Ok(at) => state.sources[at].1 = *position,
+            Err(at) => state.sources.insert(at, (*from, *position)),
+        }
+        chunk.records.push(record.clone());
+        (state.last, state.bytes, bytes) = (state.last + 1, state.bytes + record.len() as u64, bytes + record.len());
+        if bytes >= CHUNK_BYTES || (state.last + 1).is_multiple_of(GROUP) {
+            store(draft, stream, &chunk_key(shard, state.last), &chunk)?;
+            (chunk.records, bytes) = (Vec::new(), 0);
+        }
+    }
+    if !chunk.records.is_empty() {
+        store(draft, stream, &chunk_key(shard, state.last), &chunk)?;
+    }
+    if state.last > before { store(draft, stream, key, &ShardState { time_us, ..state }) } else { Ok(()) }
+}
+
+pub(crate) fn act<D: Draft>(
+    draft: &mut D,
+    stream: TableId,
+    shard: u64,
+    action: &ShardAction,
+) -> Result<Option<ShardState>, D::Failure> {
+    let before = load(draft, stream, shard)?;
+    let after = match (action, before.clone()) {
+        (ShardAction::Create(sources), None) => Some(ShardState { sources: sources.clone(), ..ShardState::default() }),
+        (ShardAction::Close, Some(state)) => Some(ShardState { is_closed: true, ..state }),
+        (ShardAction::Trim(chunks), Some(mut state)) => {
+            for &last in chunks.iter().filter(|last| **last <= state.last) {
+                draft.set(stream, &chunk_key(shard, last), None)?;
+                state.trimmed = state.trimmed.max(last);
+            }
+            Some(state)
+        }
+        (ShardAction::Remove, Some(state)) if state.is_closed && state.trimmed == state.last => None,
+        (_, same) => same,
+    };
+    match &after {
+        _ if after == before => {}
+        Some(state) => store(draft, stream, &state_key(shard), state)?,
+        None => draft.set(stream, &state_key(shard), None)?,
+    }
+    Ok(after)
+}

@@ -15,6 +15,10 @@ pub enum Phase {
     Compare,
     /// It writes records into the cluster.
     Restore,
+    /// It reads pieces of the archive, and checks them.
+    CheckLog,
+    /// It writes the changes of these pieces into the cluster.
+    Replay,
 }
 
 /// The totals since a phase began.

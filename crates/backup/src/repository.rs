@@ -117,7 +117,7 @@ impl Repository {
         self.put(names::MARKER, format!("{MAGIC} {VERSION}\n").into()).await
     }
 
-    async fn has_marker(&self) -> Result<bool> {
+    pub(crate) async fn has_marker(&self) -> Result<bool> {
         match first_line(&self.get(names::MARKER).await?.unwrap_or_default()) {
             Err(flaw @ Flaw::Newer(_)) => Err(self.unusable(names::MARKER, flaw, "")),
             line => Ok(line.is_ok()),

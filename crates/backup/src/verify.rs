@@ -64,6 +64,8 @@ pub struct Verified {
     pub backups: Vec<String>,
     /// The number of their parts. Each was read once.
     pub parts: u64,
+    /// The number of the archive's pieces.
+    pub pieces: u64,
     /// The bytes that were read from the store.
     pub read_bytes: u64,
     /// Empty if all is intact.

@@ -16,6 +16,7 @@ use crate::{
     error::{ApiError, ErrorKind, Result},
     items, parameters,
     program::Touch,
+    recovery,
     rights::Access,
     schema::Schema,
     streams, tables,
@@ -127,6 +128,7 @@ impl Context<'_> {
             Operation::BatchExecuteStatement => items::execute_batch(self).boxed(),
             Operation::ExecuteTransaction => items::execute_transaction(self).boxed(),
             operation if operation.is_of_streams() => streams::run(self).boxed(),
+            operation if operation.is_of_recovery() => recovery::run(self).boxed(),
             _ => tables::run(self).boxed(),
         }
     }
@@ -150,7 +152,7 @@ impl Context<'_> {
         if !self.used.contains(&table.name) {
             self.used.push(table.name.clone());
         }
-        Ok(table)
+        recovery::check_restored(&table).map(|()| table)
     }
 
     /// Remembers what a write to a partition has changed in the table's global indexes.

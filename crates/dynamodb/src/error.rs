@@ -77,6 +77,8 @@ pub(crate) enum ErrorKind {
     InUse,
     ExpiredIterator,
     Trimmed,
+    /// An error of the calls about backups, with its name.
+    Recovery(&'static str),
     LimitExceeded,
     Throttling,
     Unavailable,
@@ -261,6 +263,7 @@ impl ApiError {
             ErrorKind::InUse => (DYNAMODB, "ResourceInUseException"),
             ErrorKind::ExpiredIterator => (DYNAMODB, "ExpiredIteratorException"),
             ErrorKind::Trimmed => (DYNAMODB, "TrimmedDataAccessException"),
+            ErrorKind::Recovery(name) => (DYNAMODB, name),
             ErrorKind::LimitExceeded => (DYNAMODB, "LimitExceededException"),
             ErrorKind::Throttling => (AVAILABILITY, "ThrottlingException"),
             ErrorKind::Unavailable => (AVAILABILITY, "ServiceUnavailable"),

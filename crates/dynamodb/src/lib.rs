@@ -12,7 +12,7 @@
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
 //! | `program` | a write as the leader runs it |
-//! | `items`, `tables`, [`streams`] | the operations |
+//! | `items`, `tables`, [`streams`], [`recovery`] | the operations |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -28,6 +28,7 @@ mod parameters;
 mod partiql;
 pub mod portable;
 mod program;
+pub mod recovery;
 mod rights;
 mod schema;
 pub mod signature;

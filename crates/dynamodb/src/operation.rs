@@ -31,7 +31,9 @@ operations! {
     ExecuteStatement BatchExecuteStatement ExecuteTransaction
     CreateTable DescribeTable UpdateTable DeleteTable ListTables
     UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
-    DescribeContinuousBackups UpdateContinuousBackups DescribeLimits DescribeEndpoints
+    DescribeLimits DescribeEndpoints
+    DescribeContinuousBackups UpdateContinuousBackups RestoreTableToPointInTime
+    CreateBackup DescribeBackup ListBackups DeleteBackup RestoreTableFromBackup
     ListStreams DescribeStream GetShardIterator GetRecords
 }
 
@@ -46,7 +48,7 @@ impl Operation {
         Self::ALL.iter().copied().find(is_meant).ok_or_else(|| {
             let message = format!(
                 "the operation \"{name}\" is not supported: nothing was read or written; the command `dynamo` makes \
-                 this store's backups and exports, see docs/using/DYNAMODB-SUPPORT.md"
+                 this store's exports and imports, see docs/using/DYNAMODB-SUPPORT.md"
             );
             ApiError::new(ErrorKind::UnknownOperation, message)
         })
@@ -55,6 +57,10 @@ impl Operation {
     /// Whether it belongs to DynamoDB Streams. All of these only read.
     pub fn is_of_streams(self) -> bool {
         matches!(self, Self::ListStreams | Self::DescribeStream | Self::GetShardIterator | Self::GetRecords)
+    }
+
+    pub(crate) fn is_of_recovery(self) -> bool {
+        (Self::DescribeContinuousBackups..=Self::RestoreTableFromBackup).contains(&self)
     }
 
     /// The first word of its `X-Amz-Target`.

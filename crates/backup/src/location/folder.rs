@@ -55,6 +55,9 @@ pub fn sync(path: &Path) -> io::Result<()> {
 }
 
 pub fn is_empty(path: &Path) -> io::Result<bool> {
+    if !path.try_exists()? {
+        return Ok(true);
+    }
     for entry in fs::read_dir(path)? {
         let name = entry?.file_name();
         if is_content(&name) && !is_temporary(&name) {

@@ -25,7 +25,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use jiff::Timestamp;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path, prefix::PrefixStore};
 use tokio::time::{Instant, sleep};
 
 pub use self::failure::Error;
@@ -118,6 +118,17 @@ impl Location {
             on_wait: None,
             proven: false,
             versioned,
+        }
+    }
+
+    /// A folder of the location, as a location of its own. It need not exist.
+    #[must_use]
+    pub fn child(&self, name: &str) -> Self {
+        Self {
+            store: Arc::new(PrefixStore::new(self.store.clone(), name)),
+            name: format!("{}/{name}", self.name.trim_end_matches('/')).into(),
+            folder: self.folder.as_ref().map(|folder| folder.join(name)),
+            ..self.clone()
         }
     }
 

@@ -39,6 +39,9 @@ pub struct PruneOptions {
     pub forget_missing: bool,
 }
 
+/// Says why each backup stays. The newest is the first.
+type Reasons<'a> = &'a (dyn Fn(&[(Summary, State)]) -> Vec<Option<String>> + Sync);
+
 /// A backup that stays.
 #[derive(Debug, Clone, Serialize)]
 pub struct Kept {
@@ -74,6 +77,11 @@ pub struct Pruned {
 impl Repository {
     /// Removes the backups that no rule keeps. The last good backup of each dataset of each cluster always stays.
     pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned> {
+        self.prune_by(options, &|backups| retention::reasons(backups, options, Timestamp::now())).await
+    }
+
+    /// The same with other rules.
+    pub(crate) async fn prune_by(&self, options: &PruneOptions, reasons: Reasons<'_>) -> Result<Pruned> {
         self.open().await?;
         let catalog = self.catalog().await?;
         let inventory = self.inventory().await?;
@@ -106,7 +114,7 @@ impl Repository {
             release.runs.extend((!objects.is_empty()).then_some(name));
             checkpoints.extend(objects);
         }
-        let (kept, removed) = pruned.sort_out(&catalog, retention::reasons(&backups, options, Timestamp::now()), &live);
+        let (kept, removed) = pruned.sort_out(&catalog, reasons(&backups), &live);
         for entry in &removed {
             release.runs.insert(entry.run.clone());
             if let Ok(manifest) = self.read_manifest(&entry.object).await? {

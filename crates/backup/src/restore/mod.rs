@@ -9,7 +9,7 @@ mod report;
 mod slice;
 mod target;
 
-use dynamo_wire::v1::Coverage;
+use dynamo_wire::v1::{Coverage, Dataset, dataset::Kind};
 use parking_lot::Mutex;
 
 pub use self::report::{Checked, Counts, DatasetPlan, Plan, RestoreOptions, Restored, Winner};
@@ -138,6 +138,21 @@ impl Restore {
         let expired = format!("TTL has expired {} of the restored items: --no-ttl would keep them", tally.expired);
         let warnings = Vec::from_iter((tally.expired > 0).then_some(expired));
         Ok(Checked { matches, datasets: plans(&targets, &tally), warnings })
+    }
+
+    /// Has the DynamoDB table with this name in the backup created with another definition.
+    pub(crate) fn redefine(&self, source: &str, definition: &str) {
+        for target in self.targets.lock().iter_mut().filter(|target| !target.exists && target.source.name == source) {
+            if let Some(Kind::DynamodbTable(table)) = &mut target.dataset.kind {
+                definition.clone_into(&mut table.definition);
+            }
+        }
+    }
+
+    /// Where the DynamoDB table with this name in the backup goes.
+    pub(crate) fn target_of(&self, source: &str) -> Dataset {
+        let targets = self.targets.lock();
+        targets.iter().find(|target| target.source.name == source).expect("it was selected").dataset.clone()
     }
 
     /// Lets `prune` remove the backup again.

@@ -11,6 +11,7 @@
 //! - [`probe`]: whether a node is ready
 //! - [`authority`]: signs the certificates for `--tls`
 
+pub mod archiver;
 pub mod authority;
 pub mod control;
 pub mod dynamodb;

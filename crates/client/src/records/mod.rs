@@ -11,8 +11,9 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use dynamo_ring::Partition;
 use dynamo_wire::v1::{
-    Coverage, CreateDatasetRequest, CreateDatasetResponse, Dataset, DescribeDatasetsRequest, DescribeDatasetsResponse,
-    ReadStreamRequest, ReadStreamResponse, ScanRequest, ScanResponse,
+    ArchiveRequest, ArchiveResponse, Coverage, CreateDatasetRequest, CreateDatasetResponse, Dataset,
+    DescribeDatasetsRequest, DescribeDatasetsResponse, ReadStreamRequest, ReadStreamResponse, ScanRequest,
+    ScanResponse,
 };
 use parking_lot::Mutex;
 use tokio::{
@@ -93,6 +94,15 @@ impl Records {
         let request = CreateDatasetRequest { dataset: Some(dataset) };
         let mut attempts = Attempts::new(self, None);
         attempts.call(&request, |mut node, request| async move { node.create_dataset(request).await }).await
+    }
+
+    /// Makes a call of the archiver. One about a partition goes to one of its homes if it can.
+    ///
+    /// # Errors
+    /// Too few nodes answer.
+    pub async fn archive(&self, request: ArchiveRequest, partition: Option<u16>) -> Result<ArchiveResponse, Error> {
+        let mut attempts = Attempts::new(self, partition.map(Partition));
+        attempts.call(&request, |mut node, request| async move { node.archive(request).await }).await
     }
 
     /// Makes a call of DynamoDB Streams.

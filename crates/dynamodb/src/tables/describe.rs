@@ -15,11 +15,12 @@ use crate::{
     Backend, Call,
     definition::Table,
     parameters::{ACCOUNT, table_arn},
+    recovery,
     streams::names,
 };
 
 /// The sizes of a table and of its global indexes, by id.
-pub(super) type Counts = BTreeMap<u64, Count>;
+pub(crate) type Counts = BTreeMap<u64, Count>;
 
 /// The table whose size stands for the index's.
 fn counted(index: &GlobalIndexDefinition) -> Option<u64> {
@@ -40,7 +41,7 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
     counts
 }
 
-pub(super) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
+pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
     let (definition, id, region) = (&table.definition, table.id.0, call.region);
     let count = counts.get(&id).copied().unwrap_or_default();
     let arn = table_arn(region, &table.name);
@@ -52,7 +53,7 @@ pub(super) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
     let mut description = json!({
         "TableName": *table.name,
         "TableArn": arn,
-        "TableId": format!("{:08x}-0000-4000-8000-{:012x}", id >> 32, id as u32),
+        "TableId": uuid(id),
         "TableStatus": status,
         "CreationDateTime": definition.created_ms as f64 / 1000.0,
         "AttributeDefinitions": attributes(definition),
@@ -79,8 +80,13 @@ pub(super) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
         description["LatestStreamArn"] = names::arn(region, &table.name, created_ms).into();
         description["LatestStreamLabel"] = names::label(created_ms).into();
     }
+    recovery::describe_restore(table, region, &mut description);
     add_billing(definition, &mut description);
     description
+}
+
+pub(crate) fn uuid(table_id: u64) -> String {
+    format!("{:08x}-0000-4000-8000-{:012x}", table_id >> 32, table_id as u32)
 }
 
 fn encryption(wanted: &Encryption, region: &str) -> Json {
@@ -98,7 +104,7 @@ pub(super) fn attributes(definition: &Definition) -> Json {
     definition.attributes.iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind })).collect()
 }
 
-pub(super) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
+pub(crate) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
     elements([&definition.partition_key[..]], sort_key)
 }
 
@@ -203,13 +209,6 @@ pub(super) fn time_to_live(table: &Table) -> Json {
 pub(super) fn tags(table: &Table) -> Json {
     let tags: Json = table.definition.tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect();
     json!({ "Tags": tags })
-}
-
-pub(super) fn backups() -> Json {
-    json!({ "ContinuousBackupsDescription": {
-        "ContinuousBackupsStatus": "DISABLED",
-        "PointInTimeRecoveryDescription": { "PointInTimeRecoveryStatus": "DISABLED" },
-    } })
 }
 
 /// DynamoDB's default quotas. The store enforces none of them.

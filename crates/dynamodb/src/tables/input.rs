@@ -44,7 +44,6 @@ pub(super) struct Input {
     replica_updates: Few<IgnoredAny>,
     global_table_source_arn: Option<IgnoredAny>,
     pub stream_specification: Option<Switch>,
-    point_in_time_recovery_specification: Option<Switch>,
 }
 
 /// An element of `AttributeDefinitions` or `KeySchema`.
@@ -94,7 +93,7 @@ pub(super) struct Throughput {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Switch {
-    #[serde(alias = "StreamEnabled", alias = "PointInTimeRecoveryEnabled")]
+    #[serde(alias = "StreamEnabled")]
     enabled: Option<bool>,
     attribute_name: Option<String>,
     stream_view_type: Option<String>,
@@ -154,11 +153,9 @@ impl Input {
     /// Refuses features on which an application would rely, and which the store does not have.
     pub fn check_supported(&self) -> Result<()> {
         let has = |list: &Few<IgnoredAny>| list.as_ref().is_some_and(|list| !list.is_empty());
-        let is_on = |switch: &Option<Switch>| switch.as_ref().is_some_and(|switch| switch.enabled == Some(true));
         let features = [
             (has(&self.vector_indexes) || has(&self.vector_index_updates), "vector indexes"),
             (has(&self.replica_updates) || self.global_table_source_arn.is_some(), "global tables"),
-            (is_on(&self.point_in_time_recovery_specification), "continuous backups"),
         ];
         let Some((_, feature)) = features.into_iter().find(|(is_asked_for, _)| *is_asked_for) else { return Ok(()) };
         refuse!(

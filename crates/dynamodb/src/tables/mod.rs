@@ -1,6 +1,6 @@
 //! The operations on tables. They always read the newest definition, never the cache.
 
-mod describe;
+pub(crate) mod describe;
 mod global;
 mod input;
 mod keys;
@@ -21,6 +21,7 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure},
     parameters::{all, check_name, parse, table_name, within},
+    recovery,
     rights::Access,
 };
 
@@ -45,13 +46,6 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         Operation::TagResource => change(context, input, &settings::tag).await.map(|_| json!({}))?,
         Operation::UntagResource => change(context, input, &settings::untag).await.map(|_| json!({}))?,
         Operation::ListTagsOfResource => describe::tags(&*find(context, input, Access::Describe).await?),
-        Operation::DescribeContinuousBackups => {
-            find(context, input, Access::Describe).await.map(|_| describe::backups())?
-        }
-        Operation::UpdateContinuousBackups => {
-            find(context, input, Access::Manage).await?;
-            input.check_supported().map(|()| describe::backups())?
-        }
         Operation::DescribeLimits => describe::limits(),
         Operation::DescribeEndpoints => {
             json!({ "Endpoints": [{ "Address": context.call.host, "CachePeriodInMinutes": 1440 }] })
@@ -75,12 +69,9 @@ fn allowed_name<'a>(context: &Context<'_>, input: &'a Input, access: Access) -> 
 }
 
 fn found(context: &mut Context<'_>, name: &str, table: Option<Arc<Table>>) -> Result<Arc<Table>> {
-    let table = table.ok_or_else(|| match context.call.operation {
-        Operation::DescribeContinuousBackups | Operation::UpdateContinuousBackups => {
-            ApiError::new(ErrorKind::TableNotFound, format!("Table not found: {name}"))
-        }
-        _ => ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found")),
-    })?;
+    let missing =
+        || ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found"));
+    let table = table.ok_or_else(missing)?;
     context.used = vec![table.name.clone()];
     Ok(table)
 }
@@ -149,6 +140,7 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
 
 async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = allowed_name(context, input, Access::Manage)?;
+    recovery::check_no_backup_runs(context.backend, name).await?;
     let deleted = context.catalog.delete(context.backend, name, check_unprotected).await?;
     let table = found(context, name, deleted)?;
     Ok(json!({ "TableDescription": describe::table(&table, &Counts::new(), &context.call) }))

@@ -59,6 +59,8 @@ pub(crate) fn write(definition: &Definition) -> String {
         // As on AWS, a copy has no stream. Its consumers would take each restored item for a new change.
         streams: _,
         former_stream_ms: _,
+        recovery_days: _,
+        restore: _,
     } = definition;
     let mut template = json!({
         "AttributeDefinitions": describe::attributes(definition),

@@ -186,14 +186,18 @@ fn locks_and_decisions_have_these_bytes() {
     let attempt_hex = "00000001 74 0000000000000001 0000000000000002 00000000000000000000000000000003";
     let put = Pending::Put { value: "v".into(), index_keys: Vec::new() };
     for (pending, hex) in [(Pending::Keep, "01"), (Pending::Delete, "02"), (put, "03 00000001 76 00000000")] {
-        let lock = Lock { table: TableId(7), attempt: attempt(), pending };
-        assert_eq!(lock.encode(), bytes(&format!("0000000000000007 {attempt_hex} {hex}")));
+        let lock = Lock { table: TableId(7), attempt: attempt(), pending, time_us: 9 };
+        assert_eq!(lock.encode(), bytes(&format!("0000000000000007 {attempt_hex} {hex} 0000000000000009")));
+        let without_time = Lock::decode(bytes(&format!("0000000000000007 {attempt_hex} {hex}")));
+        assert_eq!(without_time, Some(Lock { time_us: 0, ..lock }));
     }
     let reasons = vec![Reason::None, Reason::Conflict, Reason::Refused("a".into())];
     for (verdict, hex) in [
         (Verdict::Commit(vec![(9, Stamp::default())]), format!("01 00000001 0009 {}", "00".repeat(24))),
         (Verdict::Abort(reasons), "02 00000003 01 02 03 00000001 61".to_owned()),
     ] {
-        assert_eq!(Decided { attempt: attempt(), verdict }.encode(), bytes(&format!("{attempt_hex} {hex}")));
+        let decided = Decided { attempt: attempt(), verdict, time_us: 9 };
+        assert_eq!(decided.encode(), bytes(&format!("{attempt_hex} {hex} 0000000000000009")));
+        assert_eq!(Decided::decode(bytes(&format!("{attempt_hex} {hex}"))), Some(Decided { time_us: 0, ..decided }));
     }
 }

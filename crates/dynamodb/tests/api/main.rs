@@ -10,6 +10,7 @@ mod known_bad;
 mod memory;
 mod messages;
 mod ranges;
+mod recovery;
 mod rubbish;
 mod signatures;
 mod statements;

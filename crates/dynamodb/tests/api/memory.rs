@@ -35,6 +35,7 @@ pub struct State {
     /// Whether a node is of a release without logs.
     pub has_old_node: bool,
     pub losses: u64,
+    pub log_bytes_max: Option<u64>,
     pub stream_limits: StreamLimits,
     /// A request for which this is true fails with this error. With the flag, it is served all the same.
     pub sabotage: Option<Sabotage>,
@@ -280,6 +281,10 @@ impl TaskBackend for Memory {
     fn leadership(&self, partition: u16) -> Option<Leadership> {
         let state = self.0.lock();
         Some(Leadership { partition, chosen: state.ballot.at(state.counter) })
+    }
+
+    fn log_bytes_max(&self) -> u64 {
+        self.0.lock().log_bytes_max.unwrap_or(u64::MAX)
     }
 
     fn bytes_per_s(&self) -> u64 {

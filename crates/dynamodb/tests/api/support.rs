@@ -99,6 +99,11 @@ impl Node {
             .map(|answer| serde_json::from_slice(&answer).unwrap())
     }
 
+    /// Runs work that is no call of the API.
+    pub fn run<'a, T>(&'a self, work: impl FnOnce(&'a Api, &'a dyn Backend) -> BoxFuture<'a, T>) -> T {
+        finish(&self.memory, work(&self.api, &*self.memory))
+    }
+
     pub fn call(&self, operation: &str, parameters: Json) -> Result<Json, ApiError> {
         self.raw(operation, with(json!({"TableName": "things"}), parameters).to_string().into())
     }

@@ -37,7 +37,7 @@ fn only_a_valid_create_table_switches_tables_on() {
 fn switching_on_continuous_backups_reports_a_missing_table_first() {
     let on = json!({"PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": true}});
     Node::empty().refuses("UpdateContinuousBackups", on.clone(), "TableNotFoundException: Table not found: things");
-    Node::with_table("N").refuses("UpdateContinuousBackups", on, "continuous backups are not supported");
+    Node::with_table("N").refuses("UpdateContinuousBackups", on, "needs an archiver");
 }
 
 #[test]

@@ -21,6 +21,7 @@ use tokio::{sync::watch, task::yield_now, time::sleep};
 use super::observe::ApiMetrics;
 use crate::{
     cluster::{features, membership::Membership},
+    config::Config,
     local_node::LocalNode,
     system::clock::Clock,
     tables,
@@ -36,6 +37,7 @@ pub struct NodeApi {
     node: Arc<LocalNode>,
     membership: Arc<Membership>,
     stream_limits: StreamLimits,
+    reserve_bytes: u64,
     pub(super) metrics: ApiMetrics,
 }
 
@@ -44,8 +46,9 @@ struct Background<'a>(&'a NodeApi);
 
 impl NodeApi {
     /// Registers the API's metrics.
-    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>, stream_limits: StreamLimits) -> Arc<Self> {
-        Arc::new(Self { node, membership, stream_limits, metrics: ApiMetrics::new() })
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>, config: &Config) -> Arc<Self> {
+        let (stream_limits, reserve_bytes) = (config.dynamodb.stream_limits(), config.storage.reserve_mib << 20);
+        Arc::new(Self { node, membership, stream_limits, reserve_bytes, metrics: ApiMetrics::new() })
     }
 
     /// The API, for calls that don't come over HTTP.
@@ -56,6 +59,11 @@ impl NodeApi {
     /// Makes a request of a backup or an export, which waits for transactions like a client's.
     pub async fn request_in_background(&self, request: Request) -> Result<Response, Error> {
         request_past_locks(&Background(self), request).await
+    }
+
+    /// A backend whose requests do not count as those of clients.
+    pub fn background(&self) -> impl Backend {
+        Background(self)
     }
 
     /// The node's background tasks.
@@ -218,6 +226,13 @@ impl TaskBackend for Background<'_> {
 
     fn leadership(&self, partition: u16) -> Option<Leadership> {
         self.0.node.tables.look(|tables| tables.leadership(partition))
+    }
+
+    /// A tenth of the disk, and no more than is still free. The node leads only one in N of the logs that it stores.
+    fn log_bytes_max(&self) -> u64 {
+        let (counters, replicas) = (self.0.node.store.counters(), self.0.node.cluster.view().ring().n());
+        let room = counters.disk_free().saturating_sub(self.0.reserve_bytes);
+        ((counters.disk_free() + counters.bytes()) / 10).min(room) / u64::from(replicas)
     }
 
     fn bytes_per_s(&self) -> u64 {

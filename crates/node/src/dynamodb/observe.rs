@@ -26,6 +26,7 @@ pub(super) struct ApiMetrics {
     none: Series,
     other: Arc<Series>,
     failing: Gauge,
+    archive_age: Gauge,
     pub reserved: Gauge,
 }
 
@@ -38,9 +39,13 @@ impl ApiMetrics {
         describe_counter!("dynamo_dynamodb_errors_total", "Calls answered with another error, by its type");
         describe_counter!("dynamo_dynamodb_expired_items_total", "Expired items that this node has deleted");
         describe_gauge!("dynamo_dynamodb_expiry_backlog_items", "Estimated expired items that are not deleted yet");
-        describe_gauge!("dynamo_dynamodb_index_lag_seconds", "How long the oldest write has waited for its indexes");
-        describe_gauge!("dynamo_dynamodb_index_backlog_entries", "Log entries that have not reached all indexes");
+        describe_gauge!(
+            "dynamo_dynamodb_index_lag_seconds",
+            "How long the oldest write has waited for an index or stream"
+        );
+        describe_gauge!("dynamo_dynamodb_index_backlog_entries", "Log entries that an index or a stream lacks");
         describe_counter!("dynamo_dynamodb_index_repairs_total", "Wrong index entries that the checker has found");
+        describe_gauge!("dynamo_dynamodb_archive_age_seconds", "How far the archive is behind. One node reports it");
         describe_gauge!("dynamo_tasks_failing", "Lines of `dynamo tasks` in the state failing");
         describe_gauge!("dynamo_dynamodb_reserved_bytes", "Memory that calls have reserved, of dynamodb.memory_mib");
         let (none, other) = (Series::new(NONE.into()), Arc::new(Series::new(OTHER.into())));
@@ -48,7 +53,8 @@ impl ApiMetrics {
         let _ = none.operation(NONE);
         none.errors("InternalServerError").increment(0);
         let (failing, reserved) = (gauge!("dynamo_tasks_failing"), gauge!("dynamo_dynamodb_reserved_bytes"));
-        Self { tables: RwLock::default(), none, other, failing, reserved }
+        let archive_age = gauge!("dynamo_dynamodb_archive_age_seconds");
+        Self { tables: RwLock::default(), none, other, failing, archive_age, reserved }
     }
 
     fn of(&self, table: &Arc<str>) -> Arc<Series> {
@@ -77,6 +83,8 @@ impl ApiMetrics {
 
     pub fn sample(&self, tasks: &[TaskReport], repairs: BTreeMap<Arc<str>, u64>) {
         self.failing.set(tasks.iter().filter(|task| task.problem.is_some()).count() as f64);
+        let archive = tasks.iter().find(|task| task.kind == TaskKind::Archive);
+        self.archive_age.set(archive.map_or(0.0, |task| task.lag_ms as f64 / 1000.0));
         repairs.iter().for_each(|(table, items)| self.of(table).repairs.increment(*items));
         let mut sums = HashMap::<(Arc<str>, bool), (u64, u64)>::new();
         for task in tasks.iter().filter(|task| matches!(task.kind, TaskKind::Expiry | TaskKind::Delivery)) {

@@ -294,7 +294,7 @@ impl Assembly {
             }
         }
 
-        let api = NodeApi::new(node.clone(), membership.clone(), config.dynamodb.stream_limits());
+        let api = NodeApi::new(node.clone(), membership.clone(), config);
         tasks.spawn(api.clone().run_tasks(end.clone()));
         tasks.spawn(losses::save_given_up(node.clone(), api.clone(), end.clone()));
         let records = NodeRecords::new(node.clone(), membership.clone(), api.clone(), network.identity(), config);

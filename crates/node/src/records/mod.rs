@@ -9,10 +9,12 @@
 //! | `pages`, `listing` | one page of a scan, and a stream of keys that is made of pages |
 //! | `store` | writes records |
 //! | `streams` | reads the streams of DynamoDB tables |
+//! | `archive` | answers the archiver |
 //! | `peers`, `replica` | asks other nodes, and answers them |
 //! | `throttle` | makes scans yield to requests |
 //! | `observe` | metrics |
 
+mod archive;
 mod datasets;
 mod listing;
 mod observe;

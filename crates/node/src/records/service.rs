@@ -8,8 +8,9 @@ use axum::{
     middleware::{Next, from_fn_with_state},
 };
 use dynamo_wire::v1::{
-    CreateDatasetRequest, CreateDatasetResponse, DescribeDatasetsRequest, DescribeDatasetsResponse, ListKeysRequest,
-    ListKeysResponse, ReadStreamRequest, ReadStreamResponse, ScanRequest, ScanResponse, StoreRequest, StoreResponse,
+    ArchiveRequest, ArchiveResponse, CreateDatasetRequest, CreateDatasetResponse, DescribeDatasetsRequest,
+    DescribeDatasetsResponse, ListKeysRequest, ListKeysResponse, ReadStreamRequest, ReadStreamResponse, ScanRequest,
+    ScanResponse, StoreRequest, StoreResponse,
     records_server::{Records, RecordsServer},
 };
 use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
@@ -20,7 +21,7 @@ use tonic::{Request, Response, Status, service::Routes};
 use super::{NodeRecords, listing::Listing, overloaded};
 use crate::{net::link::PEER_MESSAGE_BYTES, requests::reply::status, tls::Grant};
 
-/// The most open listings, the most open stores, and the most other calls. Further ones are refused. If they waited,
+/// The most open calls of each kind. Further ones are refused. If they waited,
 /// their unread messages would block the connection for the calls that they wait for.
 const CALLS: usize = 32;
 /// Room for a batch of the client library, or for a scan with the most fingerprints.
@@ -30,6 +31,7 @@ const BATCH_BYTES: usize = 2 << 20;
 struct Places {
     listings: Arc<Semaphore>,
     stores: Arc<Semaphore>,
+    archive: Arc<Semaphore>,
     others: Arc<Semaphore>,
 }
 
@@ -41,7 +43,7 @@ pub fn routes(records: Arc<NodeRecords>) -> Routes {
     let message_bytes = limits.message_bytes.max(record_bytes + BATCH_BYTES);
     let service = RecordsServer::new(RecordsService(records)).max_decoding_message_size(message_bytes);
     let places = || Arc::new(Semaphore::new(CALLS));
-    let places = Arc::new(Places { listings: places(), stores: places(), others: places() });
+    let places = Arc::new(Places { listings: places(), stores: places(), archive: places(), others: places() });
     Routes::new(service).into_axum_router().route_layer(from_fn_with_state(places, limit)).into()
 }
 
@@ -50,6 +52,7 @@ async fn limit(State(places): State<Arc<Places>>, call: http::Request<Body>, nex
     let places = match call.uri().path() {
         "/dynamo.v1.Records/ListKeys" => &places.listings,
         "/dynamo.v1.Records/Store" => &places.stores,
+        "/dynamo.v1.Records/Archive" => &places.archive,
         _ => &places.others,
     };
     let Ok(place) = places.clone().try_acquire_owned() else { return status(overloaded()).into_http() };
@@ -84,6 +87,10 @@ impl Records for RecordsService {
 
     async fn scan(&self, request: Request<ScanRequest>) -> Answer<ScanResponse> {
         self.0.page(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn archive(&self, request: Request<ArchiveRequest>) -> Answer<ArchiveResponse> {
+        self.0.archive(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
     async fn read_stream(&self, request: Request<ReadStreamRequest>) -> Answer<ReadStreamResponse> {

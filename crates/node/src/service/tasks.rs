@@ -84,12 +84,17 @@ fn of_leader(report: TaskReport) -> Task {
         TaskKind::StreamSwitch => ("stream-switch", "items"),
         TaskKind::Shards => ("stream-shards", "records"),
         TaskKind::EndedStreams => ("ended-streams", "items"),
+        TaskKind::Archive => ("archive", "items"),
+        TaskKind::LogLimit => ("log-limit", "entries"),
         TaskKind::Check => ("index-check", "partitions"),
     };
     let progress = report.progress.map(|progress| (0, progress.left));
     let task = Task { table: report.table.to_string(), ..task(kind, progress, unit) };
     match report.problem {
         Some(problem) => Task { state: "failing".into(), note: problem.to_string(), ..task },
+        None if report.kind == TaskKind::Archive && report.lag_ms > 0 => {
+            Task { state: "working".into(), note: format!("{} s behind", report.lag_ms / 1000), ..task }
+        }
         None => task,
     }
 }

@@ -20,7 +20,7 @@ pub enum Right {
     List,
     /// Scan all buckets and DynamoDB tables, and read their streams.
     Backup,
-    /// Create buckets and DynamoDB tables, and store records in them.
+    /// Create buckets and DynamoDB tables, store records in them, and run the archiver.
     Restore,
     /// Create and delete buckets, and change the ring.
     Admin,
@@ -93,7 +93,9 @@ impl Right {
             "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" | "/dynamo.v1.Records/ReadStream" => {
                 Self::Backup
             }
-            "/dynamo.v1.Records/CreateDataset" | "/dynamo.v1.Records/Store" => Self::Restore,
+            "/dynamo.v1.Records/CreateDataset" | "/dynamo.v1.Records/Store" | "/dynamo.v1.Records/Archive" => {
+                Self::Restore
+            }
             _ => {
                 let open = ["/grpc.health.v1.Health/", "/grpc.reflection."];
                 if open.iter().any(|prefix| path.starts_with(prefix)) { Self::Read } else { Self::Admin }

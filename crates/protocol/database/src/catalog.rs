@@ -124,7 +124,7 @@ impl<S: TableSchema> Catalog<S> {
     }
 
     /// Renews the whole cache. Returns all tables whose definitions this release understands.
-    pub(crate) async fn read_all(&self, backend: &dyn Backend) -> Result<Vec<Arc<Table<S>>>> {
+    pub async fn read_all(&self, backend: &dyn Backend) -> Result<Vec<Arc<Table<S>>>> {
         let (asked_ms, mut tables, mut after) = (backend.now_ms(), Vec::new(), String::new());
         loop {
             let (entries, end) = entries(backend, &after).await?;

@@ -6,7 +6,10 @@ use bytes::Bytes;
 use dynamo_item::{Error, Item, Key, Stamp, TableId};
 use serde::{Deserialize, Serialize};
 
-use crate::streams::{Phase, Stream};
+use crate::{
+    archive::desk::Restore,
+    streams::{Phase, Stream},
+};
 
 /// The most local indexes of a table.
 pub const INDEXES_MAX: usize = 5;
@@ -52,6 +55,12 @@ pub struct Definition {
     /// When the newest of its former streams began.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub former_stream_ms: Option<u64>,
+    /// For how many days a client has asked to keep its history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery_days: Option<u8>,
+    /// Set if a call of the API has made it from a backup or from the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
 }
 
 /// A global index. Its entries are the items of a table of their own.

@@ -10,6 +10,7 @@
 //! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
 //! | [`indexes`] | sends the entries of logs to global indexes and streams, and checks the indexes |
 //! | [`streams`] | begins and ends streams, replaces their shards, and reads their records |
+//! | [`archive`] | collects the entries of logs for the archiver, and replays them up to a time |
 //! | [`transactions`] | coordinates transactions, and lets other requests wait for them |
 //! | [`tasks`] | the background tasks of a partition's leader |
 //!
@@ -17,6 +18,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+pub mod archive;
 pub mod backend;
 pub mod catalog;
 pub mod definition;

@@ -7,7 +7,10 @@ use crate::{
     Condition, IsDeletion, Item, Mutation, Stamp, TableId,
     codec::Codec,
     enum_codec,
-    log::{LogAction, LogState, Shipment},
+    log::{
+        LogAction, LogState, Shipment,
+        archive::{Resolve, Resolved},
+    },
     stream::{ShardAction, ShardState},
     struct_codec,
     transaction::{Decided, Finding, Intent, Locked, Step},
@@ -106,6 +109,8 @@ pub enum Action {
         /// The change.
         change: ShardAction,
     },
+    /// Raises the partition's clock for the archiver, whatever the request's table is: [`Response::Resolved`].
+    Resolve(Box<Resolve>),
 }
 
 /// An action that reads, and that locks can block.
@@ -220,6 +225,8 @@ pub enum Response {
         number: Option<Stamp>,
         /// One for each item.
         findings: Vec<Finding>,
+        /// The locks' [time](crate::transaction::Lock::time_us).
+        time_us: u64,
     },
     /// The transaction's decision. `None` if it has none, and the attempt is too old for one.
     Decided(Option<Box<Decided>>),
@@ -234,6 +241,8 @@ pub enum Response {
     Forgotten,
     /// The shard after the write, if it exists.
     Shard(Option<Box<ShardState>>),
+    /// The logs after the write.
+    Resolved(Box<Resolved>),
 }
 
 struct_codec!(Key { partition_key, sort_key });
@@ -255,6 +264,7 @@ enum_codec!(Action {
     11 => Transact(step),
     12 => PastLocks(read),
     13 => Shard { id, change },
+    14 => Resolve(resolve),
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -266,11 +276,12 @@ enum_codec!(Response {
     7 => Log(state),
     8 => Delivered,
     9 => Blocked { locks, is_all },
-    10 => Locked { number, findings },
+    10 => Locked { number, findings, time_us },
     11 => Decided(decided),
     12 => Unlocked { passed, ended },
     13 => Forgotten,
     14 => Shard(state),
+    15 => Resolved(resolved),
 });
 
 impl Action {
@@ -351,7 +362,9 @@ impl Request {
             Action::Deliver { uses_reserve, .. } => *uses_reserve,
             // A table's deletion ends its stream first.
             Action::Shard { .. } => true,
-            action if self.table == TableId::ENDED_STREAMS => action.is_write(),
+            // Only the archiver's confirmations let a log be trimmed.
+            Action::Resolve(_) => true,
+            action if matches!(self.table, TableId::ENDED_STREAMS | TableId::RECOVERY) => action.is_write(),
             // A lock that stays blocks reads, so all that ends one gets through.
             Action::Transact(step) => match &**step {
                 Step::Lock { intents, .. } => {
@@ -383,6 +396,7 @@ impl Request {
             },
             Action::PastLocks(_) => false,
             Action::Shard { .. } => self.table.is_stream(),
+            Action::Resolve(resolve) => resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.span.is_span()),
             Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => is_key(key),
             Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
             Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),

@@ -6,6 +6,7 @@
 //! | `x1xxxxxx` | the drop marker of the table with the other bits |
 //! | `001xxxxx` | a DynamoDB table |
 //! | `0001xxxx` | a DynamoDB table that was created with global indexes or a stream |
+//! | 6 | a span of the archive. It has a cursor in logs, and no items |
 //! | 5 | the shards of a stream |
 //! | 4 | the locks on the items of the table with the same other bytes |
 //! | 3 | a global index |
@@ -30,10 +31,15 @@ impl TableId {
     pub const HORIZONS: TableId = TableId(2);
     /// The table that describes the streams that have ended, for as long as they can be read.
     pub const ENDED_STREAMS: TableId = TableId(3);
+    /// Its only item in a partition is the time below which no log there gets new entries.
+    pub const CLOCKS: TableId = TableId(4);
+    /// The table in which the archiver and the API's calls about backups meet.
+    pub const RECOVERY: TableId = TableId(5);
     const BUCKET: u64 = 1 << 63;
     const MARKER: u64 = 1 << 62;
     const CREATED: u64 = 1 << 61;
     const BORN_WITH_LOG: u64 = 1 << 60;
+    const SPAN: u8 = 6;
     const STREAM: u8 = 5;
     const LOCKS: u8 = 4;
     const INDEX: u8 = 3;
@@ -89,6 +95,16 @@ impl TableId {
         self.kind() == Self::STREAM
     }
 
+    /// The id of a new span of the [archive](crate::log::archive).
+    pub fn of_span(random: u64) -> TableId {
+        Self::of_kind(Self::SPAN, random >> 8)
+    }
+
+    /// Whether this is a span.
+    pub fn is_span(self) -> bool {
+        self.kind() == Self::SPAN
+    }
+
     /// Whether this is a DynamoDB table.
     pub fn is_dynamodb(self) -> bool {
         (Self::BORN_WITH_LOG..Self::MARKER).contains(&self.0)
@@ -128,10 +144,10 @@ impl TableId {
         if self.kind() == Self::INDEX { self.positions() } else { self.log() }
     }
 
-    /// Whether it serves indexes, streams or transactions, so that no client has written its items.
+    /// Whether it serves indexes, streams, transactions or the archive, so that no client has written its items.
     pub fn is_derived(self) -> bool {
         matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX | Self::LOCKS | Self::STREAM)
-            || matches!(self, Self::DECISIONS | Self::HORIZONS | Self::ENDED_STREAMS)
+            || matches!(self, Self::DECISIONS | Self::HORIZONS | Self::ENDED_STREAMS | Self::CLOCKS | Self::RECOVERY)
     }
 
     /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail

@@ -4,7 +4,7 @@
 use crate::{
     Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Response,
     Stamp, TableId,
-    log::{self, write::Appender},
+    log::{self, Change, write::Appender},
     stream,
     transaction::{self, write::lock_on},
 };
@@ -38,6 +38,13 @@ pub struct WallClock {
     pub us: u64,
     /// Whether it is within a second of most nodes' clocks. Otherwise the leader has not heard enough of them.
     pub is_confirmed: bool,
+}
+
+impl WallClock {
+    /// The time if it is confirmed, or else 0. One node with next year's date must not put a log's clock there.
+    pub(crate) fn confirmed_us(self) -> u64 {
+        if self.is_confirmed { self.us } else { 0 }
+    }
 }
 
 /// What a write does about a damaged record.
@@ -83,6 +90,7 @@ pub fn write<D: Draft>(
             Ok(Response::Shard(stream::write::act(draft, table, *id, change)?.map(Box::new)))
         }
         Action::Deliver { shipments, .. } => log::deliver::deliver(draft, shipments).map(|()| Response::Delivered),
+        Action::Resolve(resolve) => Ok(Response::Resolved(Box::new(log::archive::resolve(draft, resolve)?))),
         Action::Transact(step) => transaction::write::act(draft, step, evaluate),
         _ => Err(Error::Invalid.into()),
     }
@@ -123,7 +131,8 @@ fn mutate<D: Draft>(
         if old != new {
             bytes = 2 * bytes + old.as_ref().map_or(0, |old| old.len());
             log.check_room(draft)?;
-            log.append_change(draft, key, (old, new), matches!(mutation, Mutation::Expire(_)))?;
+            let (time_us, is_expiry) = (log.next_time(draft)?, matches!(mutation, Mutation::Expire(_)));
+            log.append_change(draft, Change { key: key.clone(), old, new, time_us, is_expiry })?;
         }
     }
     draft.set(table, key, new)?;

@@ -1,7 +1,10 @@
 //! `dynamo backup list`: shows the backups of a location.
 
 use clap::Args;
-use dynamo_backup::{Listed, Summary};
+use dynamo_backup::{
+    Listed, Summary,
+    archive::{ArchiveListing, Period},
+};
 use indicatif::HumanCount;
 use serde_json::{Value, json};
 
@@ -19,6 +22,9 @@ Examples:
 
 SIZE counts keys and values. STORED counts the objects that a backup uses. Backups share objects, so together they \
 need less than the sum.
+
+If the location has an archive, a second table shows the times to which each DynamoDB table can be restored. Between \
+two rows of one table the archive has a gap.
 
 States:
   good        finished, and no damage is known; `dynamo backup verify` reads it back
@@ -41,19 +47,52 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let backups = self.access.open(&self.url).await?.repository.list().await?;
+        let repository = self.access.open(&self.url).await?.repository;
+        let (backups, archive) = (repository.list().await?, repository.archive().list().await?);
+        let documents = |backups: &[Listed]| backups.iter().map(document).collect::<Value>();
         if self.output.json() {
-            return output::document(&json!({ "backups": backups.iter().map(document).collect::<Value>() }));
+            let ArchiveListing { periods, backups: own, piece_bytes, warnings } = &archive;
+            let archive = json!({
+                "periods": periods, "backups": documents(own), "piece_bytes": piece_bytes, "warnings": warnings,
+            });
+            return output::document(&json!({ "backups": documents(&backups), "archive": archive }));
         }
         if backups.is_empty() {
-            return output::line(format!("{} holds no backups.", self.url));
+            let besides =
+                if archive.periods.is_empty() && archive.backups.is_empty() { "" } else { " besides its archive" };
+            output::line(format!("{} holds no backups{besides}.", self.url))?;
+        } else {
+            print(&backups)?;
         }
-        let header = ["BACKUP", "STATE", "STARTED", "KEYS", "SIZE", "STORED", "CLUSTER", "HOLDS"];
-        output::print_table(&output::table(&header, &header[3..6], backups.iter().map(row).collect()))?;
+        if !archive.periods.is_empty() {
+            output::line(format!(
+                "\nThe archive has {} of changes. Restore with --at:",
+                bytes_for_people(archive.piece_bytes)
+            ))?;
+            let header = ["TABLE", "FROM", "UNTIL", "CLUSTER", "THEN"];
+            output::print_table(&output::table(&header, &[], archive.periods.iter().map(period).collect()))?;
+        }
+        if !archive.backups.is_empty() {
+            output::line(format!(
+                "\nThe DynamoDB API has made these backups in {}/archive:",
+                self.url.trim_end_matches('/')
+            ))?;
+            print(&archive.backups)?;
+        }
         let problem = |listed: &Listed| Some(format!("{}: {}", listed.id, listed.problem.as_ref()?));
-        super::warn(&backups.iter().filter_map(problem).collect::<Vec<_>>());
+        super::warn(&backups.iter().filter_map(problem).chain(archive.warnings).collect::<Vec<_>>());
         Ok(())
     }
+}
+
+fn print(backups: &[Listed]) -> Result<(), Failure> {
+    let header = ["BACKUP", "STATE", "STARTED", "KEYS", "SIZE", "STORED", "CLUSTER", "HOLDS"];
+    output::print_table(&output::table(&header, &header[3..6], backups.iter().map(row).collect()))
+}
+
+fn period(Period { table, cluster, from, until, ending }: &Period) -> Vec<String> {
+    let then = ending.map_or("-".to_owned(), |ending| ending.to_string());
+    vec![table.clone(), time(*from), time(*until), cluster.clone(), then]
 }
 
 fn document(listed: &Listed) -> Value {

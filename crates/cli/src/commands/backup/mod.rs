@@ -1,5 +1,6 @@
 //! `dynamo backup`: the flags, questions and output around the crate `dynamo-backup`. Each action has a file.
 
+mod archive;
 mod create;
 mod list;
 mod prune;
@@ -22,6 +23,8 @@ Examples:
   dynamo backup list s3://backups/shop
   dynamo backup verify s3://backups/shop
   dynamo backup restore --from s3://backups/shop --bucket carts --as old-carts
+  dynamo backup archive --to s3://backups/shop --all-tables
+  dynamo backup restore --from s3://backups/shop --table orders --at 2027-01-15T08:00:00Z --as old
 
 A location is s3://BUCKET/PATH, file:///PATH or the path of a folder. This program reads and writes it, not the nodes.
 
@@ -31,7 +34,7 @@ Exit codes:
   2  refused, and the same command would fail again: flags, keys, rights, a full disk
   3  failed or interrupted, and the same command may succeed later";
 
-/// Creates, lists, verifies, prunes and restores backups
+/// Creates, lists, verifies, prunes and restores backups, and archives the changes between them
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -42,6 +45,7 @@ pub struct Command {
 #[derive(Debug, Subcommand)]
 enum Action {
     Create(Box<create::Command>),
+    Archive(Box<archive::Command>),
     List(Box<list::Command>),
     Verify(Box<verify::Command>),
     Prune(Box<prune::Command>),
@@ -52,6 +56,7 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         match self.action {
             Action::Create(command) => command.run().await,
+            Action::Archive(command) => command.run().await,
             Action::List(command) => command.run().await,
             Action::Verify(command) => command.run().await,
             Action::Prune(command) => command.run().await,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use dynamo_backup::{PruneOptions, Pruned};
+use dynamo_backup::{PruneOptions, Pruned, archive::ArchivePruned};
 use serde_json::json;
 
 use super::session::Access;
@@ -16,6 +16,8 @@ Examples:
 
 A backup stays if either rule keeps it. The last good backup always stays. Without a rule all backups stay, and only \
 unused objects are removed. It is safe to prune while a backup or a restore runs.
+
+An archive has its own rule: each table keeps its period of recovery. The archiver prunes by that rule, too.
 
 If manifests are missing, as in a copy that is not whole yet, the command deletes no data and exits with 1.";
 
@@ -64,7 +66,7 @@ impl Retention {
 }
 
 /// A user who means 30 days by `30`, or 6 months by `6m`, would lose nearly all backups.
-fn age(text: &str) -> Result<Duration, String> {
+pub fn age(text: &str) -> Result<Duration, String> {
     match text.trim().trim_end_matches(['m', 'M']).trim().parse::<f64>() {
         Ok(_) => Err("the unit is unclear. Write days as 30d, and minutes as 0h30m".to_owned()),
         Err(_) => patience::duration(text),
@@ -76,14 +78,32 @@ impl Command {
         let session = self.access.open(&self.url).await?;
         let options =
             PruneOptions { dry_run: self.dry_run, forget_missing: self.forget_missing, ..self.retention.options() };
-        let work = async { Ok(session.repository.prune(&options).await?) };
-        let pruned = session.run(work, || "The backups that are left are whole. Prune again to finish").await?;
-        super::warn(&pruned.warnings);
-        let printed = match self.output.json() {
-            true => output::document(&super::merged([json!(pruned), json!({ "dry_run": self.dry_run })])),
-            false => self.print(&pruned),
+        let archive = session.repository.archive();
+        let work = async {
+            let pruned = session.repository.prune(&options).await?;
+            Ok((pruned, if archive.exists().await? { Some(archive.prune(&options).await?) } else { None }))
         };
-        pruned.problem.map_or(printed, |problem| Err(Failure::not_found(problem)))
+        let (pruned, archive) =
+            session.run(work, || "The backups that are left are whole. Prune again to finish").await?;
+        super::warn(&pruned.warnings);
+        archive.iter().for_each(|archive| super::warn(&archive.backups.warnings));
+        let printed = match self.output.json() {
+            true => output::document(&super::merged([
+                json!(pruned),
+                json!({ "dry_run": self.dry_run, "archive": archive }),
+            ])),
+            false => {
+                self.print(&pruned).and_then(|()| archive.iter().try_for_each(|archive| self.print_archive(archive)))
+            }
+        };
+        let problem = pruned.problem.or(archive.and_then(|archive| archive.backups.problem));
+        problem.map_or(printed, |problem| Err(Failure::not_found(problem)))
+    }
+
+    fn print_archive(&self, ArchivePruned { pieces, backups }: &ArchivePruned) -> Result<(), Failure> {
+        let (pieces, backups) = (counted(*pieces, "piece"), counted(backups.removed.len() as u64, "backup"));
+        let done = if self.dry_run { "Would remove" } else { "Removed" };
+        output::line(format!("{done} {pieces} and {backups} of the archive."))
     }
 
     fn print(&self, pruned: &Pruned) -> Result<(), Failure> {

@@ -121,6 +121,8 @@ fn show(progress: Progress) -> impl Fn(dynamo_backup::Progress) + Send + Sync + 
             Phase::Verify => "verifying",
             Phase::Compare => "comparing",
             Phase::Restore => "restoring",
+            Phase::CheckLog => "checking the archive",
+            Phase::Replay => "replaying",
         };
         let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
         if shown.0 != doing {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
-use dynamo_backup::{AffectedKey, Damage, Verified};
+use dynamo_backup::{AffectedKey, Damage, Error, Refusal, Verified};
 use dynamo_output::{out, outln};
 use serde_json::json;
 
@@ -29,7 +29,7 @@ code is 1.";
 pub struct Command {
     /// The location: s3://BUCKET/PATH, file:///PATH or a folder
     url: String,
-    /// Only this backup [default: all]
+    /// Only this backup [default: all, and the archive]
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
     #[command(flatten)]
@@ -48,7 +48,20 @@ impl Command {
             session.progress.finish();
             if self.output.json() { document.add(&key) } else { print_key(&key) }
         };
-        let work = async { Ok(session.repository.verify(self.backup.as_deref(), &affected).await?) };
+        let (repository, archive) = (&session.repository, session.repository.archive());
+        let work = async {
+            let has_archive = self.backup.is_none() && archive.exists().await?;
+            let mut verified = match repository.verify(self.backup.as_deref(), &affected).await {
+                Err(Error::Refused(Refusal::NoSuchBackup | Refusal::Incomplete, _)) if has_archive => {
+                    Verified::default()
+                }
+                verified => verified?,
+            };
+            if has_archive {
+                archive.verify(&affected, &mut verified).await?;
+            }
+            Ok(verified)
+        };
         let verified = session.run(work, || "Not everything was verified").await?;
         super::warn(&verified.warnings);
         if self.output.json() {
@@ -95,8 +108,17 @@ fn print(verified: &Verified) {
             (_, true) => format!(" This affects {}.", counted(*keys, "key")),
             (_, false) => format!(" This affects {}, and their names are lost, too.", counted(*keys, "key")),
         };
-        outln!("Backup {backup}: {object} {problem}.{effect}");
+        let whose = if backup == "archive" { "The archive".to_owned() } else { format!("Backup {backup}") };
+        outln!("{whose}: {object} {problem}.{effect}");
     }
     let (backups, bytes) = (counted(verified.backups.len() as u64, "backup"), bytes_for_people(verified.read_bytes));
-    outln!("Read {backups}, {bytes}: {}.", if verified.damage.is_empty() { "no damage" } else { "damage found" });
+    let pieces = if verified.pieces > 0 {
+        format!(" and {} of the archive", counted(verified.pieces, "piece"))
+    } else {
+        String::new()
+    };
+    outln!(
+        "Read {backups}{pieces}, {bytes}: {}.",
+        if verified.damage.is_empty() { "no damage" } else { "damage found" }
+    );
 }

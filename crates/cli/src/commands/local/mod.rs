@@ -18,6 +18,7 @@ use crate::{
     change::watch,
     failure::Failure,
     local::{
+        archiver,
         control::{self, Control, Request},
         layout::{Layout, check_ports},
         settings::{Asked, Flags, REPLICAS_DEFAULT, Settings},
@@ -199,7 +200,11 @@ impl Command {
                     founded(&supervisor, &layout).await;
                 }
                 show(&supervisor, &layout, port, replicas);
-                match supervisor.supervise(&mut requests).await {}
+                let archiver = archiver::run(&layout, supervisor.rows().into_iter().map(|row| row.endpoint).collect());
+                tokio::select! {
+                    never = supervisor.supervise(&mut requests) => match never {},
+                    never = archiver => match never {},
+                }
             } => ended,
             _ = stopping.told() => Ok(()),
         };

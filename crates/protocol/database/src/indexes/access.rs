@@ -37,11 +37,13 @@ pub(crate) struct LogAccess<'a> {
 
 /// All entries of a range of positions that the log still has.
 #[derive(Default)]
-pub(super) struct Entries {
+pub(crate) struct Entries {
     pub list: Vec<(u64, Entry)>,
     /// The range's last position.
     pub end: u64,
     pub bytes: usize,
+    /// How many positions of the range have a record.
+    pub records: u64,
 }
 
 impl<'a> LogAccess<'a> {
@@ -84,14 +86,14 @@ impl<'a> LogAccess<'a> {
     ///
     /// An entry is missing if it is trimmed, and then all targets have it. Otherwise disks were lost, and the indexes
     /// are built again. So the reader passes over a gap.
-    pub(super) async fn entries(self, after: u64, last: u64, only: Option<TableId>, bytes: usize) -> Result<Entries> {
+    pub async fn entries(self, after: u64, last: u64, only: Option<TableId>, bytes: usize) -> Result<Entries> {
         let mut entries = Entries { end: after, ..Entries::default() };
         while entries.end < last && !entries.is_full(bytes) {
             let first = entries.end + 1;
             let (records, end) = self.records(first, last).await?;
             for (position, record) in records {
                 entries.end = position;
-                entries.bytes += record.value.len();
+                (entries.bytes, entries.records) = (entries.bytes + record.value.len(), entries.records + 1);
                 match log::decode(record)? {
                     Entry::Listed { consumer, .. } if only.is_some_and(|only| only != consumer) => {}
                     Entry::Listed { consumer, keys } => {

@@ -230,7 +230,9 @@ impl<S: TableSchema> Work<'_, S> {
         room: &Room,
     ) -> Result<Turn<S>> {
         let access = LogAccess { way: Way::Leading(self.backend, ballot), partition, table: sending.table.id };
-        let mut page = access.entries(sending.start(down), last, None, room.page_bytes).await?;
+        // Only the archiver reads a log without other consumers.
+        let after = if sending.consumers.is_empty() { last } else { sending.start(down) };
+        let mut page = access.entries(after, last, None, room.page_bytes).await?;
         // The reads that were under way when the round got full. Packing may multiply their size.
         if !room.is_left() {
             page = Entries { end: sending.start(down), ..Entries::default() };

@@ -104,7 +104,7 @@ impl<S: TableSchema> Work<'_, S> {
 fn plan<S>(id: FeedId, Feed { ballot, sending, stored, .. }: &Feed<S>) -> Option<Trim<S>> {
     let sending = sending.as_ref()?;
     let (confirmed, mut positions, mut strangers) = (sending.confirmed(), Vec::new(), Vec::new());
-    for cursor in &stored.cursors.list {
+    for cursor in stored.cursors.list.iter().filter(|cursor| !cursor.consumer.is_span()) {
         match sending.consumers.iter().any(|(consumer, _)| consumer.id == cursor.consumer) {
             true => positions.extend((cursor.position < confirmed).then_some((cursor.consumer, confirmed))),
             false => strangers.push(cursor.consumer),

@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use dynamo_item::{Action, Response, codec::Codec};
+use dynamo_item::{Action, Response, TableId, codec::Codec};
 use futures_util::future::BoxFuture;
 
+use super::archive::WAIT_MAX_MS;
 use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
 use crate::{
     DatabaseError, TableSchema,
@@ -15,10 +16,13 @@ use crate::{
     catalog::{MARKER_MS, marker_key},
     definition::Table,
     error::Result,
+    indexes::access::{LogAccess, Way},
 };
 
 /// About how many items one request of a purge deletes.
 const STEP_ITEMS: u64 = 256;
+/// How often the purge of a log looks whether the archiver is done with it.
+const ARCHIVER_MS: u64 = 5000;
 
 /// The leader of the catalog's partition runs it for a table whose entry says `deleting`.
 pub(super) struct Deletion<S>(pub Arc<Table<S>>);
@@ -33,11 +37,38 @@ impl<S: TableSchema> Task<S> for Deletion<S> {
 pub(super) struct Purge {
     /// An estimate of the items that are left. `None` before the first step.
     left: Option<u64>,
+    /// For a log: its table, until it is certain that the archiver does not need the log any more.
+    log_of: Option<TableId>,
+}
+
+impl Purge {
+    pub fn of_companion(table: TableId) -> Purge {
+        Purge { left: None, log_of: table.is_dynamodb().then_some(table) }
+    }
+}
+
+/// How long ago a table was marked in the task's partition.
+async fn marker_age_ms<S: TableSchema>(turn: &Turn<'_, S>, table: TableId) -> Result<Option<u64>> {
+    let Some(item) = turn.request(table.drop_marker(), Action::Get(marker_key())).await.item()? else {
+        return Ok(None);
+    };
+    let marked_ms = u64::decode(item.value).ok_or(dynamo_item::Error::NewerFormat)?;
+    Ok(Some(turn.backend.wall_ms().saturating_sub(marked_ms)))
 }
 
 impl<S: TableSchema> Task<S> for Purge {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
+            if let Some(table) = self.log_of {
+                let way = Way::Leading(turn.backend, turn.leadership.chosen.ballot);
+                let state = LogAccess { way, partition: turn.leadership.partition, table }.state().await?;
+                if state.spans().next().is_some()
+                    && marker_age_ms(turn, table).await?.is_some_and(|ms| ms < WAIT_MAX_MS)
+                {
+                    return Ok(Step { next: Next::Rest(ARCHIVER_MS), ..Step::default() });
+                }
+                self.log_of = None;
+            }
             let items = self.left.unwrap_or(turn.items).max(1);
             let Response::Purged { left } = turn.request(turn.table, Action::Purge).await? else {
                 return Err(DatabaseError::StrangeResponse);
@@ -57,11 +88,10 @@ impl<S: TableSchema> Task<S> for Marker {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
             let (marker, step) = (turn.table.drop_marker(), Step { bytes: DELETION_BYTES, ..Step::default() });
-            let Some(item) = turn.request(marker, Action::Get(marker_key())).await.item()? else { return Ok(step) };
-            let marked_ms = u64::decode(item.value).ok_or(dynamo_item::Error::NewerFormat)?;
-            let young_ms = marked_ms.saturating_add(MARKER_MS).saturating_sub(turn.backend.wall_ms());
+            let Some(age_ms) = marker_age_ms(turn, turn.table).await? else { return Ok(step) };
+            let young_ms = MARKER_MS.saturating_sub(age_ms);
             if young_ms > 0 {
-                return Ok(Step { next: Next::Rest(young_ms.min(MARKER_MS)), ..step });
+                return Ok(Step { next: Next::Rest(young_ms), ..step });
             }
             turn.request(marker, Action::Purge).await?;
             Ok(step)

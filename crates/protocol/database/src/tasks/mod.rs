@@ -6,6 +6,7 @@
 //!
 //! A task knows its partition, its ballot and the last chosen write. Its requests fail as soon as the ballot has ended.
 
+mod archive;
 mod deletion;
 mod expiry;
 mod indexing;
@@ -66,6 +67,7 @@ struct Slot<S> {
     progress: Option<Progress>,
     /// Why its last step has failed.
     problem: Option<DatabaseError>,
+    lag_ms: u64,
 }
 
 /// A task that is about to make a step.
@@ -97,7 +99,7 @@ pub struct TaskReport {
     pub progress: Option<Progress>,
     /// Why the last step of one of them has failed.
     pub problem: Option<DatabaseError>,
-    /// For a delivery: how long the oldest entry has waited.
+    /// For a delivery: how long the oldest entry has waited. For the archive: its age.
     pub lag_ms: u64,
 }
 
@@ -178,10 +180,12 @@ impl<S: TableSchema> Tasks<S> {
     pub fn reports(&self) -> Vec<TaskReport> {
         let mut reports = BTreeMap::new();
         for (id, slot) in &self.0.lock().slots {
-            let is_nameless = matches!(id.kind, TaskKind::Marker | TaskKind::Forget | TaskKind::EndedStreams);
+            let is_nameless =
+                matches!(id.kind, TaskKind::Marker | TaskKind::Forget | TaskKind::EndedStreams | TaskKind::Archive);
             let (kind, table) = (id.kind, if is_nameless { Arc::default() } else { slot.name.clone() });
             let report = reports.entry((kind, table.clone())).or_insert_with(|| TaskReport::new(kind, table));
             report.add(slot.progress, slot.problem.as_ref());
+            report.lag_ms = report.lag_ms.max(slot.lag_ms);
         }
         reports.into_values().collect()
     }
@@ -206,7 +210,7 @@ impl<S: TableSchema> Schedule<S> {
                 begun.insert(id);
                 let name = names.entry(id.table).or_insert_with(|| format!("({:016x})", id.table.0).into()).clone();
                 let progress = Some(Progress { left: count.items, backlog: 0 });
-                Slot { task: Some(task), name, setting, items: 0, progress, problem: None }
+                Slot { task: Some(task), name, setting, items: 0, progress, problem: None, lag_ms: 0 }
             });
             *self.units.entry(id.table).or_default() += slot.task.as_ref().map_or(0, |task| task.units_kept());
             self.slots.insert(id, Slot { items: count.items, ..slot });
@@ -246,6 +250,7 @@ impl<S: TableSchema> Schedule<S> {
     fn end_turn(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> Worked {
         let slot = self.slots.get_mut(&id).expect("no survey runs during a step");
         let undeleted = task.undeleted();
+        slot.lag_ms = task.lag_ms();
         (slot.task, slot.problem) = (Some(task), result.as_ref().err().cloned());
         let Ok(Step { bytes, expired, next }) = result else {
             let progress = slot.progress.get_or_insert_default();

@@ -10,6 +10,7 @@ use std::{
 use dynamo_item::{Action, Ballot, Count, Leadership, Response, TableId, log};
 
 use super::{
+    archive::{ArchiveAge, LogLimit},
     deletion::{Deletion, Marker, Purge},
     expiry::Expiry,
     indexing::{Fill, Upkeep},
@@ -76,6 +77,8 @@ pub(super) fn wanted<S: TableSchema>(
             .iter()
             .for_each(|shard| _ = shards.entry(shard.partition).or_default().insert(stream.table(), table));
     }
+    let owners: BTreeMap<_, _> = alive().map(|table| (table.id.log(), table.id)).collect();
+    let largest_log = largest_of_too_large_logs(backend, census, &owners);
     for (Leadership { partition, chosen }, counts) in census {
         let mut want = |kind, table, setting, task: Box<dyn Task<S>>| {
             let id = TaskId { kind, table, partition: *partition, ballot: chosen.ballot };
@@ -88,7 +91,7 @@ pub(super) fn wanted<S: TableSchema>(
                     want(TaskKind::Purge, table, None, Box::<Purge>::default());
                 }
                 (Some(table), _) if counts.contains_key(&table.companion()) => {
-                    want(TaskKind::Purge, table.companion(), None, Box::<Purge>::default());
+                    want(TaskKind::Purge, table.companion(), None, Box::new(Purge::of_companion(table)));
                 }
                 // Tests delete thousands of tables a day, so the partitions of each take turns.
                 (Some(table), _) if marked.insert(table) => want(TaskKind::Marker, table, None, Box::new(Marker)),
@@ -97,6 +100,17 @@ pub(super) fn wanted<S: TableSchema>(
                 }
                 _ if id.is_locks() => want(TaskKind::Resolve, *id, None, Box::<Resolve>::default()),
                 _ if *id == TableId::DECISIONS => want(TaskKind::Forget, *id, None, Box::<Forget>::default()),
+                _ if *id == TableId::RECOVERY => want(TaskKind::Archive, *id, None, Box::<ArchiveAge>::default()),
+                _ if id.is_log() && counts[id].items > log::EMPTY_RECORDS && counts.contains_key(&TableId::CLOCKS) => {
+                    let Some(table) = owners.get(id) else { continue };
+                    let is_too_large = largest_log == Some(*id);
+                    want(
+                        TaskKind::LogLimit,
+                        *table,
+                        Some(is_too_large.to_string()),
+                        Box::new(LogLimit::new(is_too_large)),
+                    );
+                }
                 _ if *id == TableId::ENDED_STREAMS => {
                     want(TaskKind::EndedStreams, *id, None, Box::<EndedStreams>::default());
                 }
@@ -126,6 +140,20 @@ pub(super) fn wanted<S: TableSchema>(
         }
     }
     wanted
+}
+
+/// The table whose logs take the most, if those of all living tables together take too much.
+fn largest_of_too_large_logs(
+    backend: &dyn TaskBackend,
+    census: &Census,
+    owners: &BTreeMap<TableId, TableId>,
+) -> Option<TableId> {
+    let mut sizes = BTreeMap::<TableId, u64>::new();
+    for (log, count) in census.iter().flat_map(|(_, counts)| counts).filter(|(id, _)| owners.contains_key(id)) {
+        *sizes.entry(*log).or_default() += count.bytes;
+    }
+    let largest = sizes.iter().max_by_key(|(_, bytes)| **bytes).map(|(log, _)| *log);
+    largest.filter(|_| sizes.values().sum::<u64>() > backend.log_bytes_max())
 }
 
 /// The logs that have entries, except those of deleted tables.

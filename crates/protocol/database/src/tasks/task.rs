@@ -19,6 +19,9 @@ pub trait TaskBackend: Backend {
     /// Those of them that take only deletions, because most of their homes' disks are full.
     fn full_partitions(&self) -> Vec<u16>;
 
+    /// How large the logs of all partitions that the node leads may get while they wait for the archiver.
+    fn log_bytes_max(&self) -> u64;
+
     /// The rate that background work may have at present.
     fn bytes_per_s(&self) -> u64;
 
@@ -55,6 +58,10 @@ pub enum TaskKind {
     Shards,
     /// Deletes the streams that have ended long ago.
     EndedStreams,
+    /// Watches how far the archiver has come.
+    Archive,
+    /// Takes the archive's cursor from a log that has grown too old or too large.
+    LogLimit,
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
@@ -65,6 +72,11 @@ pub(super) trait Task<S>: Send {
 
     /// The items that its last pass has read and left in place. An item counts once for each KiB.
     fn units_kept(&self) -> u64 {
+        0
+    }
+
+    /// See [`TaskReport::lag_ms`](super::TaskReport::lag_ms).
+    fn lag_ms(&self) -> u64 {
         0
     }
 

@@ -103,7 +103,7 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
         Ok(None) => Verdict::Abort(reasons(&locks, KEPT_ANSWER_BYTES)),
         Err(error) => return look_for_earlier(backend, locks, items, error).await,
     };
-    let wish = Decided { attempt: locks.attempt.clone(), verdict };
+    let wish = Decided { attempt: locks.attempt.clone(), verdict, time_us: locks.time_us() };
     let decided = match decide(backend, wish.clone()).await {
         Ok(Some(decided)) => decided,
         // A commit may have been stored, so only resolvers can end the locks.

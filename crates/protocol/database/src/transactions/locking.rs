@@ -36,6 +36,8 @@ struct Group {
     intents: Vec<Intent>,
     /// Set while the attempt holds the locks.
     number: Option<Stamp>,
+    /// The time of these locks.
+    time_us: u64,
     /// What the leader has last said.
     findings: Vec<Finding>,
 }
@@ -51,8 +53,8 @@ impl Group {
     async fn lock(&mut self, backend: &dyn Backend, attempt: &Attempt) -> Result<()> {
         let step = Step::Lock { attempt: attempt.clone(), intents: self.intents.clone() };
         match send(backend, self.partition, step).await? {
-            Response::Locked { number, findings } if findings.len() == self.intents.len() => {
-                (self.number, self.findings) = (number, findings);
+            Response::Locked { number, findings, time_us } if findings.len() == self.intents.len() => {
+                (self.number, self.findings, self.time_us) = (number, findings, time_us);
                 Ok(())
             }
             _ => Err(DatabaseError::StrangeResponse),
@@ -62,7 +64,7 @@ impl Group {
     /// Returns whether its locks were still in place.
     async fn unlock(&mut self, backend: &dyn Backend, attempt: &Attempt, decided: Option<&Decided>) -> Result<bool> {
         let Some(number) = self.number.take() else { return Ok(false) };
-        let commit = decided.is_some_and(|decided| decided.commits(self.partition, attempt, number));
+        let commit = decided.and_then(|decided| decided.commit_us(self.partition, attempt, number));
         let items: Vec<_> = self.intents.iter().map(|intent| (intent.table, intent.key.clone())).collect();
         unlock(backend, self.partition, (attempt.id, number), commit, &items).await
     }
@@ -108,6 +110,11 @@ impl<'a> Locks<'a> {
             waiter.wait(*backend, groups[first].partition, &taken).await?;
             asked = first..first + 1;
         }
+    }
+
+    /// The highest time of the locks.
+    pub fn time_us(&self) -> u64 {
+        self.groups.iter().map(|group| group.time_us).max().unwrap_or(0)
     }
 
     /// What is known about each item, in the order of the transaction.

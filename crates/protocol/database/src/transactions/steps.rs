@@ -32,17 +32,17 @@ pub(super) async fn decide(backend: &dyn Backend, wish: Decided) -> Result<Optio
     }
 }
 
-/// Ends locks of one number. Returns whether it has found all of them in place.
+/// Ends locks of one number. With `commit_us` they take effect. Returns whether it has found all of them in place.
 pub(super) async fn unlock(
     backend: &dyn Backend,
     partition: u16,
     (attempt, number): (u64, Stamp),
-    commit: bool,
+    commit_us: Option<u64>,
     mut items: &[(TableId, Key)],
 ) -> Result<bool> {
-    let mut found_all = true;
+    let (mut found_all, commit, time_us) = (true, commit_us.is_some(), commit_us.unwrap_or(0));
     while !items.is_empty() {
-        let step = Step::Unlock { attempt, number, commit, items: items.to_vec() };
+        let step = Step::Unlock { attempt, number, commit, time_us, items: items.to_vec() };
         let Response::Unlocked { passed: passed @ 1.., ended } = send(backend, partition, step).await? else {
             return Err(DatabaseError::StrangeResponse);
         };

@@ -46,9 +46,10 @@ pub(crate) async fn resolve(backend: &dyn Backend, partition: u16, locks: &[Lock
     for same in locks.chunk_by(|one, next| (one.number, one.attempt.id) == (next.number, next.attempt.id)) {
         let Locked { attempt, number, .. } = same[0];
         let decided =
-            decide(backend, Decided { attempt: attempt.clone(), verdict: Verdict::Abort(Vec::new()) }).await?;
+            decide(backend, Decided { attempt: attempt.clone(), verdict: Verdict::Abort(Vec::new()), time_us: 0 })
+                .await?;
         // A decision is not forgotten while a lock that it commits exists.
-        let commit = decided.is_some_and(|decided| decided.commits(partition, attempt, *number));
+        let commit = decided.and_then(|decided| decided.commit_us(partition, attempt, *number));
         let items: Vec<_> = same.iter().map(|lock| (lock.table, lock.key.clone())).collect();
         unlock(backend, partition, (attempt.id, *number), commit, &items).await?;
     }

@@ -12,6 +12,7 @@
 //!
 //! These are ordinary items of the table [`TableId::log`], so replication needs no code for them.
 
+pub mod archive;
 pub(crate) mod deliver;
 pub(crate) mod write;
 
@@ -19,7 +20,7 @@ use bytes::Bytes;
 
 use crate::{Ballot, Error, Item, Key, TableId, codec::Codec, enum_codec, struct_codec};
 
-/// The leader refuses writes to a table while its log in the partition is this large.
+/// The leader refuses writes to a table while an index or a stream lacks this much of its log in the partition.
 pub const BYTES_MAX: u64 = 64 << 20;
 /// The entries that share a partition key, and so a leaf of the hash tree.
 pub const GROUP: u64 = 256;
@@ -238,8 +239,13 @@ impl LogState {
 
     /// No consumer needs the entries up to this position any more.
     pub fn passed(&self) -> u64 {
-        let without_consumers = if self.cursors.is_new { 0 } else { self.head.last };
-        self.cursors.list.iter().map(|cursor| cursor.position).min().unwrap_or(without_consumers)
+        let positions = self.cursors.list.iter().map(|cursor| cursor.position);
+        if self.cursors.is_new { 0 } else { positions.min().unwrap_or(self.head.last) }
+    }
+
+    /// The cursors of the archive.
+    pub fn spans(&self) -> impl Iterator<Item = &Cursor> {
+        self.cursors.list.iter().filter(|cursor| cursor.consumer.is_span())
     }
 }
 

@@ -1,9 +1,8 @@
 //! How a leader changes a log: it appends the entries of clients' writes, and carries out [`LogAction`]s.
 
-use bytes::Bytes;
-
 use super::{
-    BYTES_MAX, CURSORS, Change, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, decode, entry_key,
+    BYTES_MAX, CURSORS, Change, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, archive, decode,
+    entry_key,
 };
 use crate::{Draft, Error, IfDamaged, Item, Key, TableId, codec::Codec};
 
@@ -33,23 +32,37 @@ impl Appender {
         Ok(head.is_on.then_some(Appender { log, head }))
     }
 
-    /// Refuses a client's write while the consumers are too far behind.
-    pub fn check_room(&self, draft: &impl Draft) -> Result<(), Error> {
-        if draft.count(self.log).bytes < BYTES_MAX { Ok(()) } else { Err(Error::Behind) }
+    /// Refuses a client's write while an index or a stream is too far behind. The archive holds up no write.
+    pub fn check_room<D: Draft>(&self, draft: &mut D) -> Result<(), D::Failure> {
+        let size = draft.count(self.log);
+        if size.bytes < BYTES_MAX {
+            return Ok(());
+        }
+        let cursors: Cursors =
+            draft.get(self.log, &CURSORS, IfDamaged::Fail)?.map(decode).transpose()?.unwrap_or_default();
+        let others = cursors.list.iter().filter(|cursor| !cursor.consumer.is_span()).map(|cursor| cursor.position);
+        let slowest = others.chain(cursors.is_new.then_some(0)).min().unwrap_or(self.head.last);
+        // It takes all entries for equally large, so that it need not read them.
+        let (behind, entries) =
+            (self.head.last.saturating_sub(slowest), self.head.last.saturating_sub(cursors.trimmed));
+        let is_full = u128::from(behind) * u128::from(size.bytes) >= u128::from(BYTES_MAX) * u128::from(entries.max(1));
+        if is_full { Err(Error::Behind.into()) } else { Ok(()) }
     }
 
-    /// Appends the entry of a write, with the item's old and new value.
-    pub fn append_change<D: Draft>(
-        &mut self,
-        draft: &mut D,
-        key: &Key,
-        (old, new): (Option<Bytes>, Option<Bytes>),
-        is_expiry: bool,
-    ) -> Result<(), D::Failure> {
-        // One node with next year's date must not put the log's clock there.
-        let wall_us = Some(draft.clock()).filter(|clock| clock.is_confirmed).map_or(0, |clock| clock.us);
-        self.head.clock_us = wall_us.max(self.head.clock_us + 1);
-        let change = Change { key: key.clone(), old, new, time_us: self.head.clock_us, is_expiry };
+    /// Whether the archive reads this log.
+    pub fn is_archived<D: Draft>(&self, draft: &mut D) -> Result<bool, D::Failure> {
+        let cursors = draft.get(self.log, &CURSORS, IfDamaged::Fail)?.map(decode::<Cursors>).transpose()?;
+        Ok(cursors.is_some_and(|cursors| cursors.list.iter().any(|cursor| cursor.consumer.is_span())))
+    }
+
+    /// The time for a change or a lock: the wall clock, but above the log's clock and the partition's.
+    pub fn next_time<D: Draft>(&self, draft: &mut D) -> Result<u64, D::Failure> {
+        Ok(draft.clock().confirmed_us().max(self.head.clock_us.max(archive::clock(draft)?).saturating_add(1)))
+    }
+
+    /// Appends the entry of a write, and raises the log's clock to its time.
+    pub fn append_change<D: Draft>(&mut self, draft: &mut D, change: Change) -> Result<(), D::Failure> {
+        self.head.clock_us = self.head.clock_us.max(change.time_us);
         self.append(draft, &Entry::Changed(change))
     }
 
@@ -67,7 +80,7 @@ pub(crate) fn store<D: Draft>(draft: &mut D, table: TableId, key: &Key, value: &
     draft.set(table, key, Some(Item { version: draft.stamp(), value: value.encode(), index_keys: Vec::new() }))
 }
 
-fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, D::Failure> {
+pub(super) fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, D::Failure> {
     let head = draft.get(table.log(), &HEAD, IfDamaged::Fail)?;
     Ok(LogState::of(table, head, draft.get(table.log(), &CURSORS, IfDamaged::Fail)?)?)
 }

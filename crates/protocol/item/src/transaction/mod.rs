@@ -34,6 +34,8 @@ pub struct Lock {
     pub attempt: Attempt,
     /// What a commit does to the item.
     pub pending: Pending,
+    /// Its transaction's changes get this time or a later one. 0 if no table of its write is logged.
+    pub time_us: u64,
 }
 
 /// What a commit does to an item.
@@ -114,6 +116,8 @@ pub struct Decided {
     pub attempt: Attempt,
     /// The outcome.
     pub verdict: Verdict,
+    /// The time of all changes of a commit: the highest one of its locks.
+    pub time_us: u64,
 }
 
 /// A step of a transaction. Each may be repeated, and ignores the request's table.
@@ -136,6 +140,8 @@ pub enum Step {
         number: Stamp,
         /// Whether they take effect.
         commit: bool,
+        /// See [`Decided::time_us`].
+        time_us: u64,
         /// The locked items.
         items: Vec<(TableId, Key)>,
     },
@@ -149,10 +155,10 @@ pub enum Step {
 }
 
 struct_codec!(Attempt { name, id, began_ms, request_hash });
-struct_codec!(Lock { table, attempt, pending });
+struct_codec!(Lock { table, attempt, pending; time_us });
 struct_codec!(Locked { table, key, number, attempt });
 struct_codec!(Intent { table, key, mutation });
-struct_codec!(Decided { attempt, verdict });
+struct_codec!(Decided { attempt, verdict; time_us });
 enum_codec!(Pending { 1 => Keep, 2 => Delete, 3 => Put { value, index_keys } });
 enum_codec!(Finding { 1 => Fine(answer), 2 => Refused(answer), 3 => Taken(lock) });
 enum_codec!(Verdict { 1 => Commit(locks), 2 => Abort(reasons) });
@@ -160,7 +166,7 @@ enum_codec!(Reason { 1 => None, 2 => Conflict, 3 => Refused(answer) });
 enum_codec!(Step {
     1 => Lock { attempt, intents },
     2 => Decide(wish),
-    3 => Unlock { attempt, number, commit, items },
+    3 => Unlock { attempt, number, commit, time_us, items },
     4 => Forget { decisions, horizon_ms },
 });
 
@@ -177,7 +183,7 @@ impl Locked {
     /// # Errors
     /// [`Error::NewerFormat`].
     pub fn of(key: Key, record: Item) -> Result<(Locked, bool), Error> {
-        let (number, Lock { table, attempt, pending }) = (record.version, decode(record)?);
+        let (number, Lock { table, attempt, pending, .. }) = (record.version, decode(record)?);
         Ok((Locked { table, key, number, attempt }, pending != Pending::Keep))
     }
 }
@@ -190,9 +196,9 @@ impl Intent {
 }
 
 impl Decided {
-    /// Whether a lock in this partition takes effect.
-    pub fn commits(&self, partition: u16, attempt: &Attempt, number: Stamp) -> bool {
-        self.attempt.id == attempt.id
-            && matches!(&self.verdict, Verdict::Commit(locks) if locks.contains(&(partition, number)))
+    /// The time at which a lock in this partition takes effect, if it does.
+    pub fn commit_us(&self, partition: u16, attempt: &Attempt, number: Stamp) -> Option<u64> {
+        let is_named = matches!(&self.verdict, Verdict::Commit(locks) if locks.contains(&(partition, number)));
+        (self.attempt.id == attempt.id && is_named).then_some(self.time_us)
     }
 }

@@ -6,7 +6,7 @@ use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending,
 use crate::{
     Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Response, Stamp, TableId,
     log::{
-        decode,
+        Change, decode,
         write::{Appender, store},
     },
 };
@@ -19,7 +19,9 @@ pub(crate) fn act<D: Draft>(draft: &mut D, step: &Step, evaluate: Evaluate) -> R
     match step {
         Step::Lock { attempt, intents } => lock(draft, attempt, intents, evaluate),
         Step::Decide(wish) => Ok(Response::Decided(decide(draft, wish)?.map(Box::new))),
-        Step::Unlock { attempt, number, commit, items } => unlock(draft, (*attempt, *number), *commit, items),
+        Step::Unlock { attempt, number, commit, time_us, items } => {
+            unlock(draft, (*attempt, *number), commit.then_some(*time_us), items)
+        }
         Step::Forget { decisions, horizon_ms } => forget(draft, decisions, *horizon_ms).map(|()| Response::Forgotten),
     }
 }
@@ -72,18 +74,24 @@ fn lock<D: Draft>(
             Decision::Put { value, index_keys } => Pending::Put { value, index_keys },
         });
     }
-    if known.is_some() || !findings.iter().all(|finding| matches!(finding, Finding::Fine(_))) {
-        return Ok(Response::Locked { number: known, findings });
+    if let Some(Intent { table, key, .. }) = intents.first().filter(|_| known.is_some()) {
+        let lock = draft.get(table.locks(), key, IfDamaged::Fail)?.map(decode::<Lock>).transpose()?;
+        return Ok(Response::Locked { number: known, findings, time_us: lock.map_or(0, |lock| lock.time_us) });
+    }
+    if !findings.iter().all(|finding| matches!(finding, Finding::Fine(_))) {
+        return Ok(Response::Locked { number: None, findings, time_us: 0 });
+    }
+    let mut time_us = 0;
+    for (Intent { table, .. }, _) in intents.iter().zip(&pendings).filter(|(_, pending)| **pending != Pending::Keep) {
+        if let Some(log) = Appender::open(draft, *table)? {
+            log.check_room(draft)?;
+            time_us = time_us.max(log.next_time(draft)?);
+        }
     }
     for (Intent { table, key, .. }, pending) in intents.iter().zip(pendings) {
-        if pending != Pending::Keep
-            && let Some(log) = Appender::open(draft, *table)?
-        {
-            log.check_room(draft)?;
-        }
-        store(draft, table.locks(), key, &Lock { table: *table, attempt: attempt.clone(), pending })?;
+        store(draft, table.locks(), key, &Lock { table: *table, attempt: attempt.clone(), pending, time_us })?;
     }
-    Ok(Response::Locked { number: Some(draft.stamp()), findings })
+    Ok(Response::Locked { number: Some(draft.stamp()), findings, time_us })
 }
 
 fn horizon<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
@@ -103,10 +111,11 @@ fn decide<D: Draft>(draft: &mut D, wish: &Decided) -> Result<Option<Decided>, D:
     store(draft, TableId::DECISIONS, &key, &decided).map(|()| Some(decided))
 }
 
+/// `commit_us` is set if the locks take effect.
 fn unlock<D: Draft>(
     draft: &mut D,
     (attempt, number): (u64, Stamp),
-    commit: bool,
+    commit_us: Option<u64>,
     items: &[(TableId, Key)],
 ) -> Result<Response, D::Failure> {
     let (mut passed, mut ended, mut bytes) = (0, 0, 0);
@@ -121,22 +130,30 @@ fn unlock<D: Draft>(
         };
         ended += 1;
         draft.set(table.locks(), key, None)?;
-        let new = match lock.pending {
-            _ if !commit || is_dropped(draft, *table) => continue,
-            Pending::Keep => continue,
-            Pending::Delete => None,
-            Pending::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys }),
+        let (new, commit_us) = match (lock.pending, commit_us) {
+            (Pending::Keep, _) | (_, None) => continue,
+            (Pending::Delete, Some(us)) => (None, us),
+            (Pending::Put { value, index_keys }, Some(us)) => {
+                (Some(Item { version: draft.stamp(), value, index_keys }), us)
+            }
         };
-        let value = new.as_ref().map(|item| item.value.clone());
+        let (value, is_dropped) = (new.as_ref().map(|item| item.value.clone()), is_dropped(draft, *table));
         bytes += value.as_ref().map_or(0, Bytes::len);
-        if let Some(mut log) = Appender::open(draft, *table)? {
+        // The archive of a deleted table needs the change, or it would have half of the transaction.
+        if let Some(mut log) = Appender::open(draft, *table)?
+            && (!is_dropped || log.is_archived(draft)?)
+        {
             let old = draft.get(*table, key, IfDamaged::Fail)?.map(|item| item.value);
             bytes += old.as_ref().map_or(0, Bytes::len);
-            if old != value {
-                log.append_change(draft, key, (old, value), false)?;
+            if old != value || is_dropped {
+                // Without a time, the locks are older than the logs.
+                let time_us = if commit_us > 0 { commit_us } else { log.next_time(draft)? };
+                log.append_change(draft, Change { key: key.clone(), old, new: value, time_us, is_expiry: false })?;
             }
         }
-        draft.set(*table, key, new)?;
+        if !is_dropped {
+            draft.set(*table, key, new)?;
+        }
     }
     Ok(Response::Unlocked { passed, ended })
 }

@@ -2,6 +2,7 @@
 
 mod outcome;
 mod preview;
+mod to_time;
 
 use std::cell::Cell;
 
@@ -11,7 +12,7 @@ use dynamo_client::Records;
 use dynamo_output::{errln, outln};
 use jiff::Timestamp;
 
-use self::outcome::Outcome;
+use self::{outcome::Outcome, to_time::Moment};
 use super::{Datasets, report::ReportFile, session::Access, warn};
 use crate::{
     args,
@@ -25,6 +26,7 @@ Examples:
   dynamo backup restore --from /mnt/shop --bucket carts --as old-carts
   dynamo backup restore --from /mnt/shop --bucket carts --winner cluster    # undo only deletions
   dynamo backup restore --from /mnt/shop --winner backup --delete-new       # undo everything
+  dynamo backup restore --from /mnt/shop --at 2027-01-15T09:00:00+01:00 --table orders --as old
 
 Missing buckets and tables are created. Where the cluster has data, the command shows how many keys differ, and asks \
 which state wins. Without a terminal it needs --winner.
@@ -44,6 +46,10 @@ pub struct Command {
     /// Which backup [default: the newest that is not partial]
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
+    /// Restore DynamoDB tables from the archive as they were at this time, which needs a zone, or at `latest`
+    #[arg(long, value_name = "TIME", value_parser = to_time::moment)]
+    #[arg(conflicts_with_all = ["backup", "buckets", "skip_damaged"])]
+    at: Option<Moment>,
     #[command(flatten)]
     datasets: Datasets,
     /// Restore one bucket or table under this name
@@ -91,6 +97,9 @@ enum Side {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         self.report.clear()?;
+        if let Some(moment) = self.at {
+            return self.restore_to(moment).await;
+        }
         let ended = self.restore().await;
         self.report.write(ended.as_ref().map(Outcome::report));
         if self.output.json() { ended?.print_json() } else { ended?.print() }

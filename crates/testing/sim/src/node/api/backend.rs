@@ -156,6 +156,10 @@ impl TaskBackend for SimBackend {
         self.0.lock().leaderships.iter().copied().find(|its| its.partition == partition)
     }
 
+    fn log_bytes_max(&self) -> u64 {
+        u64::MAX
+    }
+
     fn bytes_per_s(&self) -> u64 {
         1 << 20
     }

@@ -1,0 +1,71 @@
+//! The archive: the changes of DynamoDB tables, from which they can be restored to any time.
+//!
+//! It is the folder `archive` of a location. That is a [`Repository`] of its own, so its backups do not count among the
+//! location's, and earlier releases ignore it. docs/internals/ARCHIVE.md has its rules and its format.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `format` | spans and pieces, without I/O |
+//! | `contents` | what the archive holds, and which times that covers |
+//! | `archiver`, `jobs` | the process that writes it, and its longer work |
+//! | `recover` | restores tables to a time |
+//! | `upkeep` | verifies and prunes it |
+
+mod archiver;
+mod contents;
+mod format;
+mod jobs;
+mod recover;
+mod upkeep;
+
+use dynamo_database::archive::Piece;
+use jiff::Timestamp;
+
+use self::format::{PieceName, Span};
+pub use self::{
+    archiver::{ArchiveOptions, Archiver, end_archive},
+    contents::{ArchiveListing, Period},
+    format::Ending,
+    recover::{RecoverOptions, Recovery, RecoveryPlan, TablePlan},
+    upkeep::ArchivePruned,
+};
+use crate::{Repository, error::Result, format::Flaw, tasks::compute};
+
+/// The archive of a location.
+#[derive(Clone)]
+pub struct Archive {
+    /// The location's own backups.
+    outer: Repository,
+    inner: Repository,
+}
+
+impl Repository {
+    /// Reads and writes nothing yet.
+    pub fn archive(&self) -> Archive {
+        Archive { outer: self.clone(), inner: Repository { location: self.location.child("archive"), ..self.clone() } }
+    }
+}
+
+impl Archive {
+    /// Whether an archiver has ever written here.
+    pub async fn exists(&self) -> Result<bool> {
+        Ok(self.inner.has_marker().await? || !self.inner.location.list(format::SPANS).await?.is_empty())
+    }
+
+    async fn write_span(&self, span: &Span) -> Result<()> {
+        self.inner.put(&span.object(), span.encode()).await
+    }
+
+    async fn read_piece(&self, name: PieceName) -> Result<Result<Piece, Flaw>> {
+        let content = self.inner.get(&name.object()).await?;
+        Ok(compute(move || name.unpack(&content.ok_or(Flaw::Missing)?)).await)
+    }
+}
+
+fn timestamp(us: u64) -> Timestamp {
+    Timestamp::from_microsecond(us as i64).unwrap_or(Timestamp::MAX)
+}
+
+fn microseconds(time: Timestamp) -> u64 {
+    time.as_microsecond().max(0).unsigned_abs()
+}

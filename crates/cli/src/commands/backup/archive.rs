@@ -1,0 +1,88 @@
+//! `dynamo backup archive`: runs the archiver.
+
+use std::{sync::Arc, time::Duration};
+
+use clap::Args;
+use dynamo_backup::archive::{ArchiveOptions, Archiver, end_archive};
+use dynamo_output::errln;
+use dynamo_process::signals::Stop;
+use jiff::Timestamp;
+
+use super::{prune::age, session::Access, time};
+use crate::{args, failure::Failure, output, patience, progress::Progress};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo backup archive --to s3://backups/shop               # the tables that ask for it
+  dynamo backup archive --to s3://backups/shop --all-tables --keep 7d
+  dynamo backup archive --end
+
+It runs until it is stopped. A table asks with UpdateContinuousBackups. The archiver also carries out the DynamoDB \
+API's calls about backups, and deletes what has grown too old.
+
+The cluster keeps the changes while the archiver or its storage is away: for 23 hours, or until they take a tenth of a \
+disk. After that the archive has a gap, which `dynamo backup list` shows.";
+
+/// Writes the changes of DynamoDB tables to a location, so that they can be restored to any second
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The location: s3://BUCKET/PATH, file:///PATH or a folder. It may hold backups, too
+    #[arg(long, value_name = "URL", required_unless_present = "end")]
+    to: Option<String>,
+    /// Also archive the tables that have not asked for it
+    #[arg(long)]
+    all_tables: bool,
+    /// How far back those tables can be restored
+    #[arg(long, value_name = "DURATION", default_value = "35d", value_parser = age)]
+    keep: Duration,
+    /// How often to store the new changes
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = period)]
+    every: Duration,
+    /// How often to back up each table. A restore replays the changes since the last such backup
+    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = period)]
+    backup_every: Duration,
+    /// Accept a location that holds the archive of another cluster
+    #[arg(long)]
+    new_cluster: bool,
+    /// Stop the cluster's archiver for good, and switch recovery off for all tables. What is stored stays
+    #[arg(long, conflicts_with_all = ["to", "all_tables"])]
+    end: bool,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+}
+
+fn period(text: &str) -> Result<Duration, String> {
+    let period = patience::duration(text)?;
+    if period >= Duration::from_millis(100) { Ok(period) } else { Err("give 100ms or more".to_owned()) }
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let records = self.access.patience.records(&self.endpoint.connect().await?, &Progress::default());
+        let Some(url) = &self.to else {
+            end_archive(&records).await?;
+            return output::line("The cluster keeps no more changes for an archiver. What is stored can be restored.");
+        };
+        dynamo_output::in_background();
+        let repository = self.access.create(url).await?.repository.on_progress(drop);
+        let options = ArchiveOptions {
+            all_tables: self.all_tables,
+            keep: self.keep,
+            every: self.every,
+            base_every: self.backup_every,
+            new_cluster: self.new_cluster,
+            is_fallback: false,
+            tell: Arc::new(|sentence| errln!("{} {sentence}", time(Timestamp::now()))),
+        };
+        let archiver = Archiver::new(records, url.trim_end_matches('/').to_owned(), options);
+        let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
+        tokio::select! {
+            ended = archiver.run(repository.archive()) => ended.map(drop).map_err(Failure::from),
+            // The cluster still has what is not stored yet.
+            _ = stop.told() => Ok(()),
+        }
+    }
+}

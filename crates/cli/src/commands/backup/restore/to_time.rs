@@ -1,0 +1,162 @@
+//! `dynamo backup restore --at`: restores DynamoDB tables from the archive.
+
+use std::cell::Cell;
+
+use dynamo_backup::{
+    Restored,
+    archive::{RecoverOptions, RecoveryPlan, TablePlan},
+};
+use dynamo_output::outln;
+use indicatif::HumanCount;
+use jiff::{Timestamp, civil};
+use serde_json::json;
+
+use super::{Command, Side, UNTOUCHED};
+use crate::{
+    commands::backup::{
+        elapsed,
+        report::{self, Report},
+        time, warn, with_state,
+    },
+    failure::Failure,
+    output::{self, bytes_for_people},
+    progress::counted,
+};
+
+const UNFINISHED: &str = "The tables are not whole yet. Run the command again with --winner backup to finish";
+
+/// A time, or `None` for the latest one.
+#[derive(Debug, Clone, Copy)]
+pub struct Moment(Option<Timestamp>);
+
+pub fn moment(text: &str) -> Result<Moment, String> {
+    match text.trim().parse() {
+        Ok(time) => Ok(Moment(Some(time))),
+        Err(_) if text == "latest" => Ok(Moment(None)),
+        Err(_) if text.trim().parse::<civil::DateTime>().is_ok() => {
+            Err("give the time with its zone: add Z for UTC, or an offset such as +01:00".to_owned())
+        }
+        Err(_) => Err("give a time such as 2027-01-15T08:00:00Z, or latest".to_owned()),
+    }
+}
+
+struct Outcome {
+    plan: RecoveryPlan,
+    /// `None` after a dry run.
+    restored: Option<Restored>,
+    started: Timestamp,
+    finished: Timestamp,
+}
+
+impl Command {
+    pub(super) async fn restore_to(&self, moment: Moment) -> Result<(), Failure> {
+        let ended = self.recover(moment).await;
+        self.report.write(ended.as_ref().map(Outcome::report));
+        let outcome = ended?;
+        if self.output.json() { outcome.print_json(self.verify) } else { outcome.print() }
+    }
+
+    async fn recover(&self, Moment(time): Moment) -> Result<Outcome, Failure> {
+        if self.winner == Some(Side::Cluster) {
+            return Err(Failure::usage(format!("--at restores whole tables, so the cluster can't win. {UNTOUCHED}")));
+        }
+        let started = Timestamp::now();
+        let session = self.access.open(&self.from).await?;
+        let client = self.endpoint.connect().await?;
+        let records = self.access.patience.records(&client, &session.progress);
+        let options = RecoverOptions {
+            time,
+            tables: self.datasets.tables.clone(),
+            rename: self.rename.clone(),
+            no_ttl: self.no_ttl,
+            replaces: self.winner == Some(Side::Backup),
+            nodes: client.status().await.map(|status| status.nodes).unwrap_or_default(),
+            span: None,
+        };
+        let state = Cell::new(UNTOUCHED);
+        let work = async {
+            let recovery = session.repository.archive().plan_recovery(&records, &options).await?;
+            session.progress.finish();
+            let plan = recovery.plan().clone();
+            if !self.output.json() {
+                outln!("{}\n", preview(&plan));
+            }
+            warn(&plan.warnings);
+            state.set(if self.dry_run { UNTOUCHED } else { UNFINISHED });
+            let restored = if self.dry_run { Ok(None) } else { recovery.apply(&records, self.verify).await.map(Some) };
+            recovery.close().await;
+            let restored = restored.map_err(|error| with_state(error, UNFINISHED))?;
+            Ok(Outcome { plan, restored, started, finished: Timestamp::now() })
+        };
+        let outcome = session.run(work, || state.get()).await?;
+        outcome.restored.iter().for_each(|restored| warn(&restored.warnings));
+        Ok(outcome)
+    }
+}
+
+fn preview(plan: &RecoveryPlan) -> String {
+    let row = |TablePlan { source, target, base, keys, changes, .. }: &TablePlan| {
+        vec![
+            source.clone(),
+            target.clone(),
+            base.clone(),
+            HumanCount(*keys).to_string(),
+            HumanCount(*changes).to_string(),
+        ]
+    };
+    let header = ["TABLE", "RESTORED AS", "FROM BACKUP", "ITEMS", "CHANGES"];
+    let tables = output::trimmed(&output::table(&header, &header[3..], plan.tables.iter().map(row).collect()));
+    let others = plan.others.as_ref().map(|others| {
+        format!("\n\nThe rest is not in the archive, and has the state of a backup.\n{}", super::preview::text(others))
+    });
+    format!("The tables as they were at {}:\n{tables}{}", plan.time, others.unwrap_or_default())
+}
+
+impl Outcome {
+    fn changes(&self) -> u64 {
+        self.plan.tables.iter().map(|table| table.changes).sum()
+    }
+
+    fn report(&self) -> Report {
+        let RecoveryPlan { time: at, tables, warnings, .. } = &self.plan;
+        Report {
+            backup: time(*at),
+            started: time(self.started),
+            finished: time(self.finished),
+            keys: self.restored.as_ref().map_or(0, |restored| restored.keys + restored.unchanged),
+            bytes: tables.iter().map(|table| table.bytes).sum(),
+            stored_bytes: 0,
+            written_bytes: 0,
+            pruned: 0,
+            warning: report::warning(warnings),
+        }
+    }
+
+    fn print_json(&self, verified: bool) -> Result<(), Failure> {
+        let RecoveryPlan { time: at, tables, others, warnings } = &self.plan;
+        let restored = self.restored.as_ref().map(|Restored { keys, bytes, unchanged, deleted, .. }| {
+            json!({ "keys": keys, "bytes": bytes, "unchanged": unchanged, "deleted": deleted, "changes": self.changes() })
+        });
+        output::document(&json!({
+            "time": at,
+            "started": time(self.started),
+            "finished": time(self.finished),
+            "tables": tables,
+            "backup": others.as_ref().map(|plan| &plan.backup.id),
+            "datasets": others.as_ref().map_or(&[][..], |plan| &plan.datasets),
+            "restored": restored,
+            "verified": verified,
+            "warnings": warnings,
+        }))
+    }
+
+    fn print(&self) -> Result<(), Failure> {
+        let Some(restored) = &self.restored else { return output::line("This was a dry run. Nothing was changed.") };
+        let (keys, bytes, changes) =
+            (counted(restored.keys, "key"), bytes_for_people(restored.bytes), counted(self.changes(), "change"));
+        output::line(format!(
+            "Restored {keys}, {bytes}, and replayed {changes}, in {}.",
+            elapsed(self.started, self.finished)
+        ))
+    }
+}

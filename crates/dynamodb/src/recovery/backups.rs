@@ -1,0 +1,181 @@
+//! `CreateBackup`, `DescribeBackup`, `ListBackups` and `DeleteBackup`.
+
+use dynamo_database::{
+    archive::desk::{self, BackupStage, OrderedBackup, RestoreSource},
+    streams::about_now_ms,
+};
+use dynamo_item::{Condition, Stamp};
+use serde_json::{Value as Json, json};
+
+use super::{Input, check_restored, error, find_table, is_archiver_alive, require_archiver, seconds};
+use crate::{
+    Backend,
+    api::Context,
+    error::{ApiError, ErrorKind, Result, refuse},
+    parameters::{check_name, name_in_arn, one_of, required, table_arn, table_name, within},
+    rights::Access,
+    tables::{describe::uuid, template},
+};
+
+/// The archiver hears of all of them in each report.
+const BACKUPS_MAX: usize = 10_000;
+
+pub(super) fn arn(region: &str, table: &str, id: &str) -> String {
+    format!("{}/backup/{id}", table_arn(region, table))
+}
+
+/// The table's name and the backup's ID.
+fn parse_arn(arn: &str) -> Result<(&str, &str)> {
+    let Some(parts) = name_in_arn(arn).and_then(|rest| rest.split_once("/backup/")) else {
+        refuse!("Invalid Backup ARN");
+    };
+    Ok(parts)
+}
+
+async fn all(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
+    if !backend.are_tables_active().await? {
+        return Ok(Vec::new());
+    }
+    let all = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    Ok(all.filter(|backup| backup.stage != BackupStage::Deleted).collect())
+}
+
+/// The backup in `BackupArn`, and the version of its record.
+pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -> Result<(OrderedBackup, Stamp)> {
+    let arn = required(input.backup_arn.as_deref(), "backupArn")?;
+    let ((table, id), backend) = (parse_arn(arn)?, context.backend);
+    context.call.rights.check(access, table)?;
+    let found = if backend.are_tables_active().await? { desk::get::<OrderedBackup>(backend, id).await? } else { None };
+    let found = found.filter(|(backup, _)| backup.table == table && backup.stage != BackupStage::Deleted);
+    found.ok_or_else(|| error("BackupNotFoundException", format!("Backup not found: {arn}")))
+}
+
+pub(super) fn in_use(backup: &OrderedBackup, doing: &str) -> ApiError {
+    let message = format!("the backup {} is being {doing}: nothing was changed; try again later", backup.name);
+    error("BackupInUseException", message)
+}
+
+/// A backup reads the table after its call has returned, so a deletion has to wait for it.
+pub(crate) async fn check_no_backup_runs(backend: &dyn Backend, table: &str) -> Result<()> {
+    let is_running = |backup: &OrderedBackup| backup.table == table && backup.stage == BackupStage::Creating;
+    if backend.are_tables_active().await?
+        && is_archiver_alive(backend).await?
+        && all(backend).await?.iter().any(is_running)
+    {
+        let message = format!("Attempt to change a resource which is still in use: Table is being backed up: {table}");
+        return Err(ApiError::new(ErrorKind::InUse, message));
+    }
+    Ok(())
+}
+
+pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let name = required(input.backup_name.as_deref(), "backupName")?;
+    check_name(name, "backupName")?;
+    let (backend, table) = (context.backend, find_table(context, input, Access::Manage).await?);
+    if table.definition.deleting || check_restored(&table).is_err() {
+        return Err(error("TableInUseException", format!("Table is being created or deleted: {}", table.name)));
+    }
+    require_archiver(backend).await?;
+    if all(backend).await?.len() >= BACKUPS_MAX {
+        let message = format!("a cluster has at most {BACKUPS_MAX} backups: nothing was created; delete one first");
+        return Err(ApiError::new(ErrorKind::LimitExceeded, message));
+    }
+    let created_ms = about_now_ms(backend);
+    let backup = OrderedBackup {
+        id: format!("{created_ms:014}-{:08x}", backend.random() as u32),
+        name: name.to_owned(),
+        table: table.name.to_string(),
+        table_id: table.id.0,
+        table_created_ms: table.definition.created_ms,
+        template: template::write(&table.definition),
+        created_ms,
+        stage: BackupStage::Creating,
+    };
+    desk::put(backend, &backup, Condition::Absent).await?;
+    Ok(json!({ "BackupDetails": details(&backup, context.call.region) }))
+}
+
+pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    Ok(description(&find(context, input, Access::Describe).await?.0, context.call.region))
+}
+
+pub(super) async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let (backend, (backup, version)) = (context.backend, find(context, input, Access::Manage).await?);
+    let source = RestoreSource::Backup(backup.id.clone());
+    let tables = context.catalog.read_all(backend).await?;
+    let mut restores = tables.iter().filter_map(|table| table.definition.restore.as_ref());
+    if restores.any(|restore| restore.source == source && !restore.is_done && restore.failure.is_none()) {
+        return Err(in_use(&backup, "restored"));
+    }
+    let deleted = OrderedBackup { stage: BackupStage::Deleted, ..backup.clone() };
+    if backup.stage == BackupStage::Creating || !desk::put(backend, &deleted, Condition::Version(version)).await? {
+        return Err(in_use(&backup, "created"));
+    }
+    Ok(description(&deleted, context.call.region))
+}
+
+pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let limit = within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize;
+    let kind = one_of(input.backup_type.as_deref(), "backupType", &["USER", "SYSTEM", "AWS_BACKUP", "ALL"])?;
+    let only = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
+    let after = input.exclusive_start_backup_arn.as_deref().map(parse_arn).transpose()?.map(|(_, id)| id);
+    let times = input.time_range_lower_bound.unwrap_or(0.0)..input.time_range_upper_bound.unwrap_or(f64::MAX);
+    let (backups, region) = (all(context.backend).await?, context.call.region);
+    let mut shown = backups.iter().filter(|backup| {
+        let is_meant = only.is_none_or(|name| name == backup.table) && times.contains(&seconds(backup.created_ms));
+        let is_behind = matches!(kind, None | Some("USER" | "ALL")) && after < Some(&backup.id);
+        is_meant && is_behind && context.call.rights.allow(Access::Describe, &backup.table)
+    });
+    let summaries =
+        Vec::from_iter(shown.by_ref().take(limit).map(|backup| with_table(details(backup, region), backup, region)));
+    let mut answer = json!({ "BackupSummaries": summaries });
+    if shown.next().is_some() {
+        answer["LastEvaluatedBackupArn"] = summaries[limit - 1]["BackupArn"].clone();
+    }
+    Ok(answer)
+}
+
+fn with_table(mut object: Json, backup: &OrderedBackup, region: &str) -> Json {
+    object["TableName"] = backup.table.as_str().into();
+    object["TableId"] = uuid(backup.table_id).into();
+    object["TableArn"] = table_arn(region, &backup.table).into();
+    object
+}
+
+fn details(backup: &OrderedBackup, region: &str) -> Json {
+    let (status, bytes) = match backup.stage {
+        BackupStage::Creating => ("CREATING", 0),
+        BackupStage::Available { bytes, .. } => ("AVAILABLE", bytes),
+        BackupStage::Deleted => ("DELETED", 0),
+    };
+    json!({
+        "BackupArn": arn(region, &backup.table, &backup.id),
+        "BackupName": backup.name,
+        "BackupStatus": status,
+        "BackupType": "USER",
+        "BackupSizeBytes": bytes,
+        "BackupCreationDateTime": seconds(backup.created_ms),
+    })
+}
+
+fn description(backup: &OrderedBackup, region: &str) -> Json {
+    let settings: Json = serde_json::from_str(&backup.template).unwrap_or_default();
+    let (items, bytes) =
+        if let BackupStage::Available { items, bytes } = backup.stage { (items, bytes) } else { (0, 0) };
+    let none = json!({ "ReadCapacityUnits": 0, "WriteCapacityUnits": 0 });
+    let source = json!({
+        "KeySchema": settings["KeySchema"],
+        "BillingMode": settings["BillingMode"],
+        "ProvisionedThroughput": settings.get("ProvisionedThroughput").unwrap_or(&none),
+        "TableCreationDateTime": seconds(backup.table_created_ms),
+        "ItemCount": items,
+        "TableSizeBytes": bytes,
+    });
+    let indexes = ["LocalSecondaryIndexes", "GlobalSecondaryIndexes"].into_iter();
+    let features = Json::from_iter(indexes.filter_map(|name| Some((name, settings.get(name)?.clone()))));
+    json!({ "BackupDescription": {
+        "BackupDetails": details(backup, region),
+        "SourceTableDetails": with_table(source, backup, region),
+        "SourceTableFeatureDetails": features,
+    } })
+}

@@ -1,0 +1,238 @@
+//! The archiver's report, and the orders with which a node answers it. Both travel as JSON.
+
+use dynamo_database::{
+    DatabaseError,
+    archive::{
+        desk::{self, ArchiverState, BackupStage, DeskRecord, Knock, OrderedBackup, Restore, Window},
+        remove_cursors,
+    },
+    definition::Definition,
+    streams::about_now_ms,
+};
+use dynamo_item::{Condition, Stamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{Api, Backend, error::Result, tables::template};
+
+/// An archiver's record is written again after this time, even if nothing has changed.
+const HEARTBEAT_MS: u64 = 10_000;
+
+/// What an archiver tells the cluster, about once a second.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// Its record. The node sets the time.
+    pub state: ArchiverState,
+    /// Whether it has ever been [`Standing::Holder`]. Then it takes over from no other archiver.
+    pub has_claim: bool,
+    /// Whether it has read the archive, so that its time and its windows count.
+    pub is_loaded: bool,
+    /// Whether it archives the tables that have not asked for it, too.
+    pub wants_all: bool,
+    /// All windows, if they have changed.
+    pub windows: Option<Vec<Window>>,
+    /// The orders that it has finished.
+    pub done: Vec<Done>,
+}
+
+/// A finished order.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Done {
+    /// A backup is made.
+    Backup {
+        /// Its ID.
+        id: String,
+        /// Its items.
+        items: u64,
+        /// Their size.
+        bytes: u64,
+    },
+    /// The backup with this ID is removed, or can't be made because its table is gone.
+    NoBackup(String),
+    /// A restore has ended.
+    Restore {
+        /// The new table.
+        table: String,
+        /// The number in its id.
+        id: u64,
+        /// Why it can't be finished.
+        failure: Option<String>,
+    },
+}
+
+/// Whether an archiver is the cluster's.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Standing {
+    /// The cluster needs none so far.
+    #[default]
+    Idle,
+    /// It is, and has been since its last report.
+    Holder,
+    /// Another one is, which writes to this location. Empty if the archive was ended.
+    Other(String),
+}
+
+/// What the archiver has to do.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Orders {
+    /// The other fields are set only for the holder.
+    pub standing: Standing,
+    /// The cluster's number of partitions.
+    pub partitions: u32,
+    /// See [`Backend::losses`].
+    pub losses: u64,
+    /// The cluster's time.
+    pub now_ms: u64,
+    /// All tables, except those that are being deleted.
+    pub tables: Vec<OrderedTable>,
+    /// The backups to make or to remove.
+    pub backups: Vec<OrderedBackup>,
+}
+
+/// A table of the cluster.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct OrderedTable {
+    /// Its name.
+    pub name: String,
+    /// The number in its id.
+    pub id: u64,
+    /// When it was created.
+    pub created_ms: u64,
+    /// Its definition, as backups hold it.
+    pub template: String,
+    /// See [`Definition::recovery_days`].
+    pub recovery_days: Option<u8>,
+    /// Set while it is not restored yet.
+    pub restore: Option<Restore>,
+}
+
+/// Takes an archiver's report. It may be repeated.
+pub async fn report(api: &Api, backend: &dyn Backend, report: Report) -> Result<Orders> {
+    if !backend.are_tables_active().await? {
+        return Ok(Orders::default());
+    }
+    let known = desk::get::<ArchiverState>(backend, "").await?;
+    let standing = |standing| Ok(Orders { standing, ..Orders::default() });
+    let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
+    match &known {
+        Some((own, _)) if own.id == state.id && !report.is_loaded => {}
+        Some((own, version)) if own.id == state.id => {
+            // The windows first. Otherwise one that has ended would seem to go on.
+            if let Some(windows) = &report.windows {
+                replace_windows(backend, windows).await?;
+            }
+            if own.until_us != state.until_us || state.seen_ms.abs_diff(own.seen_ms) >= HEARTBEAT_MS {
+                store(backend, &state, Some(*version)).await?;
+            }
+        }
+        other if report.has_claim || other.as_ref().is_some_and(|(other, _)| !may_replace(&state, other)) => {
+            return standing(Standing::Other(other.as_ref().map(|(its, _)| its.location.clone()).unwrap_or_default()));
+        }
+        None if !is_needed(api, backend, report.wants_all).await? => return standing(Standing::Idle),
+        other => {
+            let until_us = other.as_ref().and_then(|(its, _)| its.until_us);
+            store(backend, &ArchiverState { until_us, ..state }, other.as_ref().map(|(_, version)| *version)).await?;
+            desk::delete(backend, &Knock {}).await?;
+        }
+    }
+    for done in report.done {
+        finish(api, backend, done).await?;
+    }
+    orders(api, backend).await
+}
+
+/// A new process for the same location takes over at once, because that is a restart.
+fn may_replace(new: &ArchiverState, old: &ArchiverState) -> bool {
+    old.is_fallback || !new.is_fallback && (old.location == new.location || !old.is_alive(new.seen_ms))
+}
+
+async fn is_needed(api: &Api, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
+    let tables = api.catalog.read_all(backend).await?;
+    let is_asked_for = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
+    Ok(is_asked_for || desk::get::<Knock>(backend, "").await?.is_some())
+}
+
+async fn store(backend: &dyn Backend, record: &impl DeskRecord, version: Option<Stamp>) -> Result<()> {
+    let is_stored = desk::put(backend, record, version.map_or(Condition::Absent, Condition::Version)).await?;
+    if is_stored { Ok(()) } else { Err(DatabaseError::Contended.into()) }
+}
+
+async fn replace_windows(backend: &dyn Backend, windows: &[Window]) -> Result<()> {
+    let known = Vec::from_iter(desk::list::<Window>(backend, "").await?.into_iter().map(|(window, _)| window));
+    for window in windows.iter().filter(|window| !known.contains(window)).collect::<Vec<_>>() {
+        desk::put(backend, window, Condition::Always).await?;
+    }
+    let names = Vec::from_iter(windows.iter().map(Window::name));
+    for window in known.iter().filter(|window| !names.contains(&window.name())).collect::<Vec<_>>() {
+        desk::delete(backend, window).await?;
+    }
+    Ok(())
+}
+
+async fn finish(api: &Api, backend: &dyn Backend, done: Done) -> Result<()> {
+    match done {
+        Done::Backup { id, items, bytes } => {
+            let found = desk::get::<OrderedBackup>(backend, &id).await?;
+            if let Some((backup, version)) = found.filter(|(backup, _)| backup.stage == BackupStage::Creating) {
+                let stage = BackupStage::Available { items, bytes };
+                store(backend, &OrderedBackup { stage, ..backup }, Some(version)).await?;
+            }
+        }
+        Done::NoBackup(id) => {
+            if let Some((backup, _)) = desk::get::<OrderedBackup>(backend, &id).await? {
+                desk::delete(backend, &backup).await?;
+            }
+        }
+        Done::Restore { table, id, failure } => {
+            let end = |definition: &mut Definition| {
+                if let Some(restore) = definition.restore.as_mut().filter(|its| definition.id == id && !its.is_done) {
+                    (restore.is_done, restore.failure) = (failure.is_none(), failure.clone());
+                }
+                Ok(())
+            };
+            match api.catalog.change(backend, &table, &end).await {
+                Ok(_) | Err(DatabaseError::BeingDeleted(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn orders(api: &Api, backend: &dyn Backend) -> Result<Orders> {
+    let tables = api.catalog.read_all(backend).await?;
+    let tables = tables.iter().filter(|table| !table.definition.deleting).map(|table| OrderedTable {
+        name: table.name.to_string(),
+        id: table.id.0,
+        created_ms: table.definition.created_ms,
+        template: template::write(&table.definition),
+        recovery_days: table.definition.recovery_days,
+        restore: table.definition.restore.clone().filter(|restore| !restore.is_done),
+    });
+    let tables = tables.collect();
+    let backups = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    let backups = backups.filter(|backup| !matches!(backup.stage, BackupStage::Available { .. })).collect();
+    let (partitions, losses, now_ms) = (backend.partitions().get(), backend.losses(), about_now_ms(backend));
+    Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups })
+}
+
+/// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows.
+pub async fn release(api: &Api, backend: &dyn Backend) -> Result<()> {
+    if !backend.are_tables_active().await? {
+        return Ok(());
+    }
+    desk::delete(backend, &ArchiverState::default()).await?;
+    replace_windows(backend, &[]).await?;
+    let switch_off = |definition: &mut Definition| {
+        definition.recovery_days = None;
+        Ok::<_, DatabaseError>(())
+    };
+    for table in
+        api.catalog.read_all(backend).await?.into_iter().filter(|its| !its.definition.deleting).collect::<Vec<_>>()
+    {
+        if table.definition.recovery_days.is_some() {
+            api.catalog.change(backend, &table.name, &switch_off).await?;
+        }
+        remove_cursors(backend, table.id).await?;
+    }
+    Ok(())
+}

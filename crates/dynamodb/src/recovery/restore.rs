@@ -1,0 +1,172 @@
+//! `RestoreTableToPointInTime` and `RestoreTableFromBackup`. Both create a table that waits for the archiver.
+
+use dynamo_database::{
+    archive::desk::{BackupStage, Restore, RestoreSource, Window},
+    backend::Feature,
+    definition::{Definition, Encryption},
+};
+use serde_json::{Value as Json, json};
+
+use super::{Input, backups, continuous::windows, error, no_table, require_archiver, seconds};
+use crate::{
+    api::Context,
+    definition::Table,
+    error::{ApiError, ErrorKind, Result, ensure, refuse},
+    parameters::{check_name, required, table_arn, table_name},
+    rights::Access,
+    streams::names::label,
+    tables::{describe, template},
+};
+
+/// No valid setting is as long.
+const OVERRIDE_BYTES_MAX: usize = 256 << 10;
+
+/// Refuses a call about the items of a table that is not restored yet.
+pub(crate) fn check_restored(table: &Table) -> Result<()> {
+    let Some(restore) = table.definition.restore.as_ref().filter(|restore| !restore.is_done) else { return Ok(()) };
+    let state =
+        restore.failure.as_ref().map_or("is being restored".to_owned(), |why| format!("was not restored: {why}"));
+    Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {} {state}", table.name)))
+}
+
+/// Adds to the description of a restored table. DynamoDB has no status for a failed restore, so that shows as the
+/// one other status with a reason.
+pub(crate) fn describe_restore(table: &Table, region: &str, description: &mut Json) {
+    let Some(restore) = &table.definition.restore else { return };
+    description["RestoreSummary"] = json!({
+        "SourceTableArn": table_arn(region, &restore.table),
+        "RestoreDateTime": seconds(restore.time_us / 1000),
+        "RestoreInProgress": !restore.is_done && restore.failure.is_none(),
+    });
+    if let RestoreSource::Backup(id) = &restore.source {
+        description["RestoreSummary"]["SourceBackupArn"] = backups::arn(region, &restore.table, id).into();
+    }
+    if let Some(why) = &restore.failure {
+        description["ArchivalSummary"] = json!({ "ArchivalReason": why });
+    }
+    if !restore.is_done && !table.definition.deleting {
+        description["TableStatus"] = if restore.failure.is_some() { "ARCHIVED" } else { "CREATING" }.into();
+    }
+}
+
+pub(super) async fn from_backup(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let target = target(context, input)?;
+    let (backup, _) = backups::find(context, input, Access::Read).await?;
+    if backup.stage == BackupStage::Creating {
+        return Err(backups::in_use(&backup, "created"));
+    }
+    let (source, time_us) = (RestoreSource::Backup(backup.id), backup.created_ms * 1000);
+    let restore = Restore { table: backup.table, source, time_us, is_done: false, failure: None };
+    create(context, target, define(&backup.template, input, restore)?).await
+}
+
+pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let (backend, target) = (context.backend, target(context, input)?);
+    let name = table_name(input.source_table_name.as_deref().or(input.source_table_arn.as_deref()))?;
+    context.call.rights.check(Access::Read, name)?;
+    let wanted_us = input.restore_date_time.map(|seconds| (seconds * 1e6).round() as u64);
+    let has_one = wanted_us.is_some() != (input.use_latest_restorable_time == Some(true));
+    ensure!(has_one, "Invalid Request: give either a RestoreDateTime, or UseLatestRestorableTime");
+    let table = context.catalog.read(backend, name).await?;
+    let mut windows = if backend.are_tables_active().await? { windows(backend, name).await? } else { Vec::new() };
+    // The latest state of a table is never that of an earlier one with its name.
+    windows.retain(|(its, _)| wanted_us.is_some() || table.as_ref().is_none_or(|table| table.id.0 == its.table_id));
+    let has_time =
+        |(its, until_us): &&(Window, u64)| wanted_us.is_none_or(|us| (its.from_us..=*until_us).contains(&us));
+    let Some((window, until_us)) = windows.iter().rfind(has_time) else {
+        let ranges = windows
+            .iter()
+            .map(|(its, until_us)| format!("{}Z to {}Z", label(its.from_us / 1000), label(until_us / 1000)));
+        return Err(match (Vec::from_iter(ranges).join(", "), table) {
+            (none, None) if none.is_empty() => no_table(name),
+            (none, Some(_)) if none.is_empty() => error(
+                "PointInTimeRecoveryUnavailableException",
+                format!(
+                    "the archive has nothing of the table {name}: nothing was created; switch its recovery on with \
+                     UpdateContinuousBackups, and wait until DescribeContinuousBackups shows its times"
+                ),
+            ),
+            (ranges, _) => error(
+                "InvalidRestoreTimeException",
+                format!("the archive lacks this time: nothing was created; {name} can be restored from {ranges}"),
+            ),
+        });
+    };
+    let (source, time_us) = (RestoreSource::Span(window.span), wanted_us.unwrap_or(*until_us));
+    let restore = Restore { table: name.to_owned(), source, time_us, is_done: false, failure: None };
+    create(context, target, define(&window.template, input, restore)?).await
+}
+
+fn target<'a>(context: &Context<'_>, input: &'a Input) -> Result<&'a str> {
+    let name = required(input.target_table_name.as_deref(), "targetTableName")?;
+    check_name(name, "targetTableName")?;
+    [Access::Manage, Access::Write].into_iter().try_for_each(|access| context.call.rights.check(access, name))?;
+    Ok(name)
+}
+
+/// As on AWS, the new table has no TTL, no tags and no protection.
+fn define(template: &str, input: &Input, restore: Restore) -> Result<Definition> {
+    let Ok(Json::Object(mut settings)) = serde_json::from_str(template) else {
+        return Err(ApiError::strange_response());
+    };
+    let mut encryption = Json::Null;
+    for (name, given) in [
+        ("BillingMode", &input.billing_mode_override),
+        ("ProvisionedThroughput", &input.provisioned_throughput_override),
+        ("OnDemandThroughput", &input.on_demand_throughput_override),
+        ("GlobalSecondaryIndexes", &input.global_secondary_index_override),
+        ("LocalSecondaryIndexes", &input.local_secondary_index_override),
+        ("SSESpecification", &input.sse_specification_override),
+    ] {
+        let Some(text) = given.as_ref().map(|raw| raw.get()) else { continue };
+        let value = (text.len() <= OVERRIDE_BYTES_MAX).then(|| serde_json::from_str::<Json>(text).ok()).flatten();
+        match value {
+            None => refuse!("the override of {name} is too large"),
+            Some(value) if name == "SSESpecification" => encryption = value,
+            Some(value) if value == json!([]) => drop(settings.remove(name)),
+            Some(value) => drop(settings.insert(name.to_owned(), value)),
+        }
+    }
+    let mut settings = Json::Object(settings);
+    if input.billing_mode_override.is_some() && settings["BillingMode"] == "PAY_PER_REQUEST" {
+        drop_throughput(&mut settings, input);
+    }
+    drop_unused_attributes(&mut settings);
+    let mut definition = template::read(&settings.to_string())?;
+    let kms_key = encryption["KMSMasterKeyId"].as_str().map(|key| key.chars().take(2048).collect());
+    definition.billing.encryption = (encryption["Enabled"] == true).then_some(Encryption { kms_key });
+    let (ttl_attribute, tags, deletion_protection) = Default::default();
+    Ok(Definition { ttl_attribute, tags, deletion_protection, restore: Some(restore), ..definition })
+}
+
+/// Removes the source's own provisioned throughput.
+fn drop_throughput(settings: &mut Json, input: &Input) {
+    let remove = |object: &mut Json| drop(object.as_object_mut().map(|its| its.remove("ProvisionedThroughput")));
+    if input.provisioned_throughput_override.is_none() {
+        remove(settings);
+    }
+    let indexes =
+        settings.get_mut("GlobalSecondaryIndexes").filter(|_| input.global_secondary_index_override.is_none());
+    indexes.and_then(Json::as_array_mut).into_iter().flatten().for_each(remove);
+}
+
+fn drop_unused_attributes(settings: &mut Json) {
+    let list = |list: &Json| list.as_array().cloned().unwrap_or_default();
+    let owners =
+        [vec![settings.clone()], list(&settings["GlobalSecondaryIndexes"]), list(&settings["LocalSecondaryIndexes"])];
+    let keys = Vec::from_iter(owners.iter().flatten().flat_map(|owner| list(&owner["KeySchema"])));
+    let is_used = |attribute: &Json| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
+    settings["AttributeDefinitions"] = list(&settings["AttributeDefinitions"]).into_iter().filter(is_used).collect();
+}
+
+async fn create(context: &mut Context<'_>, name: &str, definition: Definition) -> Result<Json> {
+    let backend = context.backend;
+    require_archiver(backend).await?;
+    // Nodes of an earlier release would refuse the table's definition.
+    backend.activate(Feature::Logs).await?;
+    let (table, true) = context.catalog.find_or_create(backend, name, definition, None).await? else {
+        return Err(error("TableAlreadyExistsException", format!("Table already exists: {name}")));
+    };
+    context.used = vec![table.name.clone()];
+    Ok(json!({ "TableDescription": describe::table(&table, &describe::Counts::new(), &context.call) }))
+}

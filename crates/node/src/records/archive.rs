@@ -1,0 +1,32 @@
+//! Answers the archiver's calls.
+
+use bytes::Bytes;
+use dynamo_database::archive::{Collect, collect};
+use dynamo_dynamodb::recovery;
+use dynamo_item::codec::Codec;
+use dynamo_request::Refused;
+use dynamo_wire::v1::{ArchiveRequest, ArchiveResponse, archive_request::Call};
+
+use super::{NodeRecords, datasets::api_refusal, invalid};
+
+impl NodeRecords {
+    /// The archiver does not yield to clients, because their writes make its work. Nor does it count as one.
+    pub(super) async fn archive(&self, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
+        self.check_serving()?;
+        let (api, backend) = (self.dynamodb.api(), &self.dynamodb.background());
+        let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
+        let answer = match request.call.ok_or_else(unknown)? {
+            Call::Collect(body) => {
+                let collected = collect(backend, Collect::decode(body).ok_or_else(unknown)?).await;
+                collected.map(|collected| collected.encode()).map_err(Into::into)
+            }
+            Call::Report(body) => {
+                let orders =
+                    recovery::report(api, backend, serde_json::from_slice(&body).map_err(|_| unknown())?).await;
+                orders.map(|orders| serde_json::to_vec(&orders).expect("orders are JSON").into())
+            }
+            Call::Release(_) => recovery::release(api, backend).await.map(|()| Bytes::new()),
+        };
+        Ok(ArchiveResponse { answer: answer.map_err(api_refusal)? })
+    }
+}

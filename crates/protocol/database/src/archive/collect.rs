@@ -1,0 +1,191 @@
+//! Reads the new entries of one partition's logs for the archiver. Any node does this.
+
+use bytes::Bytes;
+use dynamo_item::{
+    Action, Error, Key, PageSize, Request, Response, TableId,
+    log::{
+        self, Entry, LogAction,
+        archive::{CursorStep, Resolve, Resolved, ResolvedLog, SpanWish},
+    },
+    struct_codec,
+    transaction::{Lock, Pending},
+};
+use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+
+use crate::{
+    Backend, DatabaseError,
+    backend::{CONCURRENCY, Feature, ResponseExt, eventual},
+    error::Result,
+    indexes::access::{LogAccess, Way},
+};
+
+/// An answer begins no further page of entries once it has read this much.
+const ANSWER_BYTES: usize = 4 << 20;
+const LOCKS_PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
+
+/// The archiver's request about one partition. It may be repeated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Collect {
+    /// The partition.
+    pub partition: u16,
+    /// The highest clock that the archiver has seen in any partition.
+    pub at_least_us: u64,
+    /// Each with the position behind which to read, if that is not the cursor's.
+    pub logs: Vec<(SpanWish, Option<u64>)>,
+}
+
+/// The answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Collected {
+    /// See [`Resolved::clock_us`].
+    pub clock_us: u64,
+    /// The *resolved time*: no entry behind the runs has a time up to here. `None` if the answer is full, and the
+    /// logs have more.
+    pub resolved_us: Option<u64>,
+    /// See [`Backend::losses`].
+    pub losses: u64,
+    /// In the order of the request.
+    pub logs: Vec<CollectedLog>,
+}
+
+/// What one log has for a span.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CollectedLog {
+    /// `None` if the span has no cursor, or the log lacks entries that it needs.
+    pub run: Option<Run>,
+    /// Whether the table is deleted here, and the log gets no more entries.
+    pub is_final: bool,
+}
+
+/// All changes in a range of one log's positions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Run {
+    /// The log's partition.
+    pub partition: u16,
+    /// The range begins behind this position.
+    pub after: u64,
+    /// Its last position.
+    pub last: u64,
+    /// In order. The other positions have the copy entries of indexes.
+    pub changes: Vec<Archived>,
+}
+
+/// A change, as the archive keeps it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Archived {
+    /// Its place in the log.
+    pub position: u64,
+    /// Its time.
+    pub time_us: u64,
+    /// The item.
+    pub key: Key,
+    /// Its new value.
+    pub value: Option<Bytes>,
+}
+
+struct_codec!(Collect { partition, at_least_us, logs });
+struct_codec!(Collected { clock_us, resolved_us, losses, logs });
+struct_codec!(CollectedLog { run, is_final });
+struct_codec!(Run { partition, after, last, changes });
+struct_codec!(Archived { position, time_us, key, value });
+
+impl Archived {
+    /// About the memory that it takes.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.key.bytes() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+async fn resolve(backend: &dyn Backend, partition: u16, resolve: Resolve) -> Result<Resolved> {
+    let logs = resolve.logs.len();
+    match backend.request(eventual(partition, TableId::CLOCKS, Action::Resolve(Box::new(resolve)))).await? {
+        Response::Resolved(resolved) if resolved.logs.len() == logs => Ok(*resolved),
+        _ => Err(DatabaseError::StrangeResponse),
+    }
+}
+
+/// Answers the archiver.
+pub fn collect(backend: &dyn Backend, request: Collect) -> BoxFuture<'_, Result<Collected>> {
+    Box::pin(async move {
+        backend.activate(Feature::Logs).await?;
+        let Collect { partition, at_least_us, logs: wishes } = request;
+        // The leader may not have heard the other nodes' clocks yet.
+        let at_least_us = at_least_us.max(backend.cluster_ms().ok_or(Error::NotReady)?.saturating_mul(1000));
+        let logs = wishes.iter().map(|(wish, _)| *wish).collect();
+        let Resolved { clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
+        let (mut resolved_us, mut room, mut logs) = (Some(clock_us), ANSWER_BYTES, Vec::new());
+        for ((wish, after), ResolvedLog { mut state, has_locks, is_dropped }) in wishes.into_iter().zip(found) {
+            let log = LogAccess { way: Way::Asking(backend), partition, table: wish.table };
+            if has_locks && state.cursor(wish.span).is_some() {
+                let oldest_us = oldest_lock_us(backend, partition, wish.table).await?;
+                resolved_us = resolved_us.map(|us| us.min(oldest_us.saturating_sub(1)));
+                // A lock that has ended meanwhile has its entry by now.
+                state = log.state().await?;
+            }
+            let mut run = None;
+            if let Some(cursor) = state.cursor(wish.span) {
+                let after = after.unwrap_or(cursor.position);
+                let is_whole = (cursor.position.max(state.cursors.trimmed)..=state.head.last).contains(&after);
+                run = if is_whole { read(log, wish.span, after, state.head.last, &mut room).await? } else { None };
+            }
+            resolved_us = resolved_us.filter(|_| run.as_ref().is_none_or(|run| run.last == state.head.last));
+            logs.push(CollectedLog { run, is_final: is_dropped && !has_locks });
+            // A failure only leaves the entries for the next time. A deleted table's log is purged instead.
+            let passed = state.passed();
+            while !is_dropped && state.cursors.trimmed < passed.min(state.passed()) {
+                let Ok(trimmed) = log.change(LogAction::Advance(Vec::new())).await else { break };
+                state = trimmed;
+            }
+        }
+        Ok(Collected { clock_us, resolved_us, losses: backend.losses(), logs })
+    })
+}
+
+/// The time of a table's oldest lock that may change its item.
+async fn oldest_lock_us(backend: &dyn Backend, partition: u16, table: TableId) -> Result<u64> {
+    let (mut oldest_us, mut after) = (u64::MAX, None);
+    loop {
+        let action = Action::Scan { after: after.take(), size: LOCKS_PAGE };
+        let request = Request { partition, table: table.locks(), consistent: true, action };
+        let (records, end) = backend.request(request).await.page()?;
+        for (key, record) in records {
+            let lock: Lock = log::decode(record)?;
+            oldest_us = if lock.pending == Pending::Keep { oldest_us } else { oldest_us.min(lock.time_us) };
+            after = Some(key);
+        }
+        if end {
+            return Ok(oldest_us);
+        }
+    }
+}
+
+/// The first entries behind a position. `None` if one of them is missing.
+async fn read(log: LogAccess<'_>, span: TableId, after: u64, last: u64, room: &mut usize) -> Result<Option<Run>> {
+    let mut run = Run { partition: log.partition, after, last: after, changes: Vec::new() };
+    while run.last < last && *room > 0 {
+        let entries = log.entries(run.last, last, Some(span), ANSWER_BYTES / 2).await?;
+        if entries.records < entries.end - run.last {
+            return Ok(None);
+        }
+        (run.last, *room) = (entries.end, room.saturating_sub(entries.bytes));
+        run.changes.extend(entries.list.into_iter().filter_map(|(position, entry)| match entry {
+            Entry::Changed(log::Change { key, new: value, time_us, .. }) => {
+                Some(Archived { position, time_us, key, value })
+            }
+            Entry::Copied { .. } | Entry::Listed { .. } => None,
+        }));
+    }
+    Ok(Some(run))
+}
+
+/// Takes the cursors of all spans from a table's logs.
+pub async fn remove_cursors(backend: &dyn Backend, table: TableId) -> Result<()> {
+    let remove = |partition| async move {
+        let state = LogAccess { way: Way::Asking(backend), partition, table }.state().await?;
+        let Some(span) = state.spans().next().map(|cursor| cursor.consumer) else { return Ok(()) };
+        let logs = vec![SpanWish { table, span, step: CursorStep::End }];
+        resolve(backend, partition, Resolve { at_least_us: 0, logs }).await.map(drop)
+    };
+    let partitions = Vec::from_iter(backend.partitions().iter().map(|each| each.0));
+    stream::iter(partitions).map(remove).buffer_unordered(CONCURRENCY).boxed().try_collect().await
+}

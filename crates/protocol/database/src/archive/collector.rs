@@ -1,0 +1,206 @@
+//! The archiver's decisions. It works in *rounds*: each asks all partitions, and ends with a piece.
+//!
+//! The caller stores each piece before it asks for the next one. It calls [`Collector::confirm`] only if all pieces
+//! so far are stored. After a failure it begins again with a new collector.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{
+    TableId,
+    log::archive::{CursorStep, SpanWish},
+    struct_codec,
+};
+
+use super::{Archived, Collect, Collected, CollectedLog, Run};
+
+/// New changes of all spans. The archive stores it in this encoding.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Piece {
+    /// With the earlier pieces, it has all changes of its spans up to this time. 0 unless it ends a round.
+    pub until_us: u64,
+    /// The spans that go on.
+    pub spans: Vec<SpanPiece>,
+}
+
+/// One span's part of a piece.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SpanPiece {
+    /// The span.
+    pub span: TableId,
+    /// The sum of the positions that it has reached. It shows a missing run even if no later one follows in its log.
+    pub positions: u64,
+    /// Those of one partition are in order.
+    pub runs: Vec<Run>,
+}
+
+struct_codec!(Piece { until_us, spans });
+struct_codec!(SpanPiece { span, positions, runs });
+
+/// Why a span has ended by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SpanEnd {
+    /// Its table was deleted. It is whole up to the end of this round.
+    Deleted,
+    /// A log has dropped its cursor. It is whole up to the end of the round before.
+    Overflow,
+    /// The cluster may have lost writes. It is whole up to the end of the round before.
+    Loss,
+}
+
+/// The result of a round.
+#[derive(Debug)]
+pub struct Round {
+    /// Its last piece.
+    pub piece: Piece,
+    /// No change that a partition had when the round began has a later time.
+    pub clock_us: u64,
+    /// The spans that are not followed any more.
+    pub ended: Vec<(TableId, SpanEnd)>,
+}
+
+/// A span's position in each partition's log.
+pub type Mark = Vec<u64>;
+
+struct Followed {
+    table: TableId,
+    /// See [`Backend::losses`](crate::Backend::losses).
+    losses: u64,
+    /// What the next request does to the cursor in each partition.
+    steps: Vec<CursorStep>,
+    /// `None` until the partition has answered.
+    reached: Vec<Option<u64>>,
+    runs: Vec<Run>,
+    /// In how many partitions this round has found the log final, and whether the last round found all so.
+    final_logs: usize,
+    was_final: bool,
+    broken: Option<SpanEnd>,
+}
+
+/// Follows the spans of one cluster.
+pub struct Collector {
+    partitions: usize,
+    spans: BTreeMap<TableId, Followed>,
+    /// The spans whose cursors the next round removes, each with its table.
+    leaving: Vec<(TableId, TableId)>,
+    /// The highest clock of any partition so far, and before this round.
+    clock_us: u64,
+    at_least_us: u64,
+    /// Of this round: the lowest resolved time, and the partitions that have one.
+    resolved_us: u64,
+    resolved: usize,
+    bytes: usize,
+}
+
+impl Collector {
+    /// It follows no span yet.
+    pub fn new(partitions: u32) -> Self {
+        let (partitions, (spans, leaving, clock_us, at_least_us, resolved, bytes)) =
+            (partitions as usize, Default::default());
+        Self { partitions, spans, leaving, clock_us, at_least_us, resolved_us: u64::MAX, resolved, bytes }
+    }
+
+    /// Between two rounds: follows a new span, or one that an earlier collector has begun.
+    pub fn follow(&mut self, span: TableId, table: TableId, losses: u64, is_new: bool) {
+        let steps = vec![if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) }; self.partitions];
+        let (reached, (runs, final_logs, was_final, broken)) = (vec![None; self.partitions], Default::default());
+        // A request names a table only once, and the new span takes the old one's cursors away.
+        self.leaving.retain(|(_, its)| *its != table);
+        self.spans.insert(span, Followed { table, losses, steps, reached, runs, final_logs, was_final, broken });
+    }
+
+    /// Between two rounds: ends a span.
+    pub fn leave(&mut self, span: TableId) {
+        self.leaving.extend(self.spans.remove(&span).map(|followed| (span, followed.table)));
+    }
+
+    /// Whether a round would do nothing.
+    pub fn is_idle(&self) -> bool {
+        self.spans.is_empty() && self.leaving.is_empty()
+    }
+
+    /// The next request to a partition.
+    pub fn request(&self, partition: u16) -> Collect {
+        let at = usize::from(partition);
+        let followed = self
+            .spans
+            .iter()
+            .map(|(span, its)| (SpanWish { table: its.table, span: *span, step: its.steps[at] }, its.reached[at]));
+        let leaving = self.leaving.iter().map(|&(span, table)| (SpanWish { table, span, step: CursorStep::End }, None));
+        Collect { partition, at_least_us: self.at_least_us, logs: followed.chain(leaving).collect() }
+    }
+
+    /// Takes a partition's answer. Returns whether the round is done with the partition.
+    pub fn on_collected(&mut self, partition: u16, collected: Collected) -> bool {
+        let (at, is_done) = (usize::from(partition), collected.resolved_us.is_some());
+        assert!(collected.logs.len() >= self.spans.len(), "the answer fits its request");
+        for (span, CollectedLog { run, is_final }) in self.spans.values_mut().zip(collected.logs) {
+            span.final_logs += usize::from(is_final && is_done);
+            match run {
+                _ if collected.losses > span.losses => span.broken = Some(SpanEnd::Loss),
+                None => span.broken = span.broken.or(Some(SpanEnd::Overflow)),
+                Some(run) => {
+                    assert!(span.reached[at].is_none_or(|reached| reached == run.after), "runs follow each other");
+                    span.reached[at] = Some(run.last);
+                    self.bytes += run.changes.iter().map(Archived::bytes).sum::<usize>();
+                    span.runs.extend((run.last > run.after).then_some(run));
+                }
+            }
+        }
+        self.clock_us = self.clock_us.max(collected.clock_us);
+        self.resolved_us = self.resolved_us.min(collected.resolved_us.unwrap_or(u64::MAX));
+        self.resolved += usize::from(is_done);
+        is_done
+    }
+
+    /// The size of the changes that are in no piece yet.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// A piece in the middle of a round.
+    pub fn take_piece(&mut self) -> Piece {
+        let whole = self.spans.iter_mut().filter(|(_, its)| its.broken.is_none());
+        let spans = whole.map(|(span, its)| SpanPiece {
+            span: *span,
+            positions: its.reached.iter().flatten().sum(),
+            runs: std::mem::take(&mut its.runs),
+        });
+        self.bytes = 0;
+        Piece { until_us: 0, spans: spans.collect() }
+    }
+
+    /// Ends a round that is done with all partitions.
+    pub fn end_round(&mut self) -> Round {
+        assert_eq!(std::mem::take(&mut self.resolved), self.partitions, "each partition has answered once");
+        let piece = Piece { until_us: std::mem::replace(&mut self.resolved_us, u64::MAX), ..self.take_piece() };
+        let mut ended = Vec::new();
+        for (span, its) in &mut self.spans {
+            let is_final = std::mem::take(&mut its.final_logs) == self.partitions;
+            // Only the second such round has raised all clocks above the table's last change.
+            let is_over = std::mem::replace(&mut its.was_final, is_final) && is_final;
+            ended.extend(its.broken.or(is_over.then_some(SpanEnd::Deleted)).map(|why| (*span, why)));
+            its.steps
+                .iter_mut()
+                .filter(|step| **step == CursorStep::Begin)
+                .for_each(|step| *step = CursorStep::Confirm(0));
+        }
+        self.leaving.clear();
+        ended.iter().for_each(|(span, _)| self.leave(*span));
+        self.at_least_us = self.clock_us;
+        Round { piece, clock_us: self.clock_us, ended }
+    }
+
+    /// Between two rounds: lets the logs drop all that the pieces have.
+    pub fn confirm(&mut self) {
+        for span in self.spans.values_mut() {
+            for (step, reached) in span.steps.iter_mut().zip(&span.reached) {
+                *step = reached.map_or(*step, CursorStep::Confirm);
+            }
+        }
+    }
+
+    /// Between two rounds: where the next piece goes on. `None` before the span's first round.
+    pub fn mark(&self, span: TableId) -> Option<Mark> {
+        self.spans.get(&span)?.reached.iter().copied().collect()
+    }
+}

@@ -1,0 +1,201 @@
+//! The records through which the archiver and the API's calls about backups talk. Nodes have no access to the archive,
+//! so the archiver tells them what it holds, and they leave orders for it.
+//!
+//! The records are JSON, in items of [`TableId::RECOVERY`] in the catalog's partition.
+
+use bytes::Bytes;
+use dynamo_item::{Action, Condition, Error, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::{Backend, DatabaseError, backend::ResponseExt, catalog, error::Result};
+
+const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
+/// An archiver that has not reported for this long counts as gone.
+const SILENCE_MS: u64 = 60_000;
+
+/// A kind of record.
+pub trait DeskRecord: Serialize + DeserializeOwned + Send + Sync {
+    /// The partition key of all such records.
+    const KIND: &'static str;
+
+    /// Its sort key.
+    fn name(&self) -> String {
+        String::new()
+    }
+}
+
+/// The cluster's one archiver.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiverState {
+    /// A random number of its process.
+    pub id: u64,
+    /// Where it writes.
+    pub location: String,
+    /// Whether it gives way to any other archiver.
+    pub is_fallback: bool,
+    /// When it has last reported, by the cluster's clock.
+    pub seen_ms: u64,
+    /// The archive has all changes of its tables up to this time. `None` if it follows no table.
+    pub until_us: Option<u64>,
+}
+
+/// Says that a call waits for an archiver. One that has had nothing to do then reports.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Knock {}
+
+/// The times to which a table can be restored without a gap.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Window {
+    /// The table's name.
+    pub table: String,
+    /// The number in its id.
+    pub table_id: u64,
+    /// Its last definition, as backups hold it.
+    pub template: String,
+    /// The span.
+    pub span: u64,
+    /// The first time.
+    pub from_us: u64,
+    /// The last one. `None` while that is [`ArchiverState::until_us`].
+    pub until_us: Option<u64>,
+}
+
+/// A backup that a call of the API has asked for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OrderedBackup {
+    /// Its ID in the archive. IDs sort by their time.
+    pub id: String,
+    /// What the client calls it.
+    pub name: String,
+    /// The table's name.
+    pub table: String,
+    /// The number in its id.
+    pub table_id: u64,
+    /// When the table was created.
+    pub table_created_ms: u64,
+    /// Its definition, as backups hold it.
+    pub template: String,
+    /// When the client has asked.
+    pub created_ms: u64,
+    /// How far it is.
+    pub stage: BackupStage,
+}
+
+/// The life of an [`OrderedBackup`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BackupStage {
+    /// The archiver has still to make it.
+    Creating,
+    /// It can be restored.
+    Available {
+        /// Its items.
+        items: u64,
+        /// Their size.
+        bytes: u64,
+    },
+    /// The archiver has still to remove it.
+    Deleted,
+}
+
+/// The origin of a table that a call of the API has restored. It is a part of the table's definition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Restore {
+    /// The name of the source table.
+    pub table: String,
+    /// Where its items are.
+    pub source: RestoreSource,
+    /// The time of its state.
+    pub time_us: u64,
+    /// Until then clients can't use the table.
+    pub is_done: bool,
+    /// Why the archiver has given up.
+    pub failure: Option<String>,
+}
+
+/// What a table is restored from.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreSource {
+    /// The span with this id.
+    Span(u64),
+    /// The [`OrderedBackup`] with this ID.
+    Backup(String),
+}
+
+impl DeskRecord for ArchiverState {
+    const KIND: &'static str = "archiver";
+}
+
+impl DeskRecord for Knock {
+    const KIND: &'static str = "knock";
+}
+
+impl DeskRecord for Window {
+    const KIND: &'static str = "windows";
+
+    fn name(&self) -> String {
+        format!("{}/{:016x}/{:016x}", self.table, self.from_us, self.span)
+    }
+}
+
+impl DeskRecord for OrderedBackup {
+    const KIND: &'static str = "backups";
+
+    fn name(&self) -> String {
+        self.id.clone()
+    }
+}
+
+impl ArchiverState {
+    /// Whether it has reported lately.
+    pub fn is_alive(&self, now_ms: u64) -> bool {
+        now_ms < self.seen_ms.saturating_add(SILENCE_MS)
+    }
+}
+
+async fn request(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
+    let (partition, table) = (catalog::partition(backend), TableId::RECOVERY);
+    backend.request(Request { partition, table, consistent: true, action }).await
+}
+
+/// The records of a kind whose names begin with a prefix, in order, each with its version.
+pub async fn list<T: DeskRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, Stamp)>> {
+    let (mut all, mut from) = (Vec::new(), Bytes::from(prefix.to_owned()));
+    let until = Some(Bytes::from([prefix.as_bytes(), &[0xff]].concat()));
+    loop {
+        let (partition_key, until) = (T::KIND.into(), until.clone());
+        let query = Query { partition_key, index: None, from: from.clone(), until, backward: false, size: PAGE };
+        let (items, end) = request(backend, Action::Query(query)).await.page()?;
+        for (key, item) in items {
+            all.push((serde_json::from_slice(&item.value).map_err(|_| Error::NewerFormat)?, item.version));
+            from = [&key.sort_key[..], &[0]].concat().into();
+        }
+        if end {
+            return Ok(all);
+        }
+    }
+}
+
+/// The record with this name, and its version.
+pub async fn get<T: DeskRecord>(backend: &dyn Backend, name: &str) -> Result<Option<(T, Stamp)>> {
+    Ok(list::<T>(backend, name).await?.into_iter().find(|(record, _)| record.name() == name))
+}
+
+async fn write<T: DeskRecord>(backend: &dyn Backend, record: &T, mutation: Mutation) -> Result<bool> {
+    let key = Key { partition_key: T::KIND.into(), sort_key: record.name().into() };
+    match request(backend, Action::Write { key, mutation }).await? {
+        Response::Written { applied, .. } => Ok(applied),
+        _ => Err(DatabaseError::StrangeResponse),
+    }
+}
+
+/// Stores a record. Returns whether the condition has held.
+pub async fn put<T: DeskRecord>(backend: &dyn Backend, record: &T, condition: Condition) -> Result<bool> {
+    let value = serde_json::to_vec(record).expect("a record has only strings as keys").into();
+    write(backend, record, Mutation::Put { condition, value }).await
+}
+
+/// Deletes a record.
+pub async fn delete<T: DeskRecord>(backend: &dyn Backend, record: &T) -> Result<()> {
+    write(backend, record, Mutation::Delete(Condition::Always)).await.map(drop)
+}

@@ -1,0 +1,21 @@
+//! Point-in-time recovery, without the storage of the archive. docs/internals/ARCHIVE.md has the rules.
+//!
+//! | module | who runs it | subject |
+//! | --- | --- | --- |
+//! | `collect` | a node | reads a partition's new entries, and finds the time up to which they are all |
+//! | `collector` | the archiver | turns the answers of all partitions into pieces |
+//! | `replay` | a restore | takes the changes up to a time from the pieces |
+//! | [`desk`] | a node | the records through which the archiver and the API's calls talk |
+//!
+//! Two [tasks](crate::tasks) watch the archive's age, and take a cursor away that holds too much.
+
+mod collect;
+mod collector;
+pub mod desk;
+mod replay;
+
+pub use self::{
+    collect::{Archived, Collect, Collected, CollectedLog, Run, collect, remove_cursors},
+    collector::{Collector, Mark, Piece, Round, SpanEnd, SpanPiece},
+    replay::{Gap, Replay},
+};

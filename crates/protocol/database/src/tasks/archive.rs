@@ -1,0 +1,87 @@
+//! The two tasks of the archive. One reports its age. The other one keeps a log from growing without end while the
+//! archiver or its storage is away.
+
+use dynamo_item::{
+    TableId,
+    log::{Entry, GROUP, LogAction},
+};
+use futures_util::future::BoxFuture;
+
+use super::task::{Next, Step, Task, Turn};
+use crate::{
+    TableSchema,
+    archive::desk::{self, ArchiverState},
+    catalog::MARKER_MS,
+    error::Result,
+    indexes::access::{LogAccess, Way},
+    streams::about_now_ms,
+};
+
+const LOOK_MS: u64 = 2000;
+/// How long a log waits for the archiver. That of a deleted table has to go before the table's marker may.
+pub(super) const WAIT_MAX_MS: u64 = MARKER_MS - 60 * 60 * 1000;
+/// However little room there is, an archiver that keeps up loses nothing.
+const WAIT_MIN_MS: u64 = 30_000;
+const REST_MS: u64 = 60_000;
+
+/// The leader of the catalog's partition runs it once an archiver has reported.
+#[derive(Default)]
+pub(super) struct ArchiveAge(u64);
+
+impl<S: TableSchema> Task<S> for ArchiveAge {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async {
+            let state = desk::get::<ArchiverState>(turn.backend, "").await?.map(|(state, _)| state);
+            let is_asked_for = || !turn.catalog.pick(|table| table.definition.recovery_days.is_some()).is_empty();
+            let until_ms =
+                state.and_then(|its| its.until_us.map(|us| us / 1000).or(is_asked_for().then_some(its.seen_ms)));
+            self.0 = until_ms.map_or(0, |until_ms| about_now_ms(turn.backend).saturating_sub(until_ms));
+            Ok(Step { next: Next::Rest(LOOK_MS), ..Step::default() })
+        })
+    }
+
+    fn lag_ms(&self) -> u64 {
+        self.0
+    }
+}
+
+/// It runs for each log with entries, in a partition that an archiver has visited.
+pub(super) struct LogLimit {
+    /// Whether the node's logs take too much, and this table's take the most.
+    is_too_large: bool,
+    /// The cursor's position, and since when it is there.
+    seen: Option<(u64, u64)>,
+}
+
+impl LogLimit {
+    pub fn new(is_too_large: bool) -> Self {
+        LogLimit { is_too_large, seen: None }
+    }
+}
+
+impl<S: TableSchema> Task<S> for LogLimit {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async {
+            let rest = Step { next: Next::Rest(if self.is_too_large { LOOK_MS } else { REST_MS }), ..Step::default() };
+            let way = Way::Leading(turn.backend, turn.leadership.chosen.ballot);
+            let log = LogAccess { way, partition: turn.leadership.partition, table: turn.table };
+            let state = log.state().await?;
+            let spans: Vec<TableId> = state.spans().map(|cursor| cursor.consumer).collect();
+            let Some(now_ms) = turn.backend.cluster_ms().filter(|_| !spans.is_empty()) else { return Ok(rest) };
+            let position = state.spans().map(|cursor| cursor.position).min().unwrap_or_default();
+            let entries = log.entries(position, state.head.last.min(position + GROUP), Some(spans[0]), 1 << 16).await?;
+            let first = entries.list.iter().find_map(|(_, entry)| match entry {
+                Entry::Changed(change) => Some(change.time_us).filter(|time_us| *time_us > state.head.last),
+                Entry::Copied { .. } | Entry::Listed { .. } => None,
+            });
+            // Copy entries have no time, nor have those of a leader without a confirmed clock. They wait from now on.
+            let seen = self.seen.filter(|(at, _)| *at == position).unwrap_or((position, now_ms));
+            let since_ms = first.map_or(self.seen.insert(seen).1, |time_us| time_us / 1000);
+            let wait_ms = if self.is_too_large { WAIT_MIN_MS } else { WAIT_MAX_MS };
+            if position < state.head.last && now_ms.saturating_sub(since_ms) >= wait_ms {
+                log.change(LogAction::Unsubscribe(spans)).await?;
+            }
+            Ok(rest)
+        })
+    }
+}

@@ -457,6 +457,10 @@ spec:
                     description: The size of all stored objects that the backup uses. Backups share objects.
                     minimum: 0.0
                     type: integer
+                  time:
+                    description: The time to which the tables were restored, if they came from an archive.
+                    format: date-time
+                    type: string
                   warning:
                     description: A problem that did not make the Job fail.
                     type: string

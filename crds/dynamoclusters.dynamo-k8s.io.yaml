@@ -374,6 +374,15 @@ spec:
                         x-kubernetes-validations:
                         - message: 'backups are either in S3 or on a volume: set exactly one of s3 and volume'
                           rule: has(self.s3) != has(self.volume)
+                      time:
+                        description: |-
+                          Restores the DynamoDB tables from the source's archive as they were at this time, such as 2027-01-15T08:00:00Z,
+                          or at `latest`. Everything else comes from the last backup before that time.
+                        maxLength: 40
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write the time with its zone, like 2027-01-15T08:00:00Z or 2027-01-15T09:00:00+01:00, or write latest
+                          rule: self.matches('^(latest|[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+)?(Z|[-+][0-9]{2}:[0-9]{2}))$')
                       verify:
                         default: false
                         description: Whether the Job compares the cluster with the backup before the cluster opens.
@@ -381,6 +390,9 @@ spec:
                     required:
                     - source
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'restore either a backup or a time: remove one of backup and time'
+                      rule: '!has(self.backup) || !has(self.time)'
                 required:
                 - restoreFrom
                 type: object
@@ -3736,6 +3748,10 @@ spec:
                     description: The size of all stored objects that the backup uses. Backups share objects.
                     minimum: 0.0
                     type: integer
+                  time:
+                    description: The time to which the tables were restored, if they came from an archive.
+                    format: date-time
+                    type: string
                   warning:
                     description: A problem that did not make the Job fail.
                     type: string

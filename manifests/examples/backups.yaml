@@ -22,6 +22,8 @@ spec:
   retention:
     keepLast: 7
     keepWithin: 30d
+  # DynamoDB tables can be restored to any second of the last 35 days.
+  archive: {}
   # Needs this namespace in the value drills.namespaces of the operator's chart.
   drill:
     schedule: "0 5 * * SUN"

@@ -83,6 +83,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, create, delete]
+  # For the archiver of a schedule.
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, create, delete]
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, update, patch, delete]

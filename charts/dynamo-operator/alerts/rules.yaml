@@ -92,6 +92,15 @@ groups:
             {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} failed its restore drill
           description: >-
             The backups may not be restorable. The condition DrillPassed of the schedule says why.
+      - alert: DynamoArchiverFailed
+        expr: dynamo_backup_archiver_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.cluster }}: the archiver of schedule {{ $labels.schedule }} does not run
+          description: >-
+            The condition Archiving of the schedule says why. See docs/operating/tasks/RECOVERY.md.
   - name: dynamo-operator
     rules:
       - alert: DynamoOperatorFailing
@@ -168,11 +177,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: a global index of {{ $labels.table }} is at
-            least {{ $value | humanizeDuration }} behind
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: an index or the stream of {{ $labels.table }}
+            is at least {{ $value | humanizeDuration }} behind
           description: >-
-            Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its log
+            Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its log
             holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+      - alert: DynamoArchiveBehind
+        expr: max by (namespace, dynamo_k8s_io_cluster) (max_over_time(dynamo_dynamodb_archive_age_seconds[2m])) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: the archive is
+            {{ $value | humanizeDuration }} behind
+          description: >-
+            Tables can't be restored to a later time. The cluster keeps the changes for 23 hours, or until they take a
+            tenth of a disk. See docs/operating/tasks/RECOVERY.md.
       # One repair is enough. The second half finds repairs before a series' first scrape, which increase() misses.
       - alert: DynamoIndexRepaired
         expr: >-

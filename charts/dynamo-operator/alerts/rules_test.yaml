@@ -291,9 +291,9 @@ tests:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
               summary: >-
-                prod/shop: a global index of Orders is at least 6m 0s behind
+                prod/shop: an index or the stream of Orders is at least 6m 0s behind
               description: >-
-                Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its
+                Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its
                 log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
   - name: a new leader neither delays nor ends DynamoIndexesBehind
     interval: 1m
@@ -313,9 +313,9 @@ tests:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
               summary: >-
-                prod/shop: a global index of Orders is at least 2m 5s behind
+                prod/shop: an index or the stream of Orders is at least 2m 5s behind
               description: >-
-                Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its
+                Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its
                 log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
       - eval_time: 10m
         alertname: DynamoIndexesBehind
@@ -323,9 +323,9 @@ tests:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
               summary: >-
-                prod/shop: a global index of Orders is at least 2m 5s behind
+                prod/shop: an index or the stream of Orders is at least 2m 5s behind
               description: >-
-                Reads of the index miss recent writes. Nothing is lost, but writes to the table are throttled once its
+                Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its
                 log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
       - {eval_time: 13m, alertname: DynamoIndexesBehind, exp_alerts: []}
   - name: DynamoIndexRepaired
@@ -664,3 +664,42 @@ tests:
                 prod/shop: schedule nightly failed its restore drill
               description: >-
                 The backups may not be restorable. The condition DrillPassed of the schedule says why.
+  - name: DynamoArchiverFailed
+    interval: 1m
+    input_series:
+      - series: 'dynamo_backup_archiver_failed{namespace="prod", cluster="shop", schedule="nightly"}'
+        values: '1x120'
+      - series: 'dynamo_backup_archiver_failed{namespace="test", cluster="shop", schedule="nightly"}'
+        values: '0x120'
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DynamoArchiverFailed, exp_alerts: []}
+      - eval_time: 5m
+        alertname: DynamoArchiverFailed
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: the archiver of schedule nightly does not run
+              description: >-
+                The condition Archiving of the schedule says why. See docs/operating/tasks/RECOVERY.md.
+  - name: DynamoArchiveBehind
+    interval: 1m
+    input_series:
+      - series: 'dynamo_dynamodb_archive_age_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-a-0"}'
+        values: '0+60x30'
+      - series: 'dynamo_dynamodb_archive_age_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-b-0"}'
+        values: '0x30'
+      - series: 'dynamo_dynamodb_archive_age_seconds{namespace="test", dynamo_k8s_io_cluster="shop", pod="shop-a-0"}'
+        values: '12x30'
+    alert_rule_test:
+      - {eval_time: 10m, alertname: DynamoArchiveBehind, exp_alerts: []}
+      - eval_time: 11m
+        alertname: DynamoArchiveBehind
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, severity: critical}
+            exp_annotations:
+              summary: >-
+                prod/shop: the archive is 11m 0s behind
+              description: >-
+                Tables can't be restored to a later time. The cluster keeps the changes for 23 hours, or until they
+                take a tenth of a disk. See docs/operating/tasks/RECOVERY.md.

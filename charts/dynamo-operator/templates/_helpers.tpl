@@ -102,6 +102,10 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, create, delete]
+# For the archiver of a schedule.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, create, delete]
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, update, patch, delete]

@@ -377,6 +377,15 @@ spec:
                         x-kubernetes-validations:
                         - message: 'backups are either in S3 or on a volume: set exactly one of s3 and volume'
                           rule: has(self.s3) != has(self.volume)
+                      time:
+                        description: |-
+                          Restores the DynamoDB tables from the source's archive as they were at this time, such as 2027-01-15T08:00:00Z,
+                          or at `latest`. Everything else comes from the last backup before that time.
+                        maxLength: 40
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write the time with its zone, like 2027-01-15T08:00:00Z or 2027-01-15T09:00:00+01:00, or write latest
+                          rule: self.matches('^(latest|[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+)?(Z|[-+][0-9]{2}:[0-9]{2}))$')
                       verify:
                         default: false
                         description: Whether the Job compares the cluster with the backup before the cluster opens.
@@ -384,6 +393,9 @@ spec:
                     required:
                     - source
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'restore either a backup or a time: remove one of backup and time'
+                      rule: '!has(self.backup) || !has(self.time)'
                 required:
                 - restoreFrom
                 type: object
@@ -3739,6 +3751,10 @@ spec:
                     description: The size of all stored objects that the backup uses. Backups share objects.
                     minimum: 0.0
                     type: integer
+                  time:
+                    description: The time to which the tables were restored, if they came from an archive.
+                    format: date-time
+                    type: string
                   warning:
                     description: A problem that did not make the Job fail.
                     type: string
@@ -4390,6 +4406,10 @@ spec:
                     description: The size of all stored objects that the backup uses. Backups share objects.
                     minimum: 0.0
                     type: integer
+                  time:
+                    description: The time to which the tables were restored, if they came from an archive.
+                    format: date-time
+                    type: string
                   warning:
                     description: A problem that did not make the Job fail.
                     type: string
@@ -4458,6 +4478,10 @@ spec:
       name: Next
       priority: 1
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Archiving")].reason
+      name: Archive
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -4466,6 +4490,22 @@ spec:
           spec:
             description: When to back up what, and where. An edit applies to the backups that have not started.
             properties:
+              archive:
+                description: |-
+                  Runs an archiver, so that DynamoDB tables can be restored to any second. `{}` switches it on for all tables.
+                  Removing the field switches recovery off for all tables, and keeps what is stored.
+                properties:
+                  allTables:
+                    default: true
+                    description: If false, it archives only the tables that ask for it with UpdateContinuousBackups.
+                    type: boolean
+                  keep:
+                    default: 35d
+                    description: How far back a table can be restored, such as 36h, 7d or 8w. A table that asks has its own period.
+                    maxLength: 5
+                    pattern: ^[1-9][0-9]*[hdw]$
+                    type: string
+                type: object
               buckets:
                 description: The buckets to back up. Without buckets and tables, the backups have everything.
                 items:
@@ -4564,8 +4604,8 @@ spec:
                   rule: has(self.s3) != has(self.volume)
               drill:
                 description: |-
-                  Restores the newest backup into a temporary cluster, verifies it, and deletes that cluster. The operator's chart
-                  must list this namespace in drills.namespaces.
+                  Restores the newest backup, or the archive's latest time, into a temporary cluster, verifies it, and deletes
+                  that cluster. The operator's chart must list this namespace in drills.namespaces.
                 properties:
                   replicas:
                     default: 1
@@ -4841,7 +4881,7 @@ spec:
                   rule: '!has(self.labels) || self.labels.all(k, !k.startsWith(''dynamo-k8s.io/'') && !k.startsWith(''app.kubernetes.io/''))'
               pause:
                 default: false
-                description: If true, no backup and no drill starts. Those that have begun continue.
+                description: If true, no backup and no drill starts. Those that have begun continue, and so does the archiver.
                 type: boolean
               retention:
                 description: |-
@@ -4903,7 +4943,7 @@ spec:
               conditions:
                 description: |-
                   `Ready`: the schedule starts backups. `BackedUp`: the last backup that ended is complete. `DrillPassed`: the
-                  last drill restored and verified a backup.
+                  last drill restored and verified a backup. `Archiving`: the archiver runs.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -4972,6 +5012,10 @@ spec:
                     description: The size of all stored objects that the backup uses. Backups share objects.
                     minimum: 0.0
                     type: integer
+                  time:
+                    description: The time to which the tables were restored, if they came from an archive.
+                    format: date-time
+                    type: string
                   warning:
                     description: A problem that did not make the Job fail.
                     type: string
@@ -5023,6 +5067,10 @@ spec:
                         description: The size of all stored objects that the backup uses. Backups share objects.
                         minimum: 0.0
                         type: integer
+                      time:
+                        description: The time to which the tables were restored, if they came from an archive.
+                        format: date-time
+                        type: string
                       warning:
                         description: A problem that did not make the Job fail.
                         type: string

@@ -103,6 +103,16 @@ pub fn backup_job(backup: &str) -> String {
     format!("{backup}-backup")
 }
 
+/// The Deployment of a schedule's archiver.
+pub fn archiver(schedule: &str) -> String {
+    format!("{schedule}-archiver")
+}
+
+/// The Job that tells the cluster that a schedule's archive has ended.
+pub fn archive_end_job(schedule: &str) -> String {
+    format!("{schedule}-archive-end")
+}
+
 /// The Job that fills a new cluster from a backup.
 pub fn restore_job(cluster: &str) -> String {
     format!("{cluster}-restore")

@@ -11,7 +11,7 @@
 
 use kube::core::{Reason, Rule};
 
-pub use crate::backup::rules::{BOOTSTRAP_IS_FOR_NEW_CLUSTERS, ONE_LOCATION};
+pub use crate::backup::rules::{BACKUP_OR_TIME, BOOTSTRAP_IS_FOR_NEW_CLUSTERS, ONE_LOCATION, TIME_HAS_A_ZONE};
 
 /// One rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +98,8 @@ pub const ALL: &[Check] = &[
     ADVERTISED_NAMES_POD,
     ONE_LOCATION,
     BOOTSTRAP_IS_FOR_NEW_CLUSTERS,
+    BACKUP_OR_TIME,
+    TIME_HAS_A_ZONE,
 ];
 
 // At the root.

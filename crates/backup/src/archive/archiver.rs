@@ -78,9 +78,9 @@ pub struct Archiver {
     report: Report,
 }
 
-/// Ends the cluster's archive. What is stored stays, and can be restored.
-pub async fn end_archive(cluster: &Records) -> Result<()> {
-    call(cluster, Call::Release(true), None).await.map(drop)
+/// Ends the cluster's archive if it is in `location`, or if that is empty. What is stored stays, and can be restored.
+pub async fn end_archive(cluster: &Records, location: String) -> Result<()> {
+    call(cluster, Call::Release(location), None).await.map(drop)
 }
 
 async fn call(cluster: &Records, call: Call, partition: Option<u16>) -> Result<Bytes> {
@@ -135,11 +135,14 @@ impl Archiver {
         archive.outer.initialize().await?;
         archive.inner.initialize().await?;
         let newest = archive.spans().await?.0.pop();
-        if let Some(other) = newest.filter(|span| span.cluster != cluster && !self.options.new_cluster) {
+        // A backup with --new-cluster hands the location over, too.
+        let last = archive.outer.catalog().await?.into_iter().find_map(|entry| entry.summary.ok());
+        let is_welcome = self.options.new_cluster || last.is_some_and(|backup| backup.cluster == cluster);
+        if let Some(other) = newest.filter(|span| span.cluster != cluster && !is_welcome) {
             refuse!(
                 OtherCluster,
-                "{} holds the archive of another cluster ({}, not {cluster}): nothing was written; name another place, or \
-                 add --new-cluster if this cluster replaces that one",
+                "{} holds the archive of another cluster ({}, not {cluster}): nothing was written; name another \
+                 place, or add --new-cluster if this cluster replaces that one",
                 archive.outer.location,
                 other.cluster
             );

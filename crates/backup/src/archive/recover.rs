@@ -11,7 +11,7 @@ use dynamo_item::{Key, TableId};
 use dynamo_ring::Position;
 use dynamo_wire::v1::{Coverage, Dataset, NodeStatus, Record};
 use futures_util::{StreamExt, stream};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use super::{
@@ -32,6 +32,8 @@ use crate::{
 /// The replay keeps only the last change of each item among so many, and then writes these at once.
 const BATCH_CHANGES: usize = 32 << 10;
 const BATCH_BYTES: usize = 32 << 20;
+/// An archive that is further behind a backup has stopped.
+const BEHIND: SignedDuration = SignedDuration::from_mins(5);
 const UNTOUCHED: &str = "nothing was restored";
 
 /// What to restore.
@@ -274,11 +276,16 @@ impl Recovery {
             return Ok(());
         }
         let (catalog, source) = (self.archive.outer.catalog().await?, &self.sources[0].span.cluster);
-        let mut summaries = catalog.iter().flat_map(|entry| &entry.summary);
-        let last = summaries
-            .find(|its| its.everything && !its.partial && its.cluster == *source && its.finished <= self.plan.time);
+        let summaries = Vec::from_iter(catalog.iter().flat_map(|entry| &entry.summary));
+        if let Some(newer) =
+            summaries.first().filter(|its| options.time.is_none() && its.started > self.plan.time + BEHIND)
+        {
+            self.plan.warnings.push(format!("the archive ends long before the backup {}, which is newer", newer.id));
+        }
+        let last =
+            summaries.iter().find(|its| !its.partial && its.cluster == *source && its.finished <= self.plan.time);
         let Some(backup) = last else {
-            let warning = "no backup of everything ends before this time, so only the archive's tables are restored";
+            let warning = "no backup ends before this time, so only the archive's tables are restored";
             self.plan.warnings.push(warning.to_owned());
             return Ok(());
         };

@@ -8,6 +8,7 @@
 //! - [`supervisor`]: all processes
 //! - [`control`]: how `restart-node` and similar commands reach the supervisor
 //! - [`requests`]: how the supervisor handles these commands
+//! - [`archiver`]: keeps the history of the tables that ask for it
 //! - [`probe`]: whether a node is ready
 //! - [`authority`]: signs the certificates for `--tls`
 

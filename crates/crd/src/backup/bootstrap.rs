@@ -3,7 +3,7 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{JobSettings, Location};
+use super::{JobSettings, Location, rules};
 
 /// The first data of a new cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -16,6 +16,7 @@ pub struct Bootstrap {
 /// A backup to restore.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = rules::BACKUP_OR_TIME)]
 pub struct RestoreFrom {
     /// Where the backup is: the `destination` of the DynamoBackup or schedule that wrote it.
     pub source: Location,
@@ -24,6 +25,12 @@ pub struct RestoreFrom {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100), regex(pattern = "^[A-Za-z0-9._-]+$"))]
     pub backup: Option<String>,
+    /// Restores the DynamoDB tables from the source's archive as they were at this time, such as 2027-01-15T08:00:00Z,
+    /// or at `latest`. Everything else comes from the last backup before that time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 40))]
+    #[x_kube(validation = rules::TIME_HAS_A_ZONE)]
+    pub time: Option<String>,
     /// Whether the Job compares the cluster with the backup before the cluster opens.
     #[serde(default)]
     pub verify: bool,

@@ -85,6 +85,9 @@ pub struct Summary {
     /// The backup's id, as `dynamo backup list` shows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+    /// The time to which the tables were restored, if they came from an archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
     /// When the work began. A backup has the writes that were acknowledged before this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,

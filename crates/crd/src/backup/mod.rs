@@ -10,7 +10,9 @@ mod single;
 pub use bootstrap::{Bootstrap, RestoreFrom};
 pub use job::{JobSettings, Summary};
 pub use location::{Location, S3Addressing, S3Location, VolumeLocation};
-pub use schedule::{Drill, DrillResult, DynamoBackupSchedule, DynamoBackupScheduleSpec, DynamoBackupScheduleStatus};
+pub use schedule::{
+    Archive, Drill, DrillResult, DynamoBackupSchedule, DynamoBackupScheduleSpec, DynamoBackupScheduleStatus,
+};
 pub use single::{Coverage, DynamoBackup, DynamoBackupSpec, DynamoBackupStatus, Phase, Retention};
 
 /// The label that names the schedule of a DynamoBackup or of a drill's cluster.
@@ -28,6 +30,8 @@ pub mod condition {
     pub const BACKED_UP: &str = "BackedUp";
     /// Of a schedule: the last drill restored and verified a backup.
     pub const DRILL_PASSED: &str = "DrillPassed";
+    /// Of a schedule with `archive`: the archiver runs.
+    pub const ARCHIVING: &str = "Archiving";
     /// Of a cluster with `spec.bootstrap`: the backup is restored.
     pub const RESTORED: &str = "Restored";
 }

@@ -80,3 +80,19 @@ pub const BOOTSTRAP_IS_FOR_NEW_CLUSTERS: Check = on_change(
     "bootstrap fills only a new cluster: create another DynamoCluster with it, or restore into this one with dynamo \
      backup restore",
 );
+
+/// A time chooses its backups by itself.
+pub const BACKUP_OR_TIME: Check = always(
+    "backup or time",
+    "",
+    "!has(self.backup) || !has(self.time)",
+    "restore either a backup or a time: remove one of backup and time",
+);
+
+/// Without a zone, a restore could be hours off.
+pub const TIME_HAS_A_ZONE: Check = always(
+    "time has a zone",
+    "",
+    "self.matches('^(latest|[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+)?(Z|[-+][0-9]{2}:[0-9]{2}))$')",
+    "write the time with its zone, like 2027-01-15T08:00:00Z or 2027-01-15T09:00:00+01:00, or write latest",
+);

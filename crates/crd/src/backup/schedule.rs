@@ -30,7 +30,11 @@ use super::{Coverage, DynamoBackupSpec, JobSettings, Location, Retention, Summar
     printcolumn(name = "Drill", type_ = "string", json_path = r#".status.conditions[?(@.type=="DrillPassed")].reason"#),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Time zone", type_ = "string", json_path = ".spec.timeZone", priority = 1),
-    printcolumn(name = "Next", type_ = "string", json_path = ".status.nextScheduleTime", priority = 1)
+    printcolumn(name = "Next", type_ = "string", json_path = ".status.nextScheduleTime", priority = 1),
+    printcolumn(
+        name = "Archive", type_ = "string", json_path = r#".status.conditions[?(@.type=="Archiving")].reason"#,
+        priority = 1
+    )
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::CLUSTER_IS_FIXED)]
@@ -50,7 +54,7 @@ pub struct DynamoBackupScheduleSpec {
     /// Whether the first backup starts at once, and the first drill right after it.
     #[serde(default)]
     pub immediate: bool,
-    /// If true, no backup and no drill starts. Those that have begun continue.
+    /// If true, no backup and no drill starts. Those that have begun continue, and so does the archiver.
     #[serde(default)]
     pub pause: bool,
     /// Where the backups go. Give each schedule a place of its own.
@@ -78,10 +82,27 @@ pub struct DynamoBackupScheduleSpec {
     /// The settings of the Jobs.
     #[serde(default)]
     pub job: JobSettings,
-    /// Restores the newest backup into a temporary cluster, verifies it, and deletes that cluster. The operator's chart
-    /// must list this namespace in drills.namespaces.
+    /// Runs an archiver, so that DynamoDB tables can be restored to any second. `{}` switches it on for all tables.
+    /// Removing the field switches recovery off for all tables, and keeps what is stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Archive>,
+    /// Restores the newest backup, or the archive's latest time, into a temporary cluster, verifies it, and deletes
+    /// that cluster. The operator's chart must list this namespace in drills.namespaces.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drill: Option<Drill>,
+}
+
+/// The settings of the archiver. Its pod also has those of `job`, except the timeout.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Archive {
+    /// If false, it archives only the tables that ask for it with UpdateContinuousBackups.
+    #[serde(default = "yes")]
+    pub all_tables: bool,
+    /// How far back a table can be restored, such as 36h, 7d or 8w. A table that asks has its own period.
+    #[serde(default = "five_weeks")]
+    #[schemars(length(max = 5), regex(pattern = "^[1-9][0-9]*[hdw]$"))]
+    pub keep: String,
 }
 
 /// The settings of restore drills.
@@ -119,6 +140,14 @@ fn utc() -> String {
     "UTC".to_owned()
 }
 
+fn yes() -> bool {
+    true
+}
+
+fn five_weeks() -> String {
+    "35d".to_owned()
+}
+
 fn one() -> u32 {
     1
 }
@@ -147,7 +176,7 @@ impl DynamoBackupScheduleSpec {
 #[serde(rename_all = "camelCase")]
 pub struct DynamoBackupScheduleStatus {
     /// `Ready`: the schedule starts backups. `BackedUp`: the last backup that ended is complete. `DrillPassed`: the
-    /// last drill restored and verified a backup.
+    /// last drill restored and verified a backup. `Archiving`: the archiver runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -68,7 +68,19 @@ fn bootstrap() -> Vec<Case> {
     const NEW: Check = rules::BOOTSTRAP_IS_FOR_NEW_CLUSTERS;
     let from = |source: Value| json!({ "bootstrap": { "restoreFrom": { "source": source } } });
     let volume = |claim: &str| from(json!({ "volume": { "claimName": claim } }));
+    let at = |time: &str, backup: Option<&str>| {
+        let mut spec = volume("a");
+        let from = spec["bootstrap"]["restoreFrom"].as_object_mut().unwrap();
+        from.extend(
+            [("time".to_owned(), json!(time))].into_iter().chain(backup.map(|id| ("backup".into(), json!(id)))),
+        );
+        spec
+    };
     vec![
+        new("a time", at("2027-01-15T09:00:00+01:00", None)).keeps(&[rules::BACKUP_OR_TIME, rules::TIME_HAS_A_ZONE]),
+        new("the latest time", at("latest", None)).keeps(&[rules::TIME_HAS_A_ZONE]),
+        new("a time without a zone", at("2027-01-15T08:00:00", None)).breaks(rules::TIME_HAS_A_ZONE),
+        new("a time and a backup", at("latest", Some("b1"))).breaks(rules::BACKUP_OR_TIME),
         new("a restore", volume("a")).keeps(&[NEW, rules::ONE_LOCATION]),
         new("a restore from nowhere", from(json!({}))).breaks(rules::ONE_LOCATION),
         change("a corrected restore", volume("a"), volume("b")).keeps(&[NEW]),

@@ -215,9 +215,14 @@ async fn orders(api: &Api, backend: &dyn Backend) -> Result<Orders> {
     Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups })
 }
 
-/// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows.
-pub async fn release(api: &Api, backend: &dyn Backend) -> Result<()> {
+/// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows. Nothing
+/// happens if `location` names another place than the archiver's.
+pub async fn release(api: &Api, backend: &dyn Backend, location: &str) -> Result<()> {
     if !backend.are_tables_active().await? {
+        return Ok(());
+    }
+    let holder = desk::get::<ArchiverState>(backend, "").await?;
+    if holder.is_some_and(|(holder, _)| !location.is_empty() && holder.location != location) {
         return Ok(());
     }
     desk::delete(backend, &ArchiverState::default()).await?;

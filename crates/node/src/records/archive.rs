@@ -25,7 +25,7 @@ impl NodeRecords {
                     recovery::report(api, backend, serde_json::from_slice(&body).map_err(|_| unknown())?).await;
                 orders.map(|orders| serde_json::to_vec(&orders).expect("orders are JSON").into())
             }
-            Call::Release(_) => recovery::release(api, backend).await.map(|()| Bytes::new()),
+            Call::Release(location) => recovery::release(api, backend, &location).await.map(|()| Bytes::new()),
         };
         Ok(ArchiveResponse { answer: answer.map_err(api_refusal)? })
     }

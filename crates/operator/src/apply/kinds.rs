@@ -52,7 +52,7 @@ impl Kind {
 }
 
 /// A hash of a document. It does not depend on the order of keys.
-pub(super) fn hash(document: &Value) -> String {
+pub(crate) fn hash(document: &Value) -> String {
     fn write(value: &Value, text: &mut String) {
         match value {
             Value::Object(map) => {

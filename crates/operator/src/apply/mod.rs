@@ -33,6 +33,7 @@ use crate::{
 pub use configs::mounted_by;
 pub use contained::{contained, difference};
 pub use kinds::Call;
+pub(crate) use kinds::hash;
 
 /// The annotation with a hash of what was applied last. It shows when a field is not rendered any more. An object
 /// without it was not made by an operator, and is never deleted.

@@ -11,11 +11,12 @@ use k8s_openapi::{
     api::{batch::v1::Job, core::v1::Secret},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
-use kube::{Resource, ResourceExt, api::PostParams};
+use kube::{ResourceExt, api::PostParams};
 use serde_json::json;
 
 use super::{api, delete, is_owned_by, name_is_taken, trouble, unless_stale};
 use crate::{
+    caches::Kind,
     context::{Context, id_of},
     render::{
         CLIENT_PORT,
@@ -29,8 +30,8 @@ type Data = BTreeMap<String, String>;
 /// How many nodes the profile names. The Job learns the others from the ring.
 const ENDPOINTS: usize = 8;
 
-/// Writes the Job's Secret if it differs.
-pub(super) async fn keep(context: &Context, task: &Task<'_>, job: &Job) -> Result<(), Trouble> {
+/// Writes the Secret of a Job or a Deployment if it differs.
+pub(super) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) -> Result<(), Trouble> {
     let (secrets, name) = (api::<Secret>(context, job), secret_name(&task.name));
     let found = secrets.get_opt(&name).await?;
     if found.as_ref().is_some_and(|found| found.labels().get(LABEL_JOB) != Some(&task.name)) {

@@ -156,7 +156,8 @@ fn spec(
     let image = source.status.as_ref().and_then(|status| status.image.clone()).or(like.image);
     let restore_from = RestoreFrom {
         source: schedule.spec.destination.clone(),
-        backup,
+        backup: backup.filter(|_| schedule.spec.archive.is_none()),
+        time: schedule.spec.archive.as_ref().map(|_| "latest".to_owned()),
         verify: true,
         // Items that expire during the drill would look like a loss.
         disable_ttl: true,

@@ -23,6 +23,7 @@ pub(crate) fn describe() {
         ("dynamo_backup_overdue_timestamp_seconds", "The second scheduled time after the last complete backup"),
         ("dynamo_backup_failed", "1 if the schedule's last backup failed"),
         ("dynamo_backup_paused", "1 if the schedule is paused"),
+        ("dynamo_backup_archiver_failed", "1 if the schedule's archiver can't start or keeps failing"),
         ("dynamo_backup_drill_last_success_timestamp_seconds", "When a restore drill last passed"),
         ("dynamo_backup_drill_failed", "1 if the last restore drill failed, or drills can't start"),
     ] {
@@ -72,6 +73,7 @@ pub(super) fn of_schedule(schedule: &DynamoBackupSchedule) {
     let fails = |kind| find(&status.conditions, kind).map(|condition| u64::from(condition.status == "False"));
     gauges.set("dynamo_backup_failed", fails(condition::BACKED_UP));
     gauges.set("dynamo_backup_paused", Some(spec.pause.into()));
+    gauges.set("dynamo_backup_archiver_failed", fails(condition::ARCHIVING).or(Some(0)));
     gauges.set("dynamo_backup_drill_failed", fails(condition::DRILL_PASSED));
     gauges.set("dynamo_backup_drill_last_success_timestamp_seconds", at(&status.last_passed_drill_time));
 }

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// How long a pod may take to start before the status says what hinders it.
-const START_S: u64 = 20;
+pub(super) const START_S: u64 = 20;
 
 /// The Job of this owner, if it exists.
 pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Result<Option<Job>, Trouble> {
@@ -37,15 +37,20 @@ pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Re
 
 /// Creates the Job, once all that it needs exists.
 pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress, Trouble> {
-    check_release(task)?;
-    check_location(context, task).await?;
-    credentials::wanted(context, task, &BTreeMap::new()).await?;
+    check(context, task).await?;
     if let Some(waiting) = earlier_pod(context, task.cluster, &task.name).await? {
         return Ok(waiting);
     }
     let job = api::<Job>(context, task.cluster).create(&PostParams::default(), &task.job()).await?;
     credentials::keep(context, task, &job).await?;
     Ok(progress::starting(&task.name))
+}
+
+/// Fails if something that the task needs does not exist.
+pub(super) async fn check(context: &Context, task: &Task<'_>) -> Result<(), Trouble> {
+    check_release(task)?;
+    check_location(context, task).await?;
+    credentials::wanted(context, task, &BTreeMap::new()).await.map(drop)
 }
 
 /// The wait for a pod of a deleted Job, which may still be writing.
@@ -65,6 +70,9 @@ fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
     }
     if is("0.2.") && task.location.s3.as_ref().is_some_and(|s3| s3.is_virtual_hosted() || s3.kms_key.is_some()) {
         return Err(trouble("NodesTooOld", progress::LACKS_S3_FLAGS));
+    }
+    if is("0.2.") && task.uses_archive() {
+        return Err(trouble("NodesTooOld", "release 0.2 has no archive: set the cluster's version to 0.3.0 or later"));
     }
     Ok(())
 }
@@ -113,7 +121,11 @@ pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Tro
 }
 
 /// Why a Job has no running pod. Only events tell of a refused pod, and of a volume that can't be mounted.
-async fn hindrance(context: &Context, job: &Job, pod: Option<&Pod>) -> Result<Option<String>, Trouble> {
+pub(super) async fn hindrance(
+    context: &Context,
+    job: &impl Kind,
+    pod: Option<&Pod>,
+) -> Result<Option<String>, Trouble> {
     if let Some(why) = pod.and_then(progress::hindrance) {
         return Ok(Some(why));
     }
@@ -123,6 +135,6 @@ async fn hindrance(context: &Context, job: &Job, pod: Option<&Pod>) -> Result<Op
     Ok(events.items.into_iter().max_by_key(last_seen).and_then(|event| event.note))
 }
 
-async fn pods(context: &Context, beside: &impl Kind, job: &str) -> Result<Vec<Pod>, Trouble> {
+pub(super) async fn pods(context: &Context, beside: &impl Kind, job: &str) -> Result<Vec<Pod>, Trouble> {
     Ok(api::<Pod>(context, beside).list(&ListParams::default().labels(&format!("{LABEL_JOB}={job}"))).await?.items)
 }

@@ -4,11 +4,12 @@
 //! Backups and schedules have a loop of their own, because they outlive their cluster. The clusters' loop does not
 //! depend on it, so clusters are tended while these kinds or their rights are not installed.
 //!
-//! - `single`, `schedule`, `drill`, `restore`: one reconciliation of each.
+//! - `single`, `schedule`, `archiver`, `drill`, `restore`: one reconciliation of each.
 //! - [`calendar`]: cron expressions and time zones.
 //! - `jobs`: starts, supplies and stops a Job. `progress` reads its state, and `credentials` makes its Secret.
 //! - `status`, `gauges`: what people see.
 
+mod archiver;
 pub mod calendar;
 mod credentials;
 mod drill;

@@ -4,7 +4,7 @@ use dynamo_crd::backup::Summary;
 use k8s_openapi::{
     api::{
         batch::v1::{Job, JobCondition},
-        core::v1::{ContainerState, ContainerStateTerminated, Pod},
+        core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod},
     },
     apimachinery::pkg::apis::meta::v1::Time,
 };
@@ -36,6 +36,7 @@ pub(super) enum Progress {
 #[derive(Debug, Default, Deserialize)]
 struct Report {
     backup: Option<String>,
+    time: Option<Time>,
     started: Option<Time>,
     finished: Option<Time>,
     keys: Option<u64>,
@@ -93,9 +94,12 @@ fn holds<'a>(job: &'a Job, kind: &str) -> Option<&'a JobCondition> {
     job.status.as_ref()?.conditions.iter().flatten().find(|found| found.type_ == kind && found.status == "True")
 }
 
+pub(super) fn container(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.container_statuses.iter().flatten().find(|container| container.name == CONTAINER)
+}
+
 fn state(pod: &Pod) -> Option<&ContainerState> {
-    let mut containers = pod.status.as_ref()?.container_statuses.iter().flatten();
-    containers.find(|container| container.name == CONTAINER)?.state.as_ref()
+    container(pod)?.state.as_ref()
 }
 
 fn report(end: &ContainerStateTerminated) -> Report {
@@ -103,7 +107,7 @@ fn report(end: &ContainerStateTerminated) -> Report {
 }
 
 /// Why a container failed. Without a report, the kubelet puts the end of the log into the message.
-fn error(end: &ContainerStateTerminated) -> String {
+pub(super) fn error(end: &ContainerStateTerminated) -> String {
     if end.reason.as_deref() == Some("OOMKilled") {
         return "it ran out of memory: raise the limit in job.resources".to_owned();
     }
@@ -121,6 +125,7 @@ fn summary(job: &Job, report: Report) -> Summary {
     let whole = |at: Time| time(seconds(&at));
     Summary {
         id: report.backup,
+        time: report.time.map(whole),
         started_at: report.started.or(status.start_time).map(whole),
         finished_at: report.finished.or(status.completion_time).map(whole),
         keys: report.keys,

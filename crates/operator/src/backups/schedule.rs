@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time
 use kube::{Resource, ResourceExt, api::PostParams};
 
 use super::{
-    api,
+    api, archiver,
     calendar::Calendar,
     cluster_of, created_s, delete, drill, is_owned_by, seconds, single,
     status::{self, Conditions},
@@ -38,14 +38,16 @@ pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> 
         unknown => unknown,
     };
     let drilled = drill::tend(context, schedule, &mut status).await;
+    let archived = archiver::tend(context, schedule).await;
     let (generation, now_s) = (schedule.metadata.generation, context.clock.now_s());
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     status.conditions = vec![ready(schedule, &ran, &backups, &conditions), backed_up(&backups, &conditions)];
     status.conditions.extend(drill::condition(schedule, &status, &drilled, &conditions));
+    status.conditions.extend(archiver::condition(&archived, &conditions));
     if status != before && status::write(context, schedule, &status).await? {
         context.recorder.send(schedule, events(&before, &status, &conditions)).await;
     }
-    ran.and(drilled)
+    ran.and(drilled).and(archived.map(drop))
 }
 
 /// The backups with the schedule's label, the newest first. Users may add their own.
@@ -160,7 +162,7 @@ fn events(before: &Status, after: &Status, conditions: &Conditions<'_>) -> Vec<T
         tell(false, "BackupCreated", format!("created the backup that was due at {}", due.0));
     }
     if let Some(name) = after.drill_cluster.as_ref().filter(|_| after.drill_cluster != before.drill_cluster) {
-        tell(false, "DrillStarted", format!("restoring the newest backup into DynamoCluster {name}"));
+        tell(false, "DrillStarted", format!("restoring the newest state into DynamoCluster {name}"));
     }
     if let Some(drill) = after.last_drill.as_ref().filter(|_| after.last_drill != before.last_drill) {
         tell(!drill.passed, if drill.passed { "DrillPassed" } else { "DrillFailed" }, drill.message.clone());

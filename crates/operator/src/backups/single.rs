@@ -2,7 +2,7 @@
 
 use dynamo_crd::{
     DynamoBackup, DynamoCluster,
-    backup::{DynamoBackupStatus, Phase, condition},
+    backup::{DynamoBackupStatus, Location, Phase, condition},
     names,
     status::ConditionKind,
 };
@@ -98,6 +98,16 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
 
 /// The work for the Job. `None`: the cluster has not started, or is still being restored.
 fn task<'a>(context: &Context, backup: &'a DynamoBackup, cluster: &'a DynamoCluster) -> Option<Task<'a>> {
+    let (called, image, continues) = source(context, cluster, &backup.spec.destination)?;
+    Some(Task::backup(backup, &id(backup), (cluster, called), image, continues))
+}
+
+/// The name and the image of a cluster that has its data, and whether that data came from the destination.
+pub(super) fn source<'a>(
+    context: &Context,
+    cluster: &'a DynamoCluster,
+    destination: &Location,
+) -> Option<(&'a str, &'a str, bool)> {
     let ((namespace, name), status) = (id_of(cluster), cluster.status.as_ref()?);
     let called = status.cluster_name.as_ref()?;
     // The founders' record of an earlier cluster says nothing about this one.
@@ -109,8 +119,14 @@ fn task<'a>(context: &Context, backup: &'a DynamoBackup, cluster: &'a DynamoClus
         return None;
     }
     // Only a cluster with the destination's data may continue its backups. An empty one would displace them.
-    let continues = matches!(record, Record::Done(done) if done.source == backup.spec.destination.to_string());
-    Some(Task::backup(backup, &id(backup), (cluster, called), status.image.as_ref()?, continues))
+    let continues = matches!(record, Record::Done(done) if done.source == destination.to_string());
+    Some((called, status.image.as_ref()?, continues))
+}
+
+/// Says what the flag that an error names is called in Kubernetes.
+pub(super) fn with_advice(error: &str) -> String {
+    let advice = ". In Kubernetes, create one DynamoBackup with newCluster: true for that";
+    format!("{error}{}", if error.contains("--new-cluster") { advice } else { "" })
 }
 
 fn status_of(
@@ -122,11 +138,7 @@ fn status_of(
     let (phase, Trouble { reason, message }) = match progress {
         Err(why) | Ok(Progress::Waiting(why)) => (backup.phase(), why.clone()),
         Ok(Progress::Running(message)) => (Phase::Running, trouble("Running", message)),
-        Ok(Progress::Failed(why)) if why.message.contains("--new-cluster") => {
-            let advice = "In Kubernetes, create one DynamoBackup with newCluster: true for that";
-            (Phase::Failed, trouble(&why.reason, format!("{}. {advice}", why.message)))
-        }
-        Ok(Progress::Failed(why)) => (Phase::Failed, why.clone()),
+        Ok(Progress::Failed(why)) => (Phase::Failed, trouble(&why.reason, with_advice(&why.message))),
         Ok(Progress::Succeeded(summary)) => {
             let summary = result.insert(summary.clone());
             summary.id = Some(id(backup));

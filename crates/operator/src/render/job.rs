@@ -1,4 +1,4 @@
-//! The Jobs that run `dynamo backup` from the nodes' image.
+//! The Jobs and the archiver's Deployment, which run `dynamo backup` from the nodes' image.
 //!
 //! Their pods meet the Pod Security standard `restricted`, and have no token for the API server. They lack the label of
 //! the cluster and the component `node`. So no Service, disruption budget or cache takes them for nodes, and they reach
@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{
-    ClientRole, DynamoBackup, DynamoCluster, PodOverrides,
+    ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, PodOverrides,
     backup::{Coverage, JobSettings, Location, RestoreFrom},
     names,
 };
 use k8s_openapi::{
     api::{
+        apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy},
         batch::v1::{
             Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement,
             PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule,
@@ -22,7 +23,7 @@ use k8s_openapi::{
             VolumeMount,
         },
     },
-    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+    apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference},
 };
 use kube::{Resource, ResourceExt};
 
@@ -30,7 +31,7 @@ use super::{
     Basis, overrides,
     pod::{plain, secret, some},
 };
-use crate::observe::ANNOTATION_NAME;
+use crate::{apply::hash, observe::ANNOTATION_NAME};
 
 /// The name of the container.
 pub const CONTAINER: &str = "dynamo";
@@ -42,6 +43,8 @@ pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 pub const ANNOTATION_LOCATION: &str = "dynamo-k8s.io/location";
 /// The annotation with the `restoreFrom` that the Job was made from.
 const ANNOTATION_REQUEST: &str = "dynamo-k8s.io/restore-from";
+/// The annotation with a hash of the archiver's pod.
+pub const ANNOTATION_POD: &str = "dynamo-k8s.io/pod-hash";
 /// The entry of the Job's Secret that `--profile` reads.
 pub const PROFILE: &str = "profile.json";
 
@@ -138,6 +141,7 @@ impl<'a> Task<'a> {
         let words = [
             vec!["restore".to_owned(), format!("--from={}", url(&from.source)), "--winner=backup".to_owned()],
             flags("backup", &from.backup),
+            flags("at", &from.time),
             switches(&[("delete-new", true), ("yes", true), ("verify", from.verify), ("no-ttl", from.disable_ttl)]),
         ];
         Task {
@@ -152,6 +156,43 @@ impl<'a> Task<'a> {
             request: Some(from),
             words: words.concat(),
         }
+    }
+
+    /// Runs a schedule's archiver, or ends the archive if the schedule has none. It restores tables on the API's
+    /// orders, so it has the role for that.
+    pub fn archive(
+        schedule: &'a DynamoBackupSchedule,
+        (cluster, called): (&'a DynamoCluster, &str),
+        image: &str,
+        continues: bool,
+    ) -> Self {
+        let (spec, name) = (&schedule.spec, schedule.name_any());
+        let words = [
+            vec!["archive".to_owned(), format!("--to={}", url(&spec.destination))],
+            flags("keep", spec.archive.as_ref().map(|archive| &archive.keep)),
+            switches(&[
+                ("all-tables", spec.archive.as_ref().is_some_and(|archive| archive.all_tables)),
+                ("new-cluster", continues),
+                ("end", spec.archive.is_none()),
+            ]),
+        ];
+        Task {
+            name: if spec.archive.is_some() { names::archiver(&name) } else { names::archive_end_job(&name) },
+            cluster,
+            called: called.to_owned(),
+            image: image.to_owned(),
+            role: ClientRole::Restore,
+            location: &spec.destination,
+            settings: &spec.job,
+            owner: schedule.controller_owner_ref(&()),
+            request: None,
+            words: words.concat(),
+        }
+    }
+
+    /// Whether it reads or writes an archive.
+    pub fn uses_archive(&self) -> bool {
+        self.words[0] == "archive" || self.request.is_some_and(|from| from.time.is_some())
     }
 
     /// Whether a restore's Job was made from the present spec. An operator that renders differently restarts no Job.
@@ -172,19 +213,8 @@ impl<'a> Task<'a> {
     /// The Job.
     pub fn job(&self) -> Job {
         let request = self.request.map(|from| serde_json::to_string(from).expect("plain data can be written"));
-        let annotations = [(ANNOTATION_LOCATION, self.location.to_string()), (ANNOTATION_NAME, self.called.clone())];
-        let annotations = annotations.into_iter().chain(request.map(|text| (ANNOTATION_REQUEST, text)));
-        let annotations = annotations.map(|(key, text)| (key.to_owned(), text));
-        // The operator's own come last, so they win.
-        let labels = self.settings.labels.clone().into_iter().chain(self.labels()).collect();
-        let labelled = ObjectMeta { labels: Some(labels), ..ObjectMeta::default() };
         Job {
-            metadata: ObjectMeta {
-                name: Some(self.name.clone()),
-                annotations: Some(self.settings.annotations.clone().into_iter().chain(annotations).collect()),
-                owner_references: self.owner.clone().map(|owner| vec![owner]),
-                ..labelled.clone()
-            },
+            metadata: self.metadata(request.map(|text| (ANNOTATION_REQUEST, text))),
             spec: Some(JobSpec {
                 active_deadline_seconds: Some(self.settings.timeout_seconds.into()),
                 backoff_limit: Some(RETRIES),
@@ -192,13 +222,51 @@ impl<'a> Task<'a> {
                 // A repeated backup takes over its own lock, so the pod before it must have ended.
                 pod_replacement_policy: Some("Failed".to_owned()),
                 ttl_seconds_after_finished: Some(KEPT_S),
-                template: PodTemplateSpec {
-                    metadata: Some(ObjectMeta { annotations: some(self.settings.annotations.clone()), ..labelled }),
-                    spec: Some(self.pod()),
-                },
+                template: self.template("Never"),
                 ..JobSpec::default()
             }),
             status: None,
+        }
+    }
+
+    /// The Deployment of an archiver. Unlike a Job, it replaces a pod whose machine is lost.
+    pub fn deployment(&self) -> Deployment {
+        let template = self.template("Always");
+        let pod = hash(&serde_json::json!([&template, &self.called]));
+        Deployment {
+            metadata: self.metadata(Some((ANNOTATION_POD, pod))),
+            spec: Some(DeploymentSpec {
+                replicas: Some(1),
+                selector: LabelSelector { match_labels: Some(self.labels()), match_expressions: None },
+                strategy: Some(DeploymentStrategy { type_: Some("Recreate".to_owned()), rolling_update: None }),
+                template,
+                ..DeploymentSpec::default()
+            }),
+            status: None,
+        }
+    }
+
+    fn metadata(&self, further: Option<(&str, String)>) -> ObjectMeta {
+        let annotations = [(ANNOTATION_LOCATION, self.location.to_string()), (ANNOTATION_NAME, self.called.clone())];
+        let annotations = annotations.into_iter().chain(further).map(|(key, text)| (key.to_owned(), text));
+        ObjectMeta {
+            name: Some(self.name.clone()),
+            annotations: Some(self.settings.annotations.clone().into_iter().chain(annotations).collect()),
+            owner_references: self.owner.clone().map(|owner| vec![owner]),
+            ..self.labelled()
+        }
+    }
+
+    fn labelled(&self) -> ObjectMeta {
+        // The operator's own come last, so they win.
+        let labels = self.settings.labels.clone().into_iter().chain(self.labels()).collect();
+        ObjectMeta { labels: Some(labels), ..ObjectMeta::default() }
+    }
+
+    fn template(&self, restart_policy: &str) -> PodTemplateSpec {
+        PodTemplateSpec {
+            metadata: Some(ObjectMeta { annotations: some(self.settings.annotations.clone()), ..self.labelled() }),
+            spec: Some(PodSpec { restart_policy: Some(restart_policy.to_owned()), ..self.pod() }),
         }
     }
 
@@ -228,7 +296,6 @@ impl<'a> Task<'a> {
         PodSpec {
             containers: vec![container],
             volumes: Some(folders.into_iter().map(|(_, volume)| volume).collect()),
-            restart_policy: Some("Never".to_owned()),
             service_account_name: self.settings.service_account_name.clone(),
             priority_class_name: self.settings.priority_class_name.clone(),
             automount_service_account_token: Some(false),

@@ -8,7 +8,7 @@ use dynamo_output::errln;
 use dynamo_process::signals::Stop;
 use jiff::Timestamp;
 
-use super::{prune::age, session::Access, time};
+use super::{prune::age, report::ReportFile, session::Access, time};
 use crate::{args, failure::Failure, output, patience, progress::Progress};
 
 const EXAMPLES: &str = "\
@@ -45,9 +45,12 @@ pub struct Command {
     /// Accept a location that holds the archive of another cluster
     #[arg(long)]
     new_cluster: bool,
-    /// Stop the cluster's archiver for good, and switch recovery off for all tables. What is stored stays
-    #[arg(long, conflicts_with_all = ["to", "all_tables"])]
+    /// Stop the cluster's archiver for good, and switch recovery off for all tables. What is stored stays. With --to,
+    /// only if the archiver writes there
+    #[arg(long, conflicts_with = "all_tables")]
     end: bool,
+    #[command(flatten)]
+    report: ReportFile,
     #[command(flatten)]
     access: Access,
     #[command(flatten)]
@@ -61,11 +64,18 @@ fn period(text: &str) -> Result<Duration, String> {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        self.report.clear()?;
+        self.archive().await.inspect_err(|failure| self.report.write(Err(failure)))
+    }
+
+    async fn archive(&self) -> Result<(), Failure> {
         let records = self.access.patience.records(&self.endpoint.connect().await?, &Progress::default());
-        let Some(url) = &self.to else {
-            end_archive(&records).await?;
-            return output::line("The cluster keeps no more changes for an archiver. What is stored can be restored.");
-        };
+        let url = self.to.as_deref().unwrap_or_default();
+        let place = url.trim_end_matches('/').to_owned();
+        if self.end {
+            end_archive(&records, place).await?;
+            return output::line("The cluster keeps no more changes for that archive. What is stored can be restored.");
+        }
         dynamo_output::in_background();
         let repository = self.access.create(url).await?.repository.on_progress(drop);
         let options = ArchiveOptions {
@@ -77,7 +87,7 @@ impl Command {
             is_fallback: false,
             tell: Arc::new(|sentence| errln!("{} {sentence}", time(Timestamp::now()))),
         };
-        let archiver = Archiver::new(records, url.trim_end_matches('/').to_owned(), options);
+        let archiver = Archiver::new(records, place, options);
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         tokio::select! {
             ended = archiver.run(repository.archive()) => ended.map(drop).map_err(Failure::from),

@@ -131,6 +131,7 @@ impl Outcome {
         let Created { backup, traffic, warnings, .. } = &self.created;
         Report {
             backup: backup.id.clone(),
+            time: None,
             started: time(backup.started),
             finished: time(backup.finished),
             keys: backup.keys(),

@@ -23,6 +23,9 @@ pub struct ReportFile {
 #[derive(Debug, Serialize)]
 pub struct Report {
     pub backup: String,
+    /// The time to which tables were restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<String>,
     pub started: String,
     pub finished: String,
     pub keys: u64,

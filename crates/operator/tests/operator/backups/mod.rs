@@ -1,5 +1,6 @@
 //! Tests backups, schedules, drills and restores. The real Job controller creates pods, and the tests end them.
 
+mod archiver;
 mod calendar;
 mod restores;
 mod schedules;

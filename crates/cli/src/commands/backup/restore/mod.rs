@@ -97,7 +97,9 @@ enum Side {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         self.report.clear()?;
-        if let Some(moment) = self.at {
+        if let Some(moment) = self.at
+            && !self.means_backup(moment).await
+        {
             return self.restore_to(moment).await;
         }
         let ended = self.restore().await;
@@ -126,7 +128,9 @@ impl Command {
         let work = async {
             let restore = session.repository.plan_restore(&records, &options).await?;
             session.progress.finish();
-            let plan = restore.plan().clone();
+            let mut plan = restore.plan().clone();
+            plan.warnings
+                .extend(self.at.map(|_| "the archive has no table, so the newest backup is restored".to_owned()));
             self.show(&plan);
             let restored = if self.dry_run { Ok(None) } else { self.apply(&restore, &records, &state).await.map(Some) };
             restore.close().await;

@@ -49,6 +49,15 @@ struct Outcome {
 }
 
 impl Command {
+    /// Whether the latest state of everything is that of a backup, because no table has a history.
+    pub(super) async fn means_backup(&self, Moment(time): Moment) -> bool {
+        let is_empty = async {
+            let listing = self.access.open(&self.from).await.ok()?.repository.archive().list().await.ok()?;
+            Some(listing.periods.is_empty() && listing.warnings.is_empty())
+        };
+        time.is_none() && self.datasets.tables.is_empty() && is_empty.await == Some(true)
+    }
+
     pub(super) async fn restore_to(&self, moment: Moment) -> Result<(), Failure> {
         let ended = self.recover(moment).await;
         self.report.write(ended.as_ref().map(Outcome::report));
@@ -118,9 +127,10 @@ impl Outcome {
     }
 
     fn report(&self) -> Report {
-        let RecoveryPlan { time: at, tables, warnings, .. } = &self.plan;
+        let RecoveryPlan { time: at, tables, others, warnings } = &self.plan;
         Report {
-            backup: time(*at),
+            backup: others.as_ref().map_or(&tables[0].base, |plan| &plan.backup.id).clone(),
+            time: Some(time(*at)),
             started: time(self.started),
             finished: time(self.finished),
             keys: self.restored.as_ref().map_or(0, |restored| restored.keys + restored.unchanged),
@@ -135,7 +145,8 @@ impl Outcome {
     fn print_json(&self, verified: bool) -> Result<(), Failure> {
         let RecoveryPlan { time: at, tables, others, warnings } = &self.plan;
         let restored = self.restored.as_ref().map(|Restored { keys, bytes, unchanged, deleted, .. }| {
-            json!({ "keys": keys, "bytes": bytes, "unchanged": unchanged, "deleted": deleted, "changes": self.changes() })
+            let changes = self.changes();
+            json!({ "keys": keys, "bytes": bytes, "unchanged": unchanged, "deleted": deleted, "changes": changes })
         });
         output::document(&json!({
             "time": at,
@@ -155,7 +166,7 @@ impl Outcome {
         let (keys, bytes, changes) =
             (counted(restored.keys, "key"), bytes_for_people(restored.bytes), counted(self.changes(), "change"));
         output::line(format!(
-            "Restored {keys}, {bytes}, and replayed {changes}, in {}.",
+            "Restored {keys} ({bytes}) from backups, and replayed {changes}, in {}.",
             elapsed(self.started, self.finished)
         ))
     }

@@ -1,0 +1,156 @@
+//! The archiver of a schedule: a Deployment with one pod, for as long as `spec.archive` is set.
+//!
+//! Without an archiver the cluster would keep its changes for a day. So when the field goes, a Job tells the cluster.
+//! The condition `Archiving` stays until that Job has succeeded, and is the operator's only record of it.
+
+use dynamo_crd::{DynamoBackupSchedule, backup::condition::ARCHIVING, names};
+use k8s_openapi::{
+    api::{apps::v1::Deployment, core::v1::Pod},
+    apimachinery::pkg::apis::meta::v1::Condition,
+};
+use kube::{ResourceExt, api::PostParams};
+
+use super::{
+    api, cluster_of, created_s, credentials, delete, is_owned_by, jobs, name_is_taken,
+    progress::{self, Progress},
+    seconds, single,
+    status::{self, Conditions},
+    trouble, unless_stale,
+};
+use crate::{
+    context::Context,
+    render::job::{ANNOTATION_POD, Task},
+    status::Trouble,
+};
+
+/// An archiver that has failed counts as running again after this time.
+const PROOF_S: u64 = 30;
+
+/// What a schedule's archiver does.
+pub(super) enum State {
+    /// The schedule has none.
+    Off,
+    Running,
+    /// It waits for something that passes by itself.
+    Waiting(Trouble),
+}
+
+pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<State, Trouble> {
+    let (spec, name) = (&schedule.spec, names::archiver(&schedule.name_any()));
+    let had_one = schedule.status.as_ref().is_some_and(|status| status::find(&status.conditions, ARCHIVING).is_some());
+    if spec.archive.is_none() && !had_one {
+        return Ok(State::Off);
+    }
+    let (cluster, rival) = (cluster_of(context, schedule, &spec.cluster), rival(context, schedule));
+    let task = cluster.as_deref().ok().and_then(|cluster| {
+        let (called, image, continues) = single::source(context, cluster, &spec.destination)?;
+        Some(Task::archive(schedule, (cluster, called), image, continues))
+    });
+    let wanted = task.as_ref().filter(|_| spec.archive.is_some() && rival.is_none()).map(Task::deployment);
+    let pod_of = |deployment: &Deployment| deployment.annotations().get(ANNOTATION_POD).cloned();
+    let found = match api::<Deployment>(context, schedule).get_opt(&name).await? {
+        Some(found) if !is_owned_by(&found, schedule) && spec.archive.is_some() => {
+            return Err(name_is_taken::<Deployment>(&name));
+        }
+        Some(found) if is_owned_by(&found, schedule) && pod_of(&found) != wanted.as_ref().and_then(pod_of) => {
+            delete(context, &found).await?;
+            return Ok(State::Waiting(trouble("Stopping", format!("stopping Deployment {name}"))));
+        }
+        found => found,
+    };
+    match (task, wanted) {
+        (Some(task), Some(wanted)) => run(context, schedule, &task, &wanted, found).await,
+        (Some(task), None) if spec.archive.is_none() && rival.is_none() => end(context, schedule, &task).await,
+        _ if spec.archive.is_none() => Ok(State::Off),
+        _ => {
+            rival.map_or(cluster.as_ref().map(drop).map_err(Trouble::clone), Err)?;
+            let message = format!("waiting until cluster {} has started and has its data", spec.cluster);
+            Ok(State::Waiting(trouble("ClusterNotReady", message)))
+        }
+    }
+}
+
+/// A cluster has one archiver: that of the oldest schedule that wants one.
+fn rival(context: &Context, schedule: &DynamoBackupSchedule) -> Option<Trouble> {
+    let all = context.caches.schedules.within(&schedule.namespace().unwrap_or_default()).into_iter();
+    let wanting = all.filter(|other| other.spec.cluster == schedule.spec.cluster && other.spec.archive.is_some());
+    let first = wanting.min_by_key(|other| (other.creation_timestamp(), other.name_any()))?.name_any();
+    let message = format!("schedule {first} runs this cluster's archiver: remove spec.archive from one of the two");
+    (first != schedule.name_any()).then(|| trouble("OtherArchiver", message))
+}
+
+async fn run(
+    context: &Context,
+    schedule: &DynamoBackupSchedule,
+    task: &Task<'_>,
+    wanted: &Deployment,
+    found: Option<Deployment>,
+) -> Result<State, Trouble> {
+    let (name, now_s) = (&task.name, context.clock.now_s());
+    let starting = State::Waiting(trouble("Starting", format!("waiting for the pod of Deployment {name} to start")));
+    let Some(deployment) = found else {
+        jobs::check(context, task).await?;
+        // A Job that was about to end the archive must not end the new one.
+        if let Some(job) = jobs::find(context, schedule, &names::archive_end_job(&schedule.name_any())).await? {
+            delete(context, &job).await?;
+        }
+        if let Some(made) = unless_stale(api(context, task.cluster).create(&PostParams::default(), wanted).await)? {
+            credentials::keep(context, task, &made).await?;
+        }
+        return Ok(starting);
+    };
+    credentials::keep(context, task, &deployment).await?;
+    let pods = jobs::pods(context, &deployment, name).await?.into_iter();
+    let pod = pods.filter(|pod| pod.metadata.deletion_timestamp.is_none()).max_by_key(Pod::creation_timestamp);
+    let container = pod.as_ref().and_then(progress::container);
+    let running = container.and_then(|container| container.state.as_ref()?.running.as_ref());
+    let is_proven = running.is_some_and(|running| running.started_at.as_ref().map_or(0, seconds) + PROOF_S <= now_s);
+    let failure = container.and_then(|it| it.state.iter().chain(&it.last_state).find_map(|it| it.terminated.as_ref()));
+    if let Some(failure) = failure.filter(|_| !is_proven) {
+        let error = single::with_advice(&progress::error(failure));
+        return Err(trouble("ArchiverFailed", format!("the archiver has failed, and is started again: {error}")));
+    }
+    if running.is_some() {
+        return Ok(State::Running);
+    }
+    if now_s < pod.as_ref().map_or(created_s(&deployment), created_s) + jobs::START_S {
+        return Ok(starting);
+    }
+    let conditions = deployment.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
+    let refused = conditions.iter().find(|it| it.type_ == "ReplicaFailure").and_then(|it| it.message.clone());
+    match refused.or(jobs::hindrance(context, &deployment, pod.as_ref()).await?) {
+        Some(why) => Err(trouble("PodNotStarted", format!("the pod of Deployment {name} does not start: {why}"))),
+        None => Ok(starting),
+    }
+}
+
+async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>) -> Result<State, Trouble> {
+    let ending =
+        State::Waiting(trouble("Ending", format!("Job {} tells the cluster that the archive ends", task.name)));
+    let Some(job) = jobs::find(context, schedule, &task.name).await? else {
+        // An archiver that still runs would begin again.
+        let pods = jobs::pods(context, schedule, &names::archiver(&schedule.name_any())).await?;
+        if pods.is_empty() {
+            jobs::start(context, task).await?;
+        }
+        return Ok(ending);
+    };
+    if !progress::has_ended(&job) {
+        credentials::keep(context, task, &job).await?;
+    }
+    match jobs::follow(context, &job).await? {
+        Progress::Waiting(_) | Progress::Running(_) => Ok(ending),
+        Progress::Succeeded(_) => Ok(State::Off),
+        Progress::Failed(why) => Err(trouble(&why.reason, format!("{}. Delete the Job to try again", why.message))),
+    }
+}
+
+/// The condition `Archiving`. `None`: the schedule has no archiver.
+pub(super) fn condition(tended: &Result<State, Trouble>, conditions: &Conditions<'_>) -> Option<Condition> {
+    match tended {
+        Ok(State::Off) => None,
+        Ok(State::Running) => Some(conditions.make(ARCHIVING, Some(true), "Running", "the archiver runs")),
+        Ok(State::Waiting(why)) => Some(conditions.make(ARCHIVING, None, &why.reason, &why.message)),
+        Err(why) => Some(conditions.failing(ARCHIVING, why)),
+    }
+}

@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::{
     api_plan::{ApiCall, CallKind},
+    archive_client::ArchiveClient,
     bank_client::BankClients,
     chance::{Chance, For},
     index_client,
@@ -45,6 +46,7 @@ pub struct ApiClients {
     pub repairs: u64,
     pub bank: BankClients,
     pub stream: StreamClient,
+    pub archive: ArchiveClient,
     /// The number that each item of `numbers` had in its last answer.
     seen: BTreeMap<u16, Value>,
     chance: Chance,
@@ -57,6 +59,7 @@ impl ApiClients {
             repairs: 0,
             bank: BankClients::default(),
             stream: StreamClient::default(),
+            archive: ArchiveClient::default(),
             seen: BTreeMap::new(),
             chance: Chance::new(seed, For::Api, 1),
         }
@@ -127,6 +130,11 @@ impl ApiClients {
                 let (operation, body) = index_client::compose(call, &mut self.chance);
                 self.stream.note_write(self.calls.len(), &body);
                 (operation, body, None)
+            }
+            Archive => return None,
+            RestartArchiver => {
+                self.archive.crash();
+                return None;
             }
             CreateStreamed | EnableStream | DisableStream | Follow => {
                 let (operation, body) = self.stream.compose(self.calls.len(), call, &mut self.chance, now_us)?;

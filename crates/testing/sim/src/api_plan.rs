@@ -89,6 +89,10 @@ pub enum CallKind {
     Follow,
     /// Creates `bank`. The call's item is the number of its accounts.
     CreateBank,
+    /// The archiver of `bank` asks its next questions.
+    Archive,
+    /// It crashes, and starts again.
+    RestartArchiver,
     /// Moves money from the item to another account, in a transaction that may check a third one.
     Transfer,
     /// Repeats a recent transfer with its token.
@@ -109,7 +113,7 @@ impl CallKind {
             CreateNumbers | Get | EventualGet | Put | PutIf | Add | Delete => "numbers",
             CreateSessions | EnableExpiry | OpenSession | Prolong | GetSession => "sessions",
             CreateScratch | DeleteScratch | DescribeScratch | PutScratch | GetScratch => "scratch",
-            CreateBank | Transfer | Repeat | Note | Balance | Audit => BANK,
+            CreateBank | Transfer | Repeat | Note | Balance | Audit | Archive | RestartArchiver => BANK,
             CreateStreamed | EnableStream | DisableStream | Follow => TAGGED,
             CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
                 TAGGED

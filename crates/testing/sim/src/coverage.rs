@@ -152,6 +152,8 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("stream.delivered", "a node sends records to a shard"),
     ("stream.shard_closed", "a node closes a shard"),
     ("stream.switched_by_task", "a leader finds a stream that is not settled"),
+    ("archive.held_by_lock", "a lock keeps a resolved time below its partition's clock"),
+    ("archive.span_ended", "an archiver finds that a log has no cursor for it"),
     ("transaction.committed", "a coordinator has all its locks, and asks to commit"),
     ("transaction.resolved", "a node takes a lock's coordinator for dead"),
     ("transaction.read_waited", "a consistent read has waited for locks"),

@@ -141,6 +141,16 @@ pub enum BadTable {
     StreamEndsEarly,
     /// Streams go on as they are after a possible loss.
     StreamNotReplaced,
+    /// A partition's resolved time passes its locks.
+    ArchiveIgnoresLocks,
+    /// Each partition gives its part of a commit a time of its own.
+    ArchiveOwnTimes,
+    /// A commit's time is below that of its locks.
+    ArchiveSlowCommit,
+    /// A replay begins where the logs were at its backup's end.
+    ArchiveMarkAfterBackup,
+    /// A backup is restored to times before its end.
+    ArchiveBackupCountsAtOnce,
     /// A consistent read does not look for locks.
     ReadsIgnoreLocks,
     /// An atomic read does not notice that an item has changed between its two readings.
@@ -164,7 +174,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 68] = [
+    pub const ALL: [(Self, &'static str); 73] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -213,6 +223,11 @@ impl KnownBad {
         (Self::Table(BadTable::StreamParentStaysOpen), "stream-parent-stays-open"),
         (Self::Table(BadTable::StreamEndsEarly), "stream-ends-early"),
         (Self::Table(BadTable::StreamNotReplaced), "stream-not-replaced"),
+        (Self::Table(BadTable::ArchiveIgnoresLocks), "archive-ignores-locks"),
+        (Self::Table(BadTable::ArchiveOwnTimes), "archive-own-times"),
+        (Self::Table(BadTable::ArchiveSlowCommit), "archive-slow-commit"),
+        (Self::Table(BadTable::ArchiveMarkAfterBackup), "archive-mark-after-backup"),
+        (Self::Table(BadTable::ArchiveBackupCountsAtOnce), "archive-backup-counts-at-once"),
         (Self::Table(BadTable::ReadsIgnoreLocks), "transaction-reads-ignore-locks"),
         (Self::Table(BadTable::OneReading), "transaction-one-reading"),
         (Self::Table(BadTable::ResolverDecidesAlone), "transaction-resolver-alone"),

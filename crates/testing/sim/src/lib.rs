@@ -14,6 +14,7 @@
 
 mod api_client;
 pub mod api_plan;
+mod archive_client;
 pub mod backup_plan;
 mod bank_client;
 mod campaign;

@@ -1,5 +1,6 @@
 //! Checks that happen during a run. `crates/testing/history` judges at the end what clients did and saw.
 
+pub mod archive;
 pub mod atomic;
 mod catalog;
 mod expiry;
@@ -9,6 +10,7 @@ mod seals;
 mod stream;
 
 pub use self::{
+    archive::check_archive,
     catalog::check_catalog,
     expiry::check_expiry,
     index::check_indexes,

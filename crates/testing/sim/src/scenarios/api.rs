@@ -124,6 +124,21 @@ pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
     with_calls(plan, calls, &mut chance)
 }
 
+pub fn archive(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, mut chance) = (transactions(seed, shape), Chance::new(seed, For::Api, 1 << 32));
+    if chance.permille(500) {
+        let by_ms = *chance.pick(&[-86_400_000, -700, 700]);
+        let clock = Fault::Clock { node: any_node(&plan, &mut chance), by_ms };
+        add(&mut plan, chance.below(10_000), 15_000, clock);
+    }
+    let mut calls = Vec::from_iter(plan.calls.iter().map(|call| (call.at_ms.into(), call.what, call.item)));
+    let (first_ms, run_ms) = (chance.between(2_000, 6_000), u64::from(plan.run_ms));
+    calls.extend((first_ms..run_ms).step_by(*chance.pick(&[30, 100])).map(|at_ms| (at_ms, Archive, 0)));
+    let crashes = Vec::from_iter((0..chance.below(4)).map(|_| chance.below(run_ms)));
+    calls.extend(crashes.into_iter().chain([first_ms + chance.below(200)]).map(|at_ms| (at_ms, RestartArchiver, 0)));
+    with_calls(plan, calls, &mut chance)
+}
+
 fn with_calls(mut plan: Plan, mut calls: Vec<(u64, CallKind, u16)>, chance: &mut Chance) -> Plan {
     calls.sort_by_key(|(at_ms, ..)| *at_ms);
     let planned = |(at_ms, what, item)| ApiCall { at_ms: at_ms as u32, what, item, via: any_node(&plan, chance) };

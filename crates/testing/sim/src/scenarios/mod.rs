@@ -252,6 +252,11 @@ pub const ALL: &[Scenario] = &[
         plan: api::transactions,
     },
     Scenario {
+        name: "archive-faults",
+        about: "restores of those transfers to any time, with an archiver that crashes and with wrong clocks",
+        plan: api::archive,
+    },
+    Scenario {
         name: "table-network",
         about: "a table: cuts, also one way; paused leaders, stuck messages, and tombstone barriers",
         plan: tables::network,

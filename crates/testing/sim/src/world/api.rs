@@ -13,7 +13,7 @@ use super::{Event, World};
 use crate::{
     api_client::Called,
     api_plan::{ApiCall, BANK, CallKind, TAGGED},
-    check::{check_catalog, check_expiry, check_indexes, check_stream},
+    check::{check_archive, check_catalog, check_expiry, check_indexes, check_stream},
     fault::Fault,
     history::Violation,
 };
@@ -28,6 +28,9 @@ const AT_ONCE_US: u64 = 100;
 /// The reader of a stream gets so many steps to catch up, each of this time.
 const FOLLOW_STEPS: usize = 20_000;
 const FOLLOW_US: u64 = 3_000;
+/// The same for the archiver, which may need a new backup.
+const ARCHIVE_STEPS: usize = 200;
+const ARCHIVE_US: u64 = 40_000;
 
 impl World {
     pub(super) fn plan_calls(&mut self) {
@@ -112,7 +115,17 @@ impl World {
         let sum = bank.sums.iter().find(|sum| **sum != 0).map(|sum| format!("an audit finds the sum {sum}"));
         let broken =
             sum.map(|what| Violation::new("atomic", None, what)).or_else(|| transactions::check(&bank.history));
-        broken.or(left.map(|what| Violation::new("settle", None, what)))
+        broken.or(left.map(|what| Violation::new("settle", None, what))).or_else(|| self.check_archive())
+    }
+
+    fn check_archive(&mut self) -> Option<Violation> {
+        self.kernel.shape.plan.calls.iter().find(|call| call.what == CallKind::Archive)?;
+        for _ in 0..ARCHIVE_STEPS {
+            self.begin_calls([(CallKind::Archive, 0)]);
+            self.run_until(self.kernel.now + ARCHIVE_US);
+        }
+        let clients = &self.kernel.api_clients;
+        check_archive(&clients.archive, &clients.bank.history).map(|what| Violation::new("archive", None, what))
     }
 
     /// After a possible loss a stream may be wrong, but then its reader must have come to its end.

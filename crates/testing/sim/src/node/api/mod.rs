@@ -12,7 +12,10 @@ use std::{
     task::{Context, Poll, Wake, Waker},
 };
 
-use dynamo_database::tasks::{TaskKind, Worked};
+use dynamo_database::{
+    DatabaseError,
+    tasks::{TaskKind, Worked},
+};
 use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights};
 use dynamo_item::{
     Action, Error, Response,
@@ -25,7 +28,8 @@ use parking_lot::Mutex;
 use self::{backend::SimBackend, tamper::Tamper};
 use super::Node;
 use crate::{
-    api_plan::{ApiCall, TAGGED},
+    api_plan::{ApiCall, CallKind, TAGGED},
+    archive_client::Answer,
     chance::{Chance, For},
     coverage::cover,
     known_bad::{BadTable, KnownBad},
@@ -44,6 +48,8 @@ const IDLE_US: u64 = 1_000_000;
 pub enum Owner {
     /// A client's call, by its number.
     Call(usize),
+    /// A question of the archiver, by its number.
+    Archiver(u64),
     /// A step of the background tasks.
     Tasks,
     /// The work for global indexes, which never ends.
@@ -52,6 +58,7 @@ pub enum Owner {
 
 enum Output {
     Call(usize, Outcome),
+    Archiver(u64, Result<Answer, DatabaseError>),
     Tasks(Worked),
 }
 
@@ -87,6 +94,9 @@ impl ApiTask {
 
 impl Node {
     pub fn begin_call(&mut self, planned: ApiCall, kernel: &mut Kernel) {
+        if planned.what == CallKind::Archive {
+            return self.ask_for_archiver(kernel);
+        }
         let Some((number, operation, body)) = kernel.api_call(planned) else { return };
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
         let future = async move {
@@ -96,6 +106,17 @@ impl Node {
         };
         self.api.futures.insert(Owner::Call(number), Box::pin(future));
         self.poll_api(Owner::Call(number), kernel);
+    }
+
+    fn ask_for_archiver(&mut self, kernel: &mut Kernel) {
+        let partitions = self.shape.ring.partitions().get() as u16;
+        for (number, question) in kernel.api_clients.archive.tick(partitions, kernel.now, kernel.known_bad) {
+            say!(kernel, "node-{} gets question {number} of the archiver: {question:?}", self.me);
+            let backend = self.api.backend.clone();
+            let future = async move { Output::Archiver(number, question.ask(&backend).await) };
+            self.api.futures.insert(Owner::Archiver(number), Box::pin(future));
+            self.poll_api(Owner::Archiver(number), kernel);
+        }
     }
 
     /// Begins the next step of the background tasks.
@@ -188,6 +209,7 @@ impl Node {
         self.api.futures.remove(&owner);
         match output {
             Output::Call(number, outcome) => kernel.api_answer(number, &outcome.result),
+            Output::Archiver(number, answer) => kernel.api_clients.archive.answer(number, answer, kernel.known_bad),
             Output::Tasks(worked) => {
                 self.observe_tasks(&worked, kernel);
                 kernel.node_after(worked.pause_ms * 1000, self.me, self.life, NodeEvent::ApiWork);

@@ -1,5 +1,5 @@
-//! The known-bad variants of the catalog, of expiry, of global indexes, of streams and of transactions. Each falsifies
-//! requests or their results.
+//! The known-bad variants of the catalog, of expiry, of global indexes, of streams, of the archive and of transactions.
+//! Each falsifies requests or their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,6 +70,7 @@ impl Tamper {
             (BadTable::StreamEndsEarly, Action::Shard { change: ShardAction::Close, .. }) => {
                 self.watched.insert(number);
             }
+            (BadTable::ArchiveIgnoresLocks, Action::Resolve(_)) => _ = self.watched.insert(number),
             (BadTable::IndexCursorAhead, Action::Log(action)) => {
                 if let LogAction::Advance(positions) = &mut **action {
                     positions.iter_mut().for_each(|(_, position)| *position = u64::MAX);
@@ -112,6 +113,8 @@ impl Tamper {
             (BadTable::AnyLockCounts, Step::Unlock { attempt, commit, .. }) => {
                 *commit |= self.committed.contains(attempt)
             }
+            (BadTable::ArchiveOwnTimes, Step::Unlock { time_us, .. }) => *time_us = 0,
+            (BadTable::ArchiveSlowCommit, Step::Decide(wish)) => wish.time_us = wish.time_us.saturating_sub(1_000_000),
             (BadTable::NoHorizon, Step::Forget { horizon_ms, .. }) => *horizon_ms = 0,
             _ => {}
         }
@@ -150,6 +153,9 @@ impl Tamper {
                 items.iter_mut().for_each(|(_, record)| drop_old_value(record));
             }
             (BadTable::StreamEndsEarly, true, Ok(Response::Shard(Some(state)))) => state.last /= 2,
+            (BadTable::ArchiveIgnoresLocks, true, Ok(Response::Resolved(resolved))) => {
+                resolved.logs.iter_mut().for_each(|log| log.has_locks = false);
+            }
             (BadTable::IndexSkipsFailed, true, result) => *result = Ok(Response::Delivered),
             (BadTable::IndexStaleCopy, true, Ok(Response::Page { items, .. })) => {
                 self.scanned.extend(items.iter().map(|(key, item)| (key.clone(), item.value.clone())));

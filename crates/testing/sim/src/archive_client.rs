@@ -1,0 +1,197 @@
+//! The archiver of the table `bank`. Its decisions are those of `dynamo backup archive`, and its storage never fails.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_database::{
+    Backend, DatabaseError,
+    archive::{Collect, Collected, Collector, Mark, Piece, collect},
+    backend::ResponseExt,
+    catalog,
+};
+use dynamo_dynamodb::portable;
+use dynamo_item::{Action, Key, PageSize, Read, Request, TableId};
+
+use crate::{
+    api_plan::BANK,
+    coverage::cover,
+    known_bad::{BadTable, KnownBad},
+};
+
+/// It gives a question up after this time. The node may have crashed.
+const PATIENCE_US: u64 = 1_200_000;
+const ROUND_US: u64 = 150_000;
+const BASE_US: u64 = 1_000_000;
+
+/// What the archiver asks of a node.
+#[derive(Debug)]
+pub enum Question {
+    Table,
+    Collect(Collect),
+    /// A part of a backup.
+    Scan(TableId, u16),
+}
+
+pub enum Answer {
+    Table(Option<TableId>),
+    Collected(u16, Collected),
+    Scanned(u16, Vec<(Key, Bytes)>),
+}
+
+impl Question {
+    pub async fn ask(self, backend: &dyn Backend) -> Result<Answer, DatabaseError> {
+        match self {
+            Self::Table => {
+                let entry = catalog::entries(backend, "").await?.0.into_iter().find(|(name, _)| name == BANK);
+                let key = Key { partition_key: Bytes::new(), sort_key: BANK.into() };
+                Ok(Answer::Table(
+                    entry.and_then(|(_, entry)| portable::table_in(&key, &entry)).map(|table| TableId(table.id)),
+                ))
+            }
+            Self::Collect(request) => Ok(Answer::Collected(request.partition, collect(backend, request).await?)),
+            Self::Scan(table, partition) => {
+                let scan = Action::Scan { after: None, size: PageSize { items: 256, bytes: 1 << 20 } };
+                let action = Action::PastLocks(Box::new(Read::new(scan).expect("it is a read")));
+                let (items, end) =
+                    backend.request(Request { partition, table, consistent: true, action }).await.page()?;
+                assert!(end, "the bank fits a page");
+                Ok(Answer::Scanned(partition, items.into_iter().map(|(key, item)| (key, item.value)).collect()))
+            }
+        }
+    }
+}
+
+/// A backup, and where its replay begins.
+pub struct Base {
+    pub span: TableId,
+    pub mark: Mark,
+    pub first_piece: usize,
+    pub items: BTreeMap<Key, Bytes>,
+    pub from_us: u64,
+    /// The partitions that are scanned.
+    scanned: u16,
+}
+
+#[derive(Default)]
+pub struct ArchiveClient {
+    /// What is stored.
+    pub pieces: Vec<Piece>,
+    pub bases: Vec<Base>,
+    /// For each round: the simulated time of its beginning, and its clock.
+    pub rounds: Vec<(u64, u64)>,
+    span: Option<TableId>,
+    /// What a crash loses.
+    session: Option<Session>,
+    table: Option<TableId>,
+    questions: u64,
+}
+
+struct Session {
+    collector: Collector,
+    /// When the last round began, and the partitions with which it is not done.
+    round_us: u64,
+    waiting: Vec<u16>,
+    /// When the last backup began, the backup while it is scanned, and then while it waits for the end of a round.
+    base_us: u64,
+    scanning: Option<Base>,
+    scanned: Option<Base>,
+    /// By partition, with `None` for the backup: the number of the open question, and since when it is open.
+    open: BTreeMap<Option<u16>, (u64, u64)>,
+}
+
+impl ArchiveClient {
+    pub fn crash(&mut self) {
+        self.session = None;
+    }
+
+    /// The questions to ask now, each with its number.
+    pub fn tick(&mut self, partitions: u16, now_us: u64, known_bad: Option<KnownBad>) -> Vec<(u64, Question)> {
+        let Some(table) = self.table else {
+            self.questions += 1;
+            return vec![(self.questions, Question::Table)];
+        };
+        let session = self.session.get_or_insert_with(|| {
+            let mut collector = Collector::new(partitions.into());
+            self.span.iter().for_each(|span| collector.follow(*span, table, 0, false));
+            let (round_us, waiting, base_us, scanning, scanned, open) = Default::default();
+            Session { collector, round_us, waiting, base_us, scanning, scanned, open }
+        });
+        if session.waiting.is_empty() && now_us >= session.round_us + ROUND_US {
+            session.collector.confirm();
+            let span = *self.span.get_or_insert_with(|| {
+                let span = TableId::of_span(now_us);
+                session.collector.follow(span, table, 0, true);
+                span
+            });
+            session.scanned = session.scanning.take_if(|base| base.scanned == partitions);
+            let mark = session.collector.mark(span);
+            if let (Some(base), Some(mark)) = (&mut session.scanned, &mark)
+                && known_bad == Some(KnownBad::Table(BadTable::ArchiveMarkAfterBackup))
+            {
+                (base.mark, base.first_piece) = (mark.clone(), self.pieces.len());
+            }
+            if let Some(mark) = mark.filter(|_| session.scanning.is_none() && now_us >= session.base_us + BASE_US) {
+                let (first_piece, from_us) = (self.pieces.len(), self.rounds.last().map_or(0, |round| round.1));
+                session.scanning = Some(Base { span, mark, first_piece, items: BTreeMap::new(), from_us, scanned: 0 });
+                session.base_us = now_us;
+            }
+            (session.round_us, session.waiting) = (now_us, (0..partitions).collect());
+        }
+        let collects = session.waiting.iter().map(|at| (Some(*at), Question::Collect(session.collector.request(*at))));
+        let scan = session.scanning.iter().filter(|base| base.scanned < partitions);
+        let mut asked = Vec::new();
+        for (slot, question) in collects.chain(scan.map(|base| (None, Question::Scan(table, base.scanned)))) {
+            if session.open.get(&slot).is_none_or(|(_, since_us)| now_us >= since_us + PATIENCE_US) {
+                self.questions += 1;
+                session.open.insert(slot, (self.questions, now_us));
+                asked.push((self.questions, question));
+            }
+        }
+        asked
+    }
+
+    pub fn answer(&mut self, number: u64, answer: Result<Answer, DatabaseError>, known_bad: Option<KnownBad>) {
+        if let Ok(Answer::Table(table)) = answer {
+            self.table = self.table.or(table);
+        }
+        let Some(session) = &mut self.session else { return };
+        if session.open.extract_if(.., |_, (open, _)| *open == number).count() == 0 {
+            return;
+        }
+        match (answer, &mut session.scanning) {
+            (Ok(Answer::Scanned(partition, items)), Some(base)) if base.scanned == partition => {
+                base.items.extend(items);
+                base.scanned += 1;
+            }
+            (Ok(Answer::Collected(partition, collected)), _) => {
+                if collected.resolved_us.is_some_and(|resolved_us| resolved_us < collected.clock_us) {
+                    cover!("archive.held_by_lock");
+                }
+                if session.collector.on_collected(partition, collected) {
+                    session.waiting.retain(|its| *its != partition);
+                }
+                if session.waiting.is_empty() {
+                    self.end_round(known_bad);
+                } else if number.is_multiple_of(16) {
+                    self.pieces.push(session.collector.take_piece());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn end_round(&mut self, known_bad: Option<KnownBad>) {
+        let Some(session) = &mut self.session else { return };
+        let round = session.collector.end_round();
+        if !round.ended.is_empty() {
+            cover!("archive.span_ended");
+            (self.span, session.scanning, session.scanned) = (None, None, None);
+            session.open.clear();
+        }
+        self.pieces.push(round.piece);
+        self.rounds.push((session.round_us, round.clock_us));
+        let is_early = known_bad == Some(KnownBad::Table(BadTable::ArchiveBackupCountsAtOnce));
+        let timed = |base: Base| Base { from_us: if is_early { base.from_us } else { round.clock_us }, ..base };
+        self.bases.extend(session.scanned.take().map(timed));
+    }
+}

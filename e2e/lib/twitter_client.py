@@ -177,6 +177,18 @@ def check_index(twitter: example.Twitter, users: list[User]) -> None:
         assert not lost, f"#{tag} lacks {sorted(lost)}"
 
 
+def check_stream(twitter: example.Twitter) -> None:
+    """Each tweet and each copy has one record. If one is missing, the scenario's deadline ends the wait."""
+    left = {(it["PK"], it["SK"]) for it in scan(twitter, ConsistentRead=True) if it["SK"].startswith("T")}
+    for record in example.changes(twitter.table):
+        key = tuple(record["dynamodb"]["Keys"][name]["S"] for name in ["PK", "SK"])
+        if key[1].startswith("T"):
+            assert key in left, f"the stream has {key} twice, or the table lacks it"
+            left.remove(key)
+        if not left:
+            return
+
+
 def eventually(check: Callable[[], None]) -> int:
     """Repeats the check until it passes, and returns the number of tries."""
     deadline, tries = time.monotonic() + INDEX_SECONDS, 1
@@ -222,6 +234,7 @@ def play(table: str) -> str:
     assert audits.result(), "no read of all profiles has succeeded"
     check_follows(twitter, users)
     check_tweets(twitter, users)
+    check_stream(twitter)
     tries = eventually(lambda: check_index(twitter, users))
     return (
         f"{sum(len(user.tweets) for user in users)} tweets, {sum(user.changes for user in users)} follows and "

@@ -22,6 +22,8 @@ spec:
           env:
             - name: AWS_ENDPOINT_URL_DYNAMODB
               valueFrom: {secretKeyRef: {name: shop-connection, key: dynamodb-endpoint}}
+            - name: AWS_ENDPOINT_URL_DYNAMODB_STREAMS
+              valueFrom: {secretKeyRef: {name: shop-connection, key: dynamodb-endpoint}}
             - name: AWS_ACCESS_KEY_ID
               valueFrom: {secretKeyRef: {name: shop-connection, key: dynamodb-access-key-id}}
             - name: AWS_SECRET_ACCESS_KEY

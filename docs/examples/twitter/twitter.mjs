@@ -9,6 +9,7 @@ import {
   TransactionCanceledException,
   waitUntilTableExists,
 } from "@aws-sdk/client-dynamodb";
+import { DynamoDBStreams } from "@aws-sdk/client-dynamodb-streams";
 import { DynamoDBDocument } from "@aws-sdk/lib-dynamodb";
 
 // Without an endpoint, the SDK would go to AWS.
@@ -18,6 +19,7 @@ if (!endpoint) {
   process.exit(1);
 }
 const client = new DynamoDB({ endpoint });
+const streams = new DynamoDBStreams({ endpoint });
 const db = DynamoDBDocument.from(client);
 const TableName = `twitter-${randomUUID()}`;
 const BY_TAG = {
@@ -119,7 +121,7 @@ async function followers(user) {
 }
 
 /**
- * Stores the tweet, a copy for each of its tags, and a copy in the timeline of each follower.
+ * Stores the tweet, and a copy for each of its tags.
  * @param {string} author
  * @param {string} text
  * @returns {Promise<void>}
@@ -137,8 +139,57 @@ async function tweet(author, text) {
   await db.put({ TableName, Item: { PK: `USER#${author}`, SK: `TWEET#${id}`, author, text } });
   const tags = [...new Set(text.toLowerCase().match(/(?<=#)[\p{L}\p{N}_]+/gu))];
   await putAll(tags.map((tag) => ({ PK: `USER#${author}`, SK: `TAG#${tag}#${id}`, tag, tweet_id: id, author, text })));
-  const readers = await followers(author);
-  await putAll(readers.map((reader) => ({ PK: `USER#${reader}`, SK: `TIMELINE#${id}`, author, text })));
+}
+
+/**
+ * If the stream's record is of a new tweet, copies that into the timeline of each follower, and returns true.
+ * @param {import("@aws-sdk/client-dynamodb-streams")._Record} record
+ * @returns {Promise<boolean>}
+ */
+async function fanOut({ eventName, dynamodb: { Keys, NewImage } }) {
+  if (eventName !== "INSERT" || !Keys.SK.S.startsWith("TWEET#")) return false;
+  const copy = { SK: Keys.SK.S.replace("TWEET#", "TIMELINE#"), author: NewImage.author.S, text: NewImage.text.S };
+  await putAll((await followers(copy.author)).map((reader) => ({ PK: `USER#${reader}`, ...copy })));
+  return true;
+}
+
+/**
+ * @param {string} StreamArn
+ * @returns {AsyncGenerator<import("@aws-sdk/client-dynamodb-streams").Shard>}
+ */
+async function* shards(StreamArn) {
+  let ExclusiveStartShardId;
+  do {
+    const { StreamDescription } = await streams.describeStream({ StreamArn, ExclusiveStartShardId });
+    yield* StreamDescription.Shards;
+    ExclusiveStartShardId = StreamDescription.LastEvaluatedShardId;
+  } while (ExclusiveStartShardId);
+}
+
+/**
+ * The records of the table's stream, from the oldest one on. It waits for new ones.
+ * @returns {AsyncGenerator<import("@aws-sdk/client-dynamodb-streams")._Record>}
+ */
+async function* changes() {
+  const StreamArn = (await client.describeTable({ TableName })).Table.LatestStreamArn;
+  // A shard that is read to its end has undefined.
+  const iterators = new Map();
+  for (; ; await sleep(250)) {
+    const unfinished = new Set();
+    for await (const { ShardId, ParentShardId } of shards(StreamArn)) {
+      if (!iterators.has(ShardId)) {
+        const first = await streams.getShardIterator({ StreamArn, ShardId, ShardIteratorType: "TRIM_HORIZON" });
+        iterators.set(ShardId, first.ShardIterator);
+      }
+      // A parent has the earlier changes of its children's items.
+      if (iterators.get(ShardId) && !unfinished.has(ParentShardId)) {
+        const { Records, NextShardIterator } = await streams.getRecords({ ShardIterator: iterators.get(ShardId) });
+        yield* Records;
+        iterators.set(ShardId, NextShardIterator);
+      }
+      if (iterators.get(ShardId)) unfinished.add(ShardId);
+    }
+  }
 }
 
 async function putAll(items) {
@@ -208,6 +259,11 @@ async function demonstrate() {
   await showCounters("@bob unfollows @carol again", await unfollow("bob", "carol"));
   for (let number = 1; number <= 24; number++) await tweet("alice", `note ${number}`);
   await tweet("bob", "hello");
+  // In a real application, a process of its own does this all the time.
+  let left = 25;
+  for await (const record of changes()) {
+    if ((await fanOut(record)) && --left === 0) break;
+  }
 
   const [alice, readers] = await Promise.all([profile("alice"), followers("alice")]);
   const names = readers.sort().join(" and ");
@@ -232,6 +288,7 @@ await client.createTable({
   ],
   AttributeDefinitions: ["PK", "SK", "tag", "tweet_id"].map((AttributeName) => ({ AttributeName, AttributeType: "S" })),
   GlobalSecondaryIndexes: [BY_TAG],
+  StreamSpecification: { StreamEnabled: true, StreamViewType: "NEW_IMAGE" },
   BillingMode: "PAY_PER_REQUEST",
 });
 try {

@@ -1,11 +1,13 @@
 """A Twitter-like application in one table, with boto3. README.md has the model, and how to run it."""
 
+import itertools
 import os
 import random
 import re
 import sys
 import time
 import uuid
+from collections.abc import Iterator
 from typing import Any
 
 import boto3
@@ -84,7 +86,7 @@ class Twitter:
                 return
 
     def tweet(self, user: str, text: str) -> None:
-        """Stores the tweet, a copy for each of its tags, and a copy in the timeline of each follower."""
+        """Stores the tweet, and a copy for each of its tags."""
         counted = self.table.update_item(
             Key={"PK": f"USER#{user}", "SK": "PROFILE"},
             UpdateExpression="ADD tweets :one",
@@ -99,7 +101,15 @@ class Twitter:
             for tag in set(re.findall(r"#(\w+)", text.lower())):
                 key = {"PK": f"USER#{user}", "SK": f"TAG#{tag}#{tweet_id}"}
                 batch.put_item(Item={**key, "tag": tag, "tweet_id": tweet_id, **tweet})
-            for follower in self.followers(user):
+
+    def fan_out(self, record: dict[str, Any]) -> None:
+        """If the stream's record is of a new tweet, copies that into the timeline of each follower."""
+        kind, _, tweet_id = record["dynamodb"]["Keys"]["SK"]["S"].partition("#")
+        if (record["eventName"], kind) != ("INSERT", "TWEET"):
+            return
+        tweet = {name: record["dynamodb"]["NewImage"][name]["S"] for name in ["author", "text"]}
+        with self.table.batch_writer() as batch:
+            for follower in self.followers(tweet["author"]):
                 batch.put_item(Item={"PK": f"USER#{follower}", "SK": f"TIMELINE#{tweet_id}", **tweet})
 
     def page(self, user, prefix, after=None):
@@ -124,6 +134,38 @@ class Twitter:
         return list(answer["Items"])
 
 
+def shards(streams: Any, arn: str) -> Iterator[dict[str, Any]]:
+    after: dict[str, str] = {}
+    while True:
+        page = streams.describe_stream(StreamArn=arn, **after)["StreamDescription"]
+        yield from page["Shards"]
+        if "LastEvaluatedShardId" not in page:
+            return
+        after = {"ExclusiveStartShardId": page["LastEvaluatedShardId"]}
+
+
+def changes(table: Any) -> Iterator[dict[str, Any]]:
+    """The records of the table's stream, from the oldest one on. It waits for new ones."""
+    streams = boto3.client("dynamodbstreams", endpoint_url=table.meta.client.meta.endpoint_url)
+    # A shard that is read to its end has None.
+    iterators: dict[str, str | None] = {}
+    while True:
+        unfinished = set()
+        for shard in shards(streams, table.latest_stream_arn):
+            name = shard["ShardId"]
+            if name not in iterators:
+                place = {"StreamArn": table.latest_stream_arn, "ShardId": name, "ShardIteratorType": "TRIM_HORIZON"}
+                iterators[name] = streams.get_shard_iterator(**place)["ShardIterator"]
+            # A parent has the earlier changes of its children's items.
+            if iterators[name] and shard.get("ParentShardId") not in unfinished:
+                page = streams.get_records(ShardIterator=iterators[name])
+                yield from page["Records"]
+                iterators[name] = page.get("NextShardIterator")
+            if iterators[name]:
+                unfinished.add(name)
+        time.sleep(0.25)
+
+
 def show(title, tweets):
     print(f"{title}: {len(tweets)} tweets, from '{tweets[0]['text']}' back to '{tweets[-1]['text']}'")
 
@@ -145,6 +187,10 @@ def demonstrate(twitter):
     for number in range(1, 25):
         twitter.tweet("alice", f"note {number}")
     twitter.tweet("bob", "hello")
+    # In a real application, a process of its own does this all the time.
+    tweets = (record for record in changes(twitter.table) if record["dynamodb"]["Keys"]["SK"]["S"].startswith("TWEET#"))
+    for record in itertools.islice(tweets, 25):
+        twitter.fan_out(record)
 
     alice, followers = twitter.profile("alice"), sorted(twitter.followers("alice"))
     print(f"{alice['name']} has {alice['tweets']} tweets and {alice['followers']} followers: {' and '.join(followers)}")
@@ -171,6 +217,7 @@ def main():
             {"AttributeName": name, "AttributeType": "S"} for name in ["PK", "SK", "tag", "tweet_id"]
         ],
         GlobalSecondaryIndexes=[BY_TAG],
+        StreamSpecification={"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"},
         BillingMode="PAY_PER_REQUEST",
     )
     try:

@@ -9,7 +9,7 @@ use std::{
 };
 
 pub use crate::cluster::Cluster;
-use crate::processes::run_tool;
+use crate::{cluster::DYNAMO, processes::run_tool};
 
 /// Starts a cluster with few partitions. `flags` are further flags of `dynamo local`.
 pub fn cluster(nodes: usize, flags: &[&str]) -> Cluster {
@@ -34,6 +34,7 @@ pub fn client(program: impl AsRef<OsStr>, endpoint: &str) -> Command {
     command.stdin(Stdio::null()).env_clear().envs(kept).envs([
         ("AWS_ENDPOINT_URL", endpoint),
         ("AWS_ENDPOINT_URL_DYNAMODB", endpoint),
+        ("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", endpoint),
         ("AWS_ACCESS_KEY_ID", "local"),
         ("AWS_SECRET_ACCESS_KEY", "local"),
         ("AWS_REGION", "us-east-1"),
@@ -103,4 +104,18 @@ pub fn python_with(requirements: &str) -> Option<PathBuf> {
         run(Command::new(folder.join("bin/pip")).args(install).current_dir(folder)).map(drop)
     })?;
     Some(folder.join("bin/python"))
+}
+
+/// Runs `module.function` of tests/dynamodb/sdk against a new cluster. The nodes and the function find `files` in the
+/// same folder, `$FILES` in the flags.
+pub fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
+    let Some(python) = python() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    files(dir.path());
+    let flags: Vec<_> = flags.iter().map(|flag| flag.replace("$FILES", dir.path().to_str().unwrap())).collect();
+    let cluster = cluster(nodes, &flags.iter().map(String::as_str).collect::<Vec<_>>());
+    let (module, _) = function.split_once('.').unwrap();
+    let mut command = client(python, &endpoints(&cluster)[0]);
+    command.args(["-c", &format!("import {module}; {function}()")]).current_dir(repository("tests/dynamodb/sdk"));
+    print!("{}", ok(command.env("DYNAMO", DYNAMO).env("CLUSTER", cluster.dir()).env("FILES", dir.path())));
 }

@@ -13,6 +13,8 @@ mod examples;
 mod harness;
 #[path = "../process/http.rs"]
 mod http;
+#[path = "../support/minio.rs"]
+mod minio;
 mod port;
 #[path = "../support/processes.rs"]
 mod processes;

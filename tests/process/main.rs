@@ -21,6 +21,8 @@ mod http;
 mod limits;
 mod listing;
 mod losses;
+#[path = "../support/minio.rs"]
+mod minio;
 mod no_home_left;
 mod nodes;
 mod old_disks;

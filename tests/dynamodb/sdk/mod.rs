@@ -5,22 +5,10 @@ use std::{fs, path::Path};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 
 use crate::{
-    cluster::{Cluster, DYNAMO},
-    harness::{client, cluster, endpoints, ok, python, repository},
+    cluster::{Cluster, ten_ports},
+    harness::check,
+    minio,
 };
-
-/// Runs `module.function`. The nodes and the function find `files` in the same folder, `$FILES` in the flags.
-fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
-    let Some(python) = python() else { return };
-    let dir = tempfile::tempdir().unwrap();
-    files(dir.path());
-    let flags: Vec<_> = flags.iter().map(|flag| flag.replace("$FILES", dir.path().to_str().unwrap())).collect();
-    let cluster = cluster(nodes, &flags.iter().map(String::as_str).collect::<Vec<_>>());
-    let (module, _) = function.split_once('.').unwrap();
-    let mut command = client(python, &endpoints(&cluster)[0]);
-    command.args(["-c", &format!("import {module}; {function}()")]).current_dir(repository("tests/dynamodb/sdk"));
-    print!("{}", ok(command.env("DYNAMO", DYNAMO).env("CLUSTER", cluster.dir()).env("FILES", dir.path())));
-}
 
 fn no_files(_: &Path) {}
 
@@ -99,6 +87,37 @@ fn a_global_index_is_built_again_after_the_loss_of_most_disks() {
 #[test]
 fn transfers_keep_their_sum_and_count_once_while_nodes_are_killed() {
     check("transactions.bank", 3, &[], no_files);
+}
+
+#[test]
+fn a_stream_has_each_change_once_while_nodes_are_killed_a_disk_is_lost_and_the_ring_grows() {
+    check("streams.crashes", 3, &["--set=dynamodb.stream_shard_ms=1000"], no_files);
+}
+
+#[test]
+fn watch_resumes_and_says_why_it_stops() {
+    check("streams.watching", 1, &[], no_files);
+}
+
+#[test]
+fn a_local_cluster_carries_out_the_calls_about_backups_and_recovery() {
+    check("recovery.calls", 1, &[], no_files);
+}
+
+#[test]
+fn a_restore_refuses_bad_times_and_damage_before_it_writes() {
+    check("recovery.refusals", 1, &[], no_files);
+}
+
+#[test]
+fn a_deleted_table_is_restored_to_the_second_before_although_nodes_archiver_and_s3_were_killed() {
+    let Some(program) = minio::program() else { return };
+    let other = Cluster::start(1, &["--partitions", "16"]);
+    check("recovery.bank", 3, &[], |dir| {
+        let s3 = serde_json::json!({"program": program, "address": format!("127.0.0.1:{}", ten_ports() + 9)});
+        fs::write(dir.join("s3.json"), s3.to_string()).unwrap();
+        fs::write(dir.join("other.json"), other.described().to_string()).unwrap();
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@ import os
 import subprocess
 import time
 import urllib.request
+from contextlib import contextmanager
 from pathlib import Path
 
 import boto3
@@ -14,19 +15,21 @@ from botocore.exceptions import BotoCoreError, ClientError
 CLUSTER, FILES = Path(os.environ["CLUSTER"]), Path(os.environ["FILES"])
 NODES = json.loads((CLUSTER / "cluster.json").read_text())["nodes"]
 PATIENCE_S = 120
+os.environ["DYNAMO_ENDPOINT"] = ",".join(node["endpoint"] for node in NODES)
 
 
-def client(node=0, attempts=10, path="", **more):
+def client(node=0, attempts=10, path="", service="dynamodb", **more):
     config = Config(retries={"total_max_attempts": attempts, "mode": "standard"})
-    return boto3.client("dynamodb", endpoint_url=NODES[node]["dynamodb"] + path, config=config, **more)
+    return boto3.client(service, endpoint_url=NODES[node]["dynamodb"] + path, config=config, **more)
 
 
-def create(db, TableName="things"):
+def create(db, TableName="things", **more):
     db.create_table(
         TableName=TableName,
         KeySchema=[{"AttributeName": "p", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
         AttributeDefinitions=[{"AttributeName": name, "AttributeType": "S"} for name in "ps"],
         BillingMode="PAY_PER_REQUEST",
+        **more,
     )
 
 
@@ -69,3 +72,20 @@ def metric(series):
 
 def local(*arguments):
     subprocess.run([os.environ["DYNAMO"], "local", *arguments, "--dir", CLUSTER], check=True)
+
+
+def dynamo(*arguments, code=0, says=""):
+    """Checks the command's exit code, and words in its messages. Returns its output."""
+    ended = subprocess.run([os.environ["DYNAMO"], *map(str, arguments)], capture_output=True, text=True, check=False)
+    assert ended.returncode == code and says in ended.stderr, f"not {code} and {says!r}: {ended}"
+    return ended.stdout
+
+
+@contextmanager
+def running(*words, **options):
+    """A process that gets `kill -9` at the end."""
+    with subprocess.Popen(list(map(str, words)), **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()

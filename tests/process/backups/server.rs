@@ -1,14 +1,12 @@
 //! A real S3 server on loopback: the MinIO that `.ci/s3` installs. It has the bucket `backups`.
 
-use std::{env, fs, net::TcpListener, path::PathBuf, process::Command};
+use std::{fs, net::TcpListener, path::PathBuf, process::Command};
 
 use serde_json::json;
 
 use super::user::{Running, User};
-use crate::{cluster::ten_ports, processes::run_to_end};
+use crate::{cluster::ten_ports, minio::program, processes::run_to_end};
 
-/// As in `.ci/s3`.
-const VERSION: &str = "2025.01.20.14.49.07";
 pub const KEY: &str = "dummy-key";
 pub const SECRET: &str = "dummy-secret/+1";
 pub const KMS_KEY: &str = "dummy-kms-key";
@@ -19,19 +17,6 @@ pub struct Server {
     owner: User,
     pub address: String,
     pub url: String,
-}
-
-fn program() -> Option<PathBuf> {
-    let cache = env::var_os("XDG_CACHE_HOME").filter(|cache| !cache.is_empty()).map(PathBuf::from);
-    let cache = cache.unwrap_or_else(|| env::home_dir().unwrap_or_default().join(".cache"));
-    let program = cache.join("dynamo-s3").join(VERSION).join("minio");
-    if !program.exists() {
-        let message = "NOT RUN: there is no S3 server. Install it with .ci/s3";
-        assert!(env::var("DYNAMO_REQUIRE_S3").as_deref() != Ok("1"), "{message}");
-        eprintln!("{message}");
-        return None;
-    }
-    Some(program)
 }
 
 impl Server {

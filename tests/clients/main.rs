@@ -1,0 +1,72 @@
+//! The Kinesis Client Library and OpenTofu, against real local clusters. CI runs them by turns:
+//!
+//!     cargo test --workspace --test clients
+//!
+//! The first run installs them under `~/.cache`, which needs Java 17, Maven and micromamba.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
+#![allow(dead_code, reason = "tests/process and tests/dynamodb use the rest")]
+
+#[path = "../process/cluster.rs"]
+mod cluster;
+#[path = "../dynamodb/harness.rs"]
+mod harness;
+#[path = "../process/http.rs"]
+mod http;
+#[path = "../support/processes.rs"]
+mod processes;
+
+use std::{fs, os::unix::fs::symlink, process::Command};
+
+use harness::{check, client, cluster, endpoints, installed, ok, repository, run};
+
+#[test]
+fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_killed() {
+    let pom = include_str!("pom.xml");
+    let libraries = installed("kcl", pom, |folder| {
+        fs::write(folder.join("pom.xml"), pom).unwrap();
+        let fetch = ["--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
+        run(Command::new("mvn").args(fetch).current_dir(folder)).map(drop)
+    });
+    let Some(libraries) = libraries else { return };
+    check("kcl.workers", 3, &["--set=dynamodb.stream_shard_ms=8000"], |dir| {
+        symlink(libraries.join("lib"), dir.join("lib")).unwrap();
+        let mut javac = Command::new("javac");
+        javac.args(["-Xlint:all", "-Werror", "-cp", "lib/*", "-d", "."]);
+        ok(javac.arg(repository("tests/clients/Consumer.java")).current_dir(dir));
+    });
+}
+
+#[test]
+fn opentofu_applies_the_example_and_then_plans_nothing() {
+    let packages = ["opentofu=1.11.5", "terraform-provider-aws=6.46.0"];
+    let tofu = installed("opentofu", &packages.join(" "), |folder| {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"]);
+        run(install.arg(folder.join("env")).args(packages)).map(drop)
+    });
+    let Some(tofu) = tofu.map(|folder| folder.join("env")) else { return };
+    let (cluster, dir) = (cluster(3, &[]), tempfile::tempdir().unwrap());
+    let endpoint = &endpoints(&cluster)[0];
+    let example = include_str!("../../docs/examples/terraform/main.tf");
+    fs::write(dir.path().join("main.tf"), example).unwrap();
+    // The provider has another address in the package than in OpenTofu's registry.
+    let source = r#"{"terraform": {"required_providers": {"aws": {"source": "registry.terraform.io/hashicorp/aws"}}}}"#;
+    fs::write(dir.path().join("source.tf.json"), source).unwrap();
+    let init = format!("init -plugin-dir={}", tofu.join("plugins").display());
+    let tofu = |line: &str| {
+        let mut command = client(tofu.join("bin/tofu"), endpoint);
+        command.env("HOME", dir.path()).env("TF_VAR_endpoint", endpoint).env("TF_INPUT", "0");
+        command.env("TF_CLI_ARGS", "-no-color");
+        ok(command.args(line.split(' ')).current_dir(dir.path()))
+    };
+    tofu("fmt -check -diff");
+    tofu(&init);
+    let converge = || ["apply -auto-approve", "plan -detailed-exitcode"].map(tofu);
+    converge();
+    assert!(tofu("output -raw stream_arn").contains(":table/Orders/stream/"));
+    let changed = example.replace("NEW_AND_OLD_IMAGES", "KEYS_ONLY").replace("= 14", "= 3");
+    fs::write(dir.path().join("main.tf"), changed).unwrap();
+    assert!(converge()[0].contains("0 added, 1 changed, 0 destroyed"));
+    assert!(tofu("destroy -auto-approve").contains("1 destroyed"));
+}

@@ -3,9 +3,12 @@
 # shellcheck disable=SC2154
 
 # Serves the bucket `backups` at https://s3.NAMESPACE.svc:9000. Its keys are in the Secret s3-keys, and its authority is
-# in the Secret s3-ca. Needs papers_are_made.
+# in the Secret s3-ca. Needs papers_are_made. Sets `place`, a destination for backups.
 s3_begins() {
   local image machine=$DYNAMO_E2E_CLUSTER-control-plane
+  # shellcheck disable=SC2034  # scenarios use it
+  place="{s3: {url: 's3://backups/shop', endpoint: 'https://s3.$namespace.svc:9000', credentialsSecretName: s3-keys,
+    caSecretName: s3-ca}}"
   image=$("$e2e/images/s3")
   "$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" --nodes "$machine" "$image" >/dev/null 2>&1
   authority_made s3-ca
@@ -45,4 +48,8 @@ spec:
         - {name: pair, mountPath: /certs/private.key, subPath: private.key}
   volumes: [{name: data, emptyDir: {}}, {name: certs, emptyDir: {}}, {name: pair, secret: {secretName: s3}}]
 Y
+}
+
+schedule_has() { # SCHEDULE CONDITION. For wait_for.
+  tells True: k get dbs "$1" -o "jsonpath={range .status.conditions[?(@.type=='$2')]}{.status}: {.message}{end}"
 }

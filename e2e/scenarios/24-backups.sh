@@ -2,12 +2,6 @@
 # A schedule backs up to S3, the cluster is deleted with its disks, a new one starts from the backup, and a drill runs.
 # subject: crates/operator/src/backups crates/operator/src/render/job.rs crates/operator-planner/src/backups.rs
 # subject: e2e/lib/s3.sh
-place="{s3: {url: 's3://backups/shop', endpoint: 'https://s3.$namespace.svc:9000', credentialsSecretName: s3-keys,
-    caSecretName: s3-ca}}"
-
-schedule_has() { # CONDITION. For wait_for.
-  tells True: k get dbs often -o "jsonpath={range .status.conditions[?(@.type=='$1')]}{.status}: {.message}{end}"
-}
 
 is_gone() { # KINDS SELECTOR. For wait_for.
   local left
@@ -48,7 +42,7 @@ spec:
   destination: $place
   job: {timeoutSeconds: 600}
 Y
-wait_for 300 "the first backup is complete" schedule_has BackedUp
+wait_for 300 "the first backup is complete" schedule_has often BackedUp
 k patch dbs often --type merge -p '{"spec": {"schedule": "@yearly"}}' >/dev/null
 
 begins "the plugin asks for another backup"
@@ -86,7 +80,7 @@ wait_for 60 "a client without a role can't list keys" tells "role" kd list
 begins "backups go on into the same place, and a drill restores the newest"
 kd backup --name restored >&2
 k patch dbs often --type merge -p '{"spec": {"immediate": true, "drill": {"schedule": "@yearly"}}}' >/dev/null
-wait_for 400 "the drill has passed" schedule_has DrillPassed
+wait_for 400 "the drill has passed" schedule_has often DrillPassed
 is "$(k get dbs often -o jsonpath='{.status.lastDrill.restore.id} {.status.lastDrill.restore.keys}')" \
   "$(k get dbk restored -o jsonpath='{.status.result.id}') 502" "what the drill restored"
 wait_for 180 "its cluster is gone" is_gone dynamoclusters dynamo-k8s.io/schedule

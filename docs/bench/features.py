@@ -14,6 +14,7 @@ With --etcd it first makes the same plain writes and transactions on etcd. That 
 
 import argparse
 import asyncio
+import contextlib
 import itertools
 import json
 import os
@@ -24,6 +25,7 @@ import subprocess
 import tempfile
 import time
 import urllib.request
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -49,9 +51,9 @@ class Connection:
         self.port = int(node["dynamodb"].rpartition(":")[2])
         self.streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
-    async def call(self, operation: str, body: str) -> Json:
+    async def call(self, operation: str, body: str, service: str = "DynamoDB") -> Json:
         reader, writer = self.streams = self.streams or await asyncio.open_connection("127.0.0.1", self.port)
-        head = f"{HEAD}x-amz-target: DynamoDB_20120810.{operation}\r\ncontent-length: {len(body)}\r\n\r\n"
+        head = f"{HEAD}x-amz-target: {service}_20120810.{operation}\r\ncontent-length: {len(body)}\r\n\r\n"
         writer.write((head + body).encode())
         headers = (await reader.readuntil(b"\r\n\r\n")).lower()
         answer = await reader.readexactly(int(headers.partition(b"content-length:")[2].split()[0]))
@@ -212,6 +214,23 @@ class Bench:
         report("fill", items=index["ItemCount"], seconds=seconds, cpu_s=cpu, anonymous_mib=most)
 
 
+@contextlib.contextmanager
+def local_cluster(dynamo: str) -> Iterator[tuple[list[Json], Path]]:
+    """Three nodes, and a folder that goes with them."""
+    with tempfile.TemporaryDirectory() as work:
+        listing = Path(work, "cluster", "cluster.json")
+        start = [dynamo, "local", "--nodes", "3", "--dir", str(listing.parent), "--port", str(PORT)]
+        local = subprocess.Popen(start, stdout=subprocess.DEVNULL)
+        try:
+            while not listing.exists():
+                assert local.poll() is None, "the cluster has not started"
+                time.sleep(0.1)
+            yield json.loads(listing.read_text())["nodes"], Path(work)
+        finally:
+            local.send_signal(signal.SIGINT)
+            local.wait()
+
+
 def main() -> None:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--rounds", type=int, default=3)
@@ -222,22 +241,12 @@ def main() -> None:
     chosen = arguments.parse_args()
     if chosen.etcd:
         etcd_writes(chosen)
-    with tempfile.TemporaryDirectory() as work:
-        listing = Path(work, "cluster", "cluster.json")
-        start = [chosen.dynamo, "local", "--nodes", "3", "--dir", str(listing.parent), "--port", str(PORT)]
-        local = subprocess.Popen(start, stdout=subprocess.DEVNULL)
-        try:
-            while not listing.exists():
-                assert local.poll() is None, "the cluster has not started"
-                time.sleep(0.1)
-            bench = Bench(chosen, json.loads(listing.read_text())["nodes"])
-            if chosen.rounds:
-                asyncio.run(bench.writes())
-            if chosen.items:
-                asyncio.run(bench.fill(Path(work, "items.jsonl")))
-        finally:
-            local.send_signal(signal.SIGINT)
-            local.wait()
+    with local_cluster(chosen.dynamo) as (nodes, work):
+        bench = Bench(chosen, nodes)
+        if chosen.rounds:
+            asyncio.run(bench.writes())
+        if chosen.items:
+            asyncio.run(bench.fill(work / "items.jsonl"))
 
 
 if __name__ == "__main__":

@@ -52,6 +52,9 @@ fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
     let commands = blocks("docs/using/TRANSACTIONS.md", "sh aws");
     let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
     assert!([r#""N": "70""#, r#""N": "30""#].iter().all(|part| printed.contains(part)), "{printed}");
+    let commands = blocks("docs/using/STREAMS.md", "sh aws");
+    let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
+    assert!(printed.contains(r#""StreamLabel""#), "{printed}");
 
     let said = || fs::read_to_string(cluster.dir().with_file_name("supervisor.log")).unwrap();
     cluster.until("the cluster says that it is ready", || said().contains("Ready."));

@@ -381,7 +381,7 @@ spec:
                         maxLength: 40
                         type: string
                         x-kubernetes-validations:
-                        - message: write the time with its zone, like 2027-01-15T08:00:00Z or 2027-01-15T09:00:00+01:00, or write latest
+                        - message: 'this is no time with a zone: write 2027-01-15T08:00:00Z, 2027-01-15T09:00:00+01:00 or latest'
                           rule: self.matches('^(latest|[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+)?(Z|[-+][0-9]{2}:[0-9]{2}))$')
                       verify:
                         default: false

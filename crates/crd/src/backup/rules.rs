@@ -94,5 +94,5 @@ pub const TIME_HAS_A_ZONE: Check = always(
     "time has a zone",
     "",
     "self.matches('^(latest|[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+)?(Z|[-+][0-9]{2}:[0-9]{2}))$')",
-    "write the time with its zone, like 2027-01-15T08:00:00Z or 2027-01-15T09:00:00+01:00, or write latest",
+    "this is no time with a zone: write 2027-01-15T08:00:00Z, 2027-01-15T09:00:00+01:00 or latest",
 );

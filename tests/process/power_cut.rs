@@ -4,7 +4,7 @@ use std::{
     process::Stdio,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -12,7 +12,14 @@ use std::{
 use bytes::Bytes;
 use dynamo_client::{Client, Config, Put};
 
-use crate::{cluster::Cluster, packages::write_records, processes::output_of};
+use crate::{
+    cluster::{Cluster, PATIENCE},
+    packages::write_records,
+    processes::output_of,
+};
+
+/// The nodes are killed when they have acknowledged so many writes.
+const WRITES: usize = 2000;
 
 /// The machine's package records, each as a line of JSON.
 fn records() -> Vec<Bytes> {
@@ -23,12 +30,12 @@ fn records() -> Vec<Bytes> {
 }
 
 /// Writes until it is stopped. Returns the numbers of the acknowledged records.
-async fn write(cluster: &Cluster, records: Arc<[Bytes]>, stop: Arc<AtomicBool>) -> Vec<usize> {
+async fn write(cluster: &Cluster, records: Arc<[Bytes]>, stop: Arc<AtomicBool>, count: Arc<AtomicUsize>) -> Vec<usize> {
     let mut config = Config::new(cluster.endpoints());
     config.timeout = Duration::from_secs(2);
     let client = Client::connect(config).await.unwrap();
     let writers = (0..32).map(|writer| {
-        let (client, stop, records) = (client.clone(), stop.clone(), records.clone());
+        let (client, stop, records, count) = (client.clone(), stop.clone(), records.clone(), count.clone());
         tokio::spawn(async move {
             let mut acknowledged = Vec::new();
             for number in (writer..records.len()).step_by(32) {
@@ -38,6 +45,7 @@ async fn write(cluster: &Cluster, records: Arc<[Bytes]>, stop: Arc<AtomicBool>) 
                 let put = Put::new("default", number.to_string(), records[number].clone());
                 if client.put(put).await.is_ok() {
                     acknowledged.push(number);
+                    count.fetch_add(1, Ordering::Relaxed);
                 }
             }
             acknowledged
@@ -70,17 +78,21 @@ fn nothing_acknowledged_is_lost(durability: &str) {
     let cluster = Cluster::start(5, &["--zones", "3", "--durability", durability]);
     let nodes = ["node-1", "node-2", "node-3", "node-4", "node-5"];
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let stop = Arc::new(AtomicBool::new(false));
+    let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let acknowledged = runtime.block_on(async {
-        let writing = write(&cluster, records.clone(), stop.clone());
+        let writing = write(&cluster, records.clone(), stop.clone(), count.clone());
         let cutting = async {
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            let enough = async {
+                while count.load(Ordering::Relaxed) < WRITES {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            };
+            tokio::time::timeout(PATIENCE, enough).await.expect("the nodes acknowledge writes");
             tokio::task::block_in_place(|| cluster.kill_at_once(&nodes));
             stop.store(true, Ordering::Relaxed);
         };
         tokio::join!(writing, cutting).0
     });
-    assert!(acknowledged.len() > 100, "only {} writes", acknowledged.len());
     assert!(acknowledged.len() < records.len(), "all was written before the nodes were killed");
     nodes.iter().for_each(|node| cluster.restart(node));
     let missing = runtime.block_on(missing(&cluster, &records, &acknowledged));

@@ -118,7 +118,8 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     if state.is_closed && position >= state.last && shard.end.is_none() {
         shard = find_shard(context, iterator.arn, &is_meant, true).await?.1.unwrap_or(shard);
     }
-    if shard.end.is_none_or(|end| position < end.last) {
+    // After a loss of disks a shard may never reach its listed end. Its reader must still come to that of the stream.
+    if shard.end.is_none_or(|end| position < end.last.min(state.last)) {
         let after = Sequence { shard: number, position };
         let next = ShardIterator { after, is_horizon: false, issued_ms: now_ms, ..iterator };
         json.key("NextShardIterator").string(next.seal(found.stream.id).as_bytes());

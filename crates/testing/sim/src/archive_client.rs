@@ -137,7 +137,9 @@ impl ArchiveClient {
             }
             (session.round_us, session.waiting) = (now_us, (0..partitions).collect());
         }
-        let collects = session.waiting.iter().map(|at| (Some(*at), Question::Collect(session.collector.request(*at))));
+        // Like the real one it does not ask all at once, so a crash can leave a new span without some cursors.
+        let first = session.waiting.iter().take(partitions.div_ceil(2).into());
+        let collects = first.map(|at| (Some(*at), Question::Collect(session.collector.request(*at))));
         let scan = session.scanning.iter().filter(|base| base.scanned < partitions);
         let mut asked = Vec::new();
         for (slot, question) in collects.chain(scan.map(|base| (None, Question::Scan(table, base.scanned)))) {

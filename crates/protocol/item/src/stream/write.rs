@@ -23,7 +23,7 @@ pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result
     if draft.count(stream.drop_marker()).items > 0 {
         return Ok(());
     }
-    // A missing shard was closed long ago. If it began anew, no reader would find its records.
+    // Only closed shards are removed. Do not create a missing one, because no reader would look there.
     let mut state = load(draft, stream, shard)?.filter(|state| !state.is_closed).ok_or(Error::ShardClosed)?;
     let (before, time_us) = (state.last, state.time_us.max(draft.clock().us));
     let (mut chunk, mut bytes) = (Chunk { time_us, records: Vec::new() }, 0);

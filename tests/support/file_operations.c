@@ -1,7 +1,8 @@
 // A library for LD_PRELOAD. It watches what a tested process does to files below the folder FILES_IN, in order.
 //
 // FILES_STOP_AT=N kills the process before its Nth change, as kill -9 does. FILES_LOG names a file that gets a line for
-// each change and each sync. Calls that do not go through the C library are not seen.
+// each change and each sync. FILES_SLOW=NAME makes each change of a path that ends with NAME take three seconds.
+// Calls that do not go through the C library are not seen.
 #define _GNU_SOURCE
 #define _LARGEFILE64_SOURCE
 #include <dlfcn.h>
@@ -23,6 +24,8 @@ static atomic_long changes;
 static void seen(const char *what, const char *path, int is_change) {
   const char *folder = getenv("FILES_IN"), *log = getenv("FILES_LOG"), *stop = getenv("FILES_STOP_AT");
   if (!folder || strncmp(path, folder, strlen(folder))) return;
+  const char *slow = getenv("FILES_SLOW"), *found = slow ? strstr(path, slow) : NULL;
+  if (is_change && found && !strcmp(found, slow)) sleep(3);
   if (log) {
     char line[4200];
     int length = snprintf(line, sizeof line, "%s %s\n", what, path + strlen(folder));

@@ -1,7 +1,11 @@
 //! Upgrades nodes one by one, and takes some back, while clients write and read. Then this build restores the backups
 //! and imports the exports that the release has made on the way.
 
-use std::path::Path;
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
 
 use serde_json::{Value, json};
 
@@ -44,15 +48,25 @@ fn is_refused_by(nodes: &Nodes, name: &str, release: &Path) {
     tables::until_caught_up(nodes);
 }
 
+/// This build, with a conversion that takes as long as that of a large store: longer than peers wait for a leader.
+fn converting_slowly(dir: &Path) -> PathBuf {
+    let (program, library) = (dir.join("dynamo"), crate::file_operations::library(dir));
+    let variables = format!("LD_PRELOAD='{}' FILES_IN=/ FILES_SLOW=/engine/large-values", library.display());
+    fs::write(&program, format!("#!/bin/sh\n{variables} exec '{DYNAMO}' \"$@\"\n")).unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    program
+}
+
 #[test]
 fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_is_lost() {
     let Some(old) = released("an upgrade under load") else { return };
-    let (old, new) = (old.as_path(), Path::new(DYNAMO));
+    let files = tempfile::tempdir().unwrap();
+    let (old, new) = (old.as_path(), &*converting_slowly(files.path()));
     let nodes = Nodes::start_as(old, 4, &json!({ "dynamodb": { "listen": "$DYNAMODB", "auth": "none" } }), None);
     let urls = nodes.names().iter().map(|name| format!("http://{}", nodes.dynamodb_address(name))).collect();
-    let (api, files) = (Api { urls, trust: None }, tempfile::tempdir().unwrap());
+    let api = Api { urls, trust: None };
     let caller = |program| Caller { program, endpoints: nodes.endpoints(), dir: files.path().to_owned() };
-    let (release, build) = (caller(old), caller(new));
+    let (release, build) = (caller(old), caller(Path::new(DYNAMO)));
     tables::create(&nodes);
     sample::write(&release, &api);
     release.ok("backup create --to backups --id before");
@@ -86,7 +100,9 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     assert_eq!(formats(), [3; 4]);
     // The last upgrade converts all disks, while the clients go on.
     take(&[("node-1", new)]);
-    nodes.until("each disk is converted", || formats() == [4; 4]);
+    let is_converted = |name: &String| nodes.log(name).contains("the store compresses its files");
+    nodes.until("each disk is converted", || nodes.names().iter().all(is_converted));
+    assert_eq!(formats(), [4; 4]);
     load.go_on(&nodes);
     load.end(&nodes);
     sample::check(&release, &api);

@@ -14,7 +14,7 @@ use dynamo_wire::{
     v1::{CompactionTurnRequest, compaction_turns_client::CompactionTurnsClient},
 };
 use futures_util::future::join_all;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 use tonic::{Code, Status};
 
 use super::{features::members, gossip_wire::id_to_wire, membership::Membership, protocol_version::known_by_all};
@@ -22,6 +22,8 @@ use super::{features::members, gossip_wire::id_to_wire, membership::Membership, 
 /// How often the node looks at its store, and asks the rival that it waits for. A handover takes up to four ticks.
 const TICK: Duration = Duration::from_millis(250);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a conversion waits for other nodes to lead this node's partitions.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Membership {
     /// Runs until `stop` turns true.
@@ -55,21 +57,28 @@ impl Membership {
 
     async fn take_turns(&self, status: &CompactionStatus) {
         let node = &self.node;
-        let (asked, claim) = {
+        let (asked, claim, was_held) = {
             let mut turn = node.compaction_turn.lock();
             let was_held = turn.is_held();
             let asked = turn.on_tick(status, || self.rivals_not_down(), node.clock.now_us());
-            // On each tick of a turn, because the store takes the permission back whenever a compaction ends.
-            if was_held || turn.is_held() {
-                node.store.allow_compaction(turn.is_held());
-            }
             match (was_held, turn.is_held()) {
                 (false, true) => tracing::info!(target: "dynamo_node::compaction", "the turn to compact begins"),
                 (true, false) => tracing::info!(target: "dynamo_node::compaction", "the turn to compact ends"),
                 _ => {}
             }
-            (asked, turn.claim())
+            (asked, turn.claim(), was_held)
         };
+        let is_held = claim.is_some_and(|claim| claim.is_held);
+        // A leader whose store stands still is replaced, and can't tell its clients what became of their writes.
+        if is_held && status.converts {
+            node.tables.step_aside(Instant::now() + HANDOVER_TIMEOUT).await;
+        } else {
+            node.tables.step_forward();
+        }
+        // On each tick of a turn, because the store takes the permission back whenever a compaction ends.
+        if was_held || is_held {
+            node.store.allow_compaction(is_held);
+        }
         let Some(Claim { ticket, .. }) = claim else { return };
         let ask = async |rival| match self.show_ticket(rival, ticket).await {
             Ok(claim) => node.compaction_turn.lock().on_answer(rival, claim),

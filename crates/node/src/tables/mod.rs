@@ -46,6 +46,8 @@ pub struct NodeTables {
     driver: Mutex<Driver>,
     /// Whether the node has started, and is not about to stop.
     serving: AtomicBool,
+    /// Whether the node leaves leading to others for a while.
+    stands_aside: AtomicBool,
     /// Wakes the ticker when a request begins to wait.
     hurry: Notify,
     metrics: TableMetrics,
@@ -57,7 +59,8 @@ impl NodeTables {
     /// The machine does nothing until the ring configuration has tables.
     pub fn new(machine: Tables) -> Self {
         let (driver, metrics) = (Mutex::new(Driver::new(machine)), TableMetrics::new());
-        Self { driver, serving: AtomicBool::new(false), hurry: Notify::new(), metrics, api: Api::default() }
+        let (serving, stands_aside) = Default::default();
+        Self { driver, serving, stands_aside, hurry: Notify::new(), metrics, api: Api::default() }
     }
 
     /// The node is ready to lead from now on.
@@ -73,6 +76,22 @@ impl NodeTables {
     /// Passes this node's partitions to other leaders, as far as there are any, until the deadline.
     pub async fn hand_over(&self, until: Instant) {
         self.serving.store(false, Ordering::Relaxed);
+        self.until_transferred(until).await;
+    }
+
+    /// The same for a node that goes on to serve. It leads again after [`NodeTables::step_forward`].
+    pub async fn step_aside(&self, until: Instant) {
+        if !self.stands_aside.swap(true, Ordering::Relaxed) {
+            self.until_transferred(until).await;
+        }
+    }
+
+    /// See [`NodeTables::step_aside`].
+    pub fn step_forward(&self) {
+        self.stands_aside.store(false, Ordering::Relaxed);
+    }
+
+    async fn until_transferred(&self, until: Instant) {
         while self.summary().transferable > 0 && Instant::now() < until {
             sleep(Duration::from_millis(10)).await;
         }
@@ -160,7 +179,7 @@ pub fn on_answer(node: &Arc<LocalNode>, message: TableMessage) {
 
 /// See [`Tables::exchange`].
 pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary {
-    let serving = node.tables.serving.load(Ordering::Relaxed);
+    let serving = node.tables.is_serving() && !node.tables.stands_aside.load(Ordering::Relaxed);
     let counters = node.store.counters();
     let fitness = Fitness { serving, writable: counters.disk() == DiskState::Ok, exhausted: counters.is_exhausted() };
     step(node, |machine, now| {

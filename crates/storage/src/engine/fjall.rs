@@ -134,6 +134,11 @@ impl FjallEngine {
         })
     }
 
+    /// Whether the disk has room for a new journal and a flush. [`FjallEngine::compress`] needs that.
+    pub fn has_room_to_flush(&self) -> bool {
+        has_room_to_flush(&self.0.settings.lock()).unwrap_or(false)
+    }
+
     /// Converts the database to [`FjallSettings::compressed`], by a reload. Returns false if it has to wait, because
     /// a snapshot is in use or the disk is full.
     ///

@@ -30,8 +30,10 @@ const WORTH_PART: u64 = 16;
 /// but only for so many delays.
 const DELETING_BYTES: u64 = 1 << 20;
 const DELAYS_MAX: u32 = 60;
-/// A smaller store is converted without waiting for its turn. Opening it again takes only a moment.
+/// A new store below this size is converted without waiting for its turn. Opening it again takes only a moment.
 const SMALL_BYTES: u64 = 64 << 20;
+/// A conversion waits this many ticks of its turn for a moment in which no snapshot is in use.
+const CONVERSION_TICKS_MAX: u32 = 50;
 
 /// Where a store is with its compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,6 +68,8 @@ pub struct CompactionStatus {
     pub reclaimed_bytes: u64,
     /// Whether the directory was converted to compressed files.
     pub is_compressed: bool,
+    /// It wants the turn for that conversion, during which the store answers nothing.
+    pub converts: bool,
 }
 
 /// What the thread shares with the node program.
@@ -103,8 +107,12 @@ impl Headroom {
 pub(super) struct Compactor {
     shared: Arc<Shared>,
     engine: FjallEngine,
-    directory: Arc<DataDir>,
+    pub(super) directory: Arc<DataDir>,
     peak: Peak,
+    /// Whether the store was created when it was opened.
+    is_new: bool,
+    /// How often the conversion had to wait since its last rest.
+    conversion_ticks: u32,
     /// The avoidable bytes that the last compaction has left.
     residue: u64,
     /// More than was free at the start of a compaction that failed. The estimate of its room may have been too low.
@@ -119,7 +127,7 @@ pub(super) struct Compactor {
 }
 
 impl Compactor {
-    pub(super) fn new(shared: Arc<Shared>, engine: FjallEngine, directory: Arc<DataDir>) -> Compactor {
+    pub(super) fn new(shared: Arc<Shared>, engine: FjallEngine, directory: Arc<DataDir>, is_new: bool) -> Compactor {
         let (peak, now) = (Peak::load(directory.path()), Instant::now());
         shared.compaction.status.lock().is_compressed = engine.files().is_compressed;
         Compactor {
@@ -127,6 +135,8 @@ impl Compactor {
             engine,
             directory,
             peak,
+            is_new,
+            conversion_ticks: 0,
             residue: 0,
             too_little: 0,
             deleting: (now, 0),
@@ -163,21 +173,22 @@ impl Compactor {
             status.is_compressed |= files.is_compressed;
         }
         let is_due = self.is_due(reclaimable >= WORTH_BYTES.max(files.table_bytes / WORTH_PART), deleted);
-        if Instant::now() < self.rests_until || shared.live.broken.load(Ordering::Acquire) {
+        let rests = Instant::now() < self.rests_until || shared.live.broken.load(Ordering::Acquire);
+        let may_compress = control.may_compress.load(Ordering::Acquire) || self.directory.format() == COMPRESSED_FORMAT;
+        let converts = !rests && may_compress && !files.is_compressed && self.has_room_to_convert();
+        control.status.lock().converts = converts;
+        if rests {
             return Ok(CompactionPhase::Idle);
         }
         self.delete_replaced_files(files.flushes)?;
         let has_turn = control.has_turn.load(Ordering::Acquire);
-        let may_compress = control.may_compress.load(Ordering::Acquire) || self.directory.format() == COMPRESSED_FORMAT;
-        if may_compress && !files.is_compressed && counters.disk() == DiskState::Ok {
-            if !has_turn && files.table_bytes >= SMALL_BYTES {
-                return Ok(CompactionPhase::Waiting);
-            }
-            self.compress()?;
-            if self.engine.files().is_compressed {
+        if converts {
+            let needs_turn = !self.is_new || files.table_bytes >= SMALL_BYTES;
+            if (has_turn || !needs_turn) && self.compress()? {
                 // It keeps the turn, if the old files are worth a compaction.
                 return self.look();
             }
+            return Ok(if needs_turn { CompactionPhase::Waiting } else { CompactionPhase::Idle });
         }
         match (is_due, counters.disk_free() >= space.needs, has_turn) {
             (true, true, true) => self.compact(files, deleted, space).map(|()| CompactionPhase::Idle),
@@ -198,14 +209,23 @@ impl Compactor {
         self.worth_since.is_some_and(|since| now - self.deleting.0 >= delay || now - since >= delay * DELAYS_MAX)
     }
 
-    fn compress(&mut self) -> Result<(), EngineError> {
+    fn has_room_to_convert(&self) -> bool {
+        self.shared.live.counters.disk() == DiskState::Ok && self.engine.has_room_to_flush()
+    }
+
+    /// Returns whether the store is converted.
+    fn compress(&mut self) -> Result<bool, EngineError> {
         self.directory.raise_format(COMPRESSED_FORMAT)?;
-        if self.engine.compress().inspect_err(|_| self.on_reload_failed())? {
+        let is_compressed = self.engine.compress().inspect_err(|_| self.on_reload_failed())?;
+        self.conversion_ticks += 1;
+        if is_compressed {
             info!("the store compresses its files from now on; release 0.2.0 can't open it any more");
-        } else {
-            self.rests_until = Instant::now() + self.shared.settings.compaction_delay / 5;
+        } else if self.conversion_ticks == CONVERSION_TICKS_MAX {
+            // A long read must not keep the turn from other nodes.
+            self.conversion_ticks = 0;
+            self.rests_until = Instant::now() + self.shared.settings.compaction_delay * 12;
         }
-        Ok(())
+        Ok(is_compressed)
     }
 
     fn compact(&mut self, before: Files, deleted: u64, space: Headroom) -> Result<(), EngineError> {

@@ -240,13 +240,14 @@ fn start<C: Completion>(
         high_water,
         compaction: Default::default(),
     });
-    let store = spawn(shared, on_disk, core, probe).map_err(|error| StoreError::unusable(&place, &error))?;
+    let compactor = on_disk.map(|(directory, engine)| Compactor::new(shared.clone(), engine, directory, opened.new));
+    let store = spawn(shared, compactor, core, probe).map_err(|error| StoreError::unusable(&place, &error))?;
     Ok((store, opened))
 }
 
 fn spawn<C: Completion>(
     shared: Arc<Shared>,
-    on_disk: Option<OnDisk>,
+    compactor: Option<Compactor>,
     core: Core,
     probe: Box<dyn SpaceProbe>,
 ) -> io::Result<Store<C>> {
@@ -254,7 +255,7 @@ fn spawn<C: Completion>(
     let (reads, reads_rx) = bounded(shared.settings.queue_ops);
     let (unsynced, unsynced_rx) = bounded(BATCHES_WAITING_MAX);
     let named = |name: &str| std::thread::Builder::new().name(name.into());
-    let directory = on_disk.as_ref().map(|(directory, _)| directory.clone());
+    let directory = compactor.as_ref().map(|compactor| compactor.directory.clone());
     let writer = Writer {
         shared: shared.clone(),
         ops: ops_rx,
@@ -280,7 +281,6 @@ fn spawn<C: Completion>(
         let shared = shared.clone();
         move || reader::run_long(shared, long_rx)
     })?;
-    let compactor = on_disk.map(|(directory, engine)| Compactor::new(shared.clone(), engine, directory));
     let compactor = compactor.map(|compactor| named("store-compact").spawn(|| compactor.run())).transpose()?;
     let threads = Threads { writer, syncer, readers, long_reader, compactor, _directory: directory };
     Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })

@@ -22,7 +22,10 @@ fn format(dir: &Path) -> String {
 
 fn convert(store: &Store<Tell>) {
     store.allow_compression();
-    until("the store is converted", || store.compaction().is_compressed);
+    until("the store is converted", || {
+        store.allow_compaction(true);
+        store.compaction().is_compressed
+    });
 }
 
 fn text(number: u32, length: usize) -> String {
@@ -30,7 +33,7 @@ fn text(number: u32, length: usize) -> String {
 }
 
 #[test]
-fn a_small_store_is_converted_only_when_it_may_and_while_writes_go_on() {
+fn a_new_store_is_converted_only_when_it_may_and_while_writes_go_on() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), settings());
     let write = |number: u32| applied(&store, put(key(&number.to_string()), &text(number, 5_000)));
@@ -45,6 +48,19 @@ fn a_small_store_is_converted_only_when_it_may_and_while_writes_go_on() {
     for number in 0..=converted_at + 1 {
         assert_eq!(stored(&store, &number.to_string()), [text(number, 5_000)]);
     }
+}
+
+#[test]
+fn a_store_of_an_earlier_run_waits_for_its_turn_however_small_it_is() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(open(dir.path(), settings()));
+    let (store, _) = open(dir.path(), settings());
+    store.allow_compression();
+    until("it waits", || store.compaction().phase == CompactionPhase::Waiting);
+    assert!(store.compaction().converts && format(dir.path()) == "dynamo storage 2\n");
+    convert(&store);
+    until("it wants no turn", || store.compaction().phase == CompactionPhase::Idle);
+    assert!(!store.compaction().converts);
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub struct Collect {
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Collected {
-    /// See [`Resolved::clock_us`].
+    /// No entry and no lock had a later time when the request arrived.
     pub clock_us: u64,
     /// The *resolved time*: no entry behind the runs has a time up to here. `None` if the answer is full, and the
     /// logs have more.
@@ -112,15 +112,17 @@ pub fn collect(backend: &dyn Backend, request: Collect) -> BoxFuture<'_, Result<
         // The leader may not have heard the other nodes' clocks yet.
         let at_least_us = at_least_us.max(backend.cluster_ms().ok_or(Error::NotReady)?.saturating_mul(1000));
         let logs = wishes.iter().map(|(wish, _)| *wish).collect();
-        let Resolved { clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
+        let Resolved { mut clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
         let (mut resolved_us, mut room, mut logs) = (Some(clock_us), ANSWER_BYTES, Vec::new());
         for ((wish, after), ResolvedLog { mut state, has_locks, is_dropped }) in wishes.into_iter().zip(found) {
             let log = LogAccess { way: Way::Asking(backend), partition, table: wish.table };
             if has_locks && state.cursor(wish.span).is_some() {
-                let oldest_us = oldest_lock_us(backend, partition, wish.table).await?;
+                let (oldest_us, newest_us) = lock_times_us(backend, partition, wish.table).await?;
                 resolved_us = resolved_us.map(|us| us.min(oldest_us.saturating_sub(1)));
                 // A lock that has ended meanwhile has its entry by now.
                 state = log.state().await?;
+                // A backup may have the rest of a lock's commit, from a partition whose log was not on yet.
+                clock_us = clock_us.max(newest_us).max(state.head.clock_us);
             }
             let mut run = None;
             if let Some(cursor) = state.cursor(wish.span) {
@@ -141,9 +143,9 @@ pub fn collect(backend: &dyn Backend, request: Collect) -> BoxFuture<'_, Result<
     })
 }
 
-/// The time of a table's oldest lock that may change its item.
-async fn oldest_lock_us(backend: &dyn Backend, partition: u16, table: TableId) -> Result<u64> {
-    let (mut oldest_us, mut after) = (u64::MAX, None);
+/// The times of a table's oldest lock that may change its item, and of its newest lock.
+async fn lock_times_us(backend: &dyn Backend, partition: u16, table: TableId) -> Result<(u64, u64)> {
+    let (mut oldest_us, mut newest_us, mut after) = (u64::MAX, 0, None);
     loop {
         let action = Action::Scan { after: after.take(), size: LOCKS_PAGE };
         let request = Request { partition, table: table.locks(), consistent: true, action };
@@ -151,10 +153,10 @@ async fn oldest_lock_us(backend: &dyn Backend, partition: u16, table: TableId) -
         for (key, record) in records {
             let lock: Lock = log::decode(record)?;
             oldest_us = if lock.pending == Pending::Keep { oldest_us } else { oldest_us.min(lock.time_us) };
-            after = Some(key);
+            (newest_us, after) = (newest_us.max(lock.time_us), Some(key));
         }
         if end {
-            return Ok(oldest_us);
+            return Ok((oldest_us, newest_us));
         }
     }
 }

@@ -89,7 +89,7 @@ pub struct Change {
     pub old: Option<Bytes>,
     /// Its value afterwards.
     pub new: Option<Bytes>,
-    /// The time since 1970. It rises with each change of an item.
+    /// The time since 1970. It rises with each change of an item. 0 for a commit whose locks are older than the logs.
     pub time_us: u64,
     /// Whether the item was deleted because its time had passed.
     pub is_expiry: bool,

@@ -130,7 +130,8 @@ fn unlock<D: Draft>(
         };
         ended += 1;
         draft.set(table.locks(), key, None)?;
-        let (new, commit_us) = match (lock.pending, commit_us) {
+        // The time is 0 if all locks are older than the logs. It stays so, and then every restore has the whole commit.
+        let (new, time_us) = match (lock.pending, commit_us) {
             (Pending::Keep, _) | (_, None) => continue,
             (Pending::Delete, Some(us)) => (None, us),
             (Pending::Put { value, index_keys }, Some(us)) => {
@@ -146,8 +147,6 @@ fn unlock<D: Draft>(
             let old = draft.get(*table, key, IfDamaged::Fail)?.map(|item| item.value);
             bytes += old.as_ref().map_or(0, Bytes::len);
             if old != value || is_dropped {
-                // Without a time, the locks are older than the logs.
-                let time_us = if commit_us > 0 { commit_us } else { log.next_time(draft)? };
                 log.append_change(draft, Change { key: key.clone(), old, new: value, time_us, is_expiry: false })?;
             }
         }

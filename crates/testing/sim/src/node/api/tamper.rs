@@ -113,7 +113,7 @@ impl Tamper {
             (BadTable::AnyLockCounts, Step::Unlock { attempt, commit, .. }) => {
                 *commit |= self.committed.contains(attempt)
             }
-            (BadTable::ArchiveOwnTimes, Step::Unlock { time_us, .. }) => *time_us = 0,
+            (BadTable::ArchiveOwnTimes, Step::Unlock { time_us, .. }) => *time_us += u64::from(partition),
             (BadTable::ArchiveSlowCommit, Step::Decide(wish)) => wish.time_us = wish.time_us.saturating_sub(1_000_000),
             (BadTable::NoHorizon, Step::Forget { horizon_ms, .. }) => *horizon_ms = 0,
             _ => {}

@@ -62,7 +62,9 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     let Some(old) = released("an upgrade under load") else { return };
     let files = tempfile::tempdir().unwrap();
     let (old, new) = (old.as_path(), &*converting_slowly(files.path()));
-    let nodes = Nodes::start_as(old, 4, &json!({ "dynamodb": { "listen": "$DYNAMODB", "auth": "none" } }), None);
+    // Writes that a converting node coordinates wait for its store. They get the usual time beside those three seconds.
+    let settings = json!({ "dynamodb": { "listen": "$DYNAMODB", "auth": "none" }, "timeouts": { "request_ms": 8000 } });
+    let nodes = Nodes::start_as(old, 4, &settings, None);
     let urls = nodes.names().iter().map(|name| format!("http://{}", nodes.dynamodb_address(name))).collect();
     let api = Api { urls, trust: None };
     let caller = |program| Caller { program, endpoints: nodes.endpoints(), dir: files.path().to_owned() };

@@ -49,7 +49,8 @@ cluster_images() {
   for want in $("$bin/kubeadm" config images list --kubernetes-version "$release"); do
     name=${want##*/}; name=${name%%:*}
     case $name in
-      kube-proxy) mk "$want" "$slim" '["kube-proxy"]' "$bin/kube-proxy" ;;
+      # kube-proxy needs iptables, and conda-forge's programs need the dynamic loader.
+      kube-*) mk "$want" "$slim" "[\"$name\"]" "$bin/$name" ;;
       # Its manifest gives arguments only.
       coredns) mk "$want" scratch '["/usr/local/bin/coredns"]' "$bin/coredns" ;;
       *) mk "$want" scratch "[\"/usr/local/bin/$name\"]" "$bin/$name" ;;

@@ -36,7 +36,7 @@ STOPSIGNAL SIGTERM
 # Nothing is written but to /var/lib/dynamo (a volume): the root file system may be read-only.
 FROM base AS node
 COPY --from=build /out/dynamo-node /out/dynamo /usr/local/bin/
-EXPOSE 7400 8400 9400
+EXPOSE 7400 8000 8400 9400
 ENTRYPOINT ["dynamo-node"]
 
 FROM base AS operator

@@ -1,8 +1,13 @@
 //! Runs the examples and the commands of docs/using/DYNAMODB.md as they are written.
 
-use std::{env, fs, process::Command};
+use std::{
+    env, fs,
+    io::{BufRead, BufReader},
+    path::Path,
+    process::{Command, Stdio},
+};
 
-use crate::harness::{client, cluster, endpoints, installed, ok, python, repository, run};
+use crate::harness::{client, cluster, endpoints, installed, ok, python, python_with, repository, run};
 
 /// The code blocks of a page that have this mark.
 fn blocks(page: &str, mark: &str) -> String {
@@ -60,4 +65,35 @@ fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
     cluster.until("the cluster says that it is ready", || said().contains("Ready."));
     let line = said().lines().find(|line| line.contains("boto3.") && line.contains(endpoint)).unwrap().to_owned();
     ok(client(python, endpoint).args(["-c", &format!("import boto3; list({line}.tables.all())")]));
+}
+
+#[test]
+fn the_pytest_example_passes_with_a_sandbox_and_with_five_nodes() {
+    let Some(python) = python_with(include_str!("conformance/requirements.txt")) else { return };
+    let programs = Path::new(env!("CARGO_BIN_EXE_dynamo")).parent().unwrap();
+    let mut pytest = client(python, "http://127.0.0.1:9");
+    pytest.env("PATH", format!("{}:{}", programs.display(), env::var("PATH").unwrap()));
+    pytest.args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]).arg(repository("docs/examples/tests"));
+    assert!(ok(&mut pytest).contains("2 passed"));
+}
+
+#[test]
+fn a_sandbox_runs_the_twitter_example_and_leaves_nothing_behind() {
+    let Some(python) = python() else { return };
+    let temporary = tempfile::tempdir().unwrap();
+    let sandbox = |port: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo"));
+        command.args(["sandbox", "-o", "json", "--port", port]).env("TMPDIR", temporary.path());
+        command
+    };
+    let mut first = sandbox("0").stdout(Stdio::piped()).spawn().unwrap();
+    let ready = BufReader::new(first.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    let url = serde_json::from_str::<serde_json::Value>(&ready).unwrap()["dynamodb"].as_str().unwrap().to_owned();
+    let printed = run(client(python, &url).arg(repository("docs/examples/twitter/twitter.py")));
+    let second = run(&mut sandbox(url.rsplit_once(':').unwrap().1));
+    ok(Command::new("kill").arg(first.id().to_string()));
+    assert!(first.wait().unwrap().success());
+    assert_eq!(printed.unwrap(), blocks("docs/examples/twitter/README.md", "text"));
+    assert!(second.unwrap_err().contains("--port"));
+    assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }

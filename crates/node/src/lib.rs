@@ -43,6 +43,7 @@ mod tls;
 pub use cluster::{gossip_wire, protocol_version};
 pub use lifecycle::{
     identity,
-    run::{Ended, run},
+    run::{Ended, Sockets, run, run_on},
 };
+pub use net::listen::listen;
 pub use system::cgroup_limits;

@@ -112,6 +112,18 @@ fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_aut
     pki.trust(&[&new]);
     until_said(&nodes, "the new one alone is trusted", |said| said.trusted.len() == 1);
 
+    // The signer lists further hosts. A node that restarts looks at once, and the others within half a minute.
+    let trust = pki.write("signer-trust", &own.pem);
+    std::fs::write(trust.with_file_name("signer.hosts"), "{pod}.example.com\n*.example.org\n192.0.2.7\n").unwrap();
+    nodes.kill("node-1");
+    nodes.restart("node-1");
+    let files = Files { certificate: mine.clone(), key: mine, trust };
+    nodes.until("node-1 has a certificate with these hosts", || {
+        let material = Material::load(&files).unwrap();
+        assert!(!material.lists_host("node-2.example.com") && !material.lists_host("192.0.2.8"));
+        ["node-1.example.com", "*.example.org", "192.0.2.7"].iter().all(|host| material.lists_host(host))
+    });
+
     // A node without a valid token gets no certificate. It reports this, and waits.
     nodes.kill("node-3");
     nodes.wipe("node-3");

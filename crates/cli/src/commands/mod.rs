@@ -19,6 +19,7 @@ mod local;
 mod node;
 mod put;
 mod ring;
+mod sandbox;
 mod status;
 mod tasks;
 mod verify;
@@ -33,6 +34,7 @@ use crate::{args, failure::Failure};
 const EXAMPLES: &str = "\
 Examples:
   dynamo local                        # five nodes in three zones, until Ctrl-C
+  dynamo sandbox                      # a throw-away DynamoDB API on port 8000, for tests
   dynamo put greeting hello           # prints the context of the write
   dynamo get greeting
   dynamo cart add alice book
@@ -59,6 +61,7 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Local(local::Command),
+    Sandbox(sandbox::Command),
     Put(put::Command),
     Get(get::Command),
     Delete(delete::Command),
@@ -118,6 +121,7 @@ impl Cli {
     async fn dispatch(self) -> Result<(), Failure> {
         match self.command {
             Command::Local(command) => command.run().await,
+            Command::Sandbox(command) => command.run().await,
             Command::Put(command) => command.run().await,
             Command::Get(command) => command.run().await,
             Command::Delete(command) => command.run().await,

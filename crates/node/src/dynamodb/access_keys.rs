@@ -30,6 +30,10 @@ impl AccessKeys {
         self.by_id.get(id).cloned()
     }
 
+    pub fn all(&self) -> Vec<AccessKey> {
+        self.files.values().flat_map(|file| file.keys.clone()).collect()
+    }
+
     /// Reads the folder again. A file that can't be used keeps the keys that it had, and holds up no other file.
     pub fn reread(&self, dir: &Path, problems: &mut Vec<String>) -> Self {
         let mut note = |path: &Path, why| problems.push(format!("dynamodb.keys_dir: {}: {why}", path.display()));

@@ -81,6 +81,14 @@ impl Credentials {
         }
     }
 
+    /// The access keys that are loaded.
+    pub fn keys(&self) -> Vec<AccessKey> {
+        match &self.access {
+            Access::Open(_) => Vec::new(),
+            Access::Keys(_, keys) => keys.load().all(),
+        }
+    }
+
     /// Does handshakes with the port's own certificate, if it has one.
     pub fn acceptor(&self) -> Option<Acceptor> {
         let certificate = self.certificate.clone()?;

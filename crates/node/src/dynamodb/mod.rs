@@ -9,9 +9,11 @@
 //! | `budget` | bounds the memory of all requests |
 //! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
 //! | `backend` | runs calls and background tasks on the tables |
+//! | `admin` | the definitions of tables over gRPC, for the operator |
 //! | `observe` | metrics |
 
 mod access_keys;
+mod admin;
 mod backend;
 mod body;
 mod budget;
@@ -24,5 +26,6 @@ mod origins;
 mod port;
 mod write_deadline;
 
+pub use admin::DynamoDbAdminService;
 pub use backend::NodeApi;
 pub use port::{Listener, Port};

@@ -27,10 +27,7 @@ use tokio::{
 use super::{NodeApi, budget::Budget, credentials::Credentials, origins::Origins, write_deadline::WriteDeadline};
 use crate::{
     config::Config,
-    net::{
-        connections::{Connection, Handshakes, accepted},
-        listen::listen,
-    },
+    net::connections::{Connection, Handshakes, accepted},
     system::files_open::FilesOpen,
     tls::NodeTls,
 };
@@ -49,17 +46,15 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Loads the credentials, and binds the port. Returns `None` if the API is off.
+    /// Loads the credentials.
     ///
     /// # Errors
-    /// The port or a file can't be used.
-    pub async fn bind(config: &Config) -> anyhow::Result<Option<Self>> {
-        let Some(address) = &config.dynamodb.listen else { return Ok(None) };
-        let credentials = Credentials::load(&config.dynamodb)?;
-        let socket = listen("dynamodb.listen", address).await?;
+    /// A file can't be used.
+    pub fn new(config: &Config, socket: TcpListener) -> anyhow::Result<Self> {
+        let (credentials, address) = (Credentials::load(&config.dynamodb)?, config.dynamodb.listen.as_deref());
         let connections = FilesOpen::here().for_dynamodb(config.dynamodb.connections, config.limits.connections);
         tracing::info!(target: "dynamo_node::dynamodb", address, connections, "listening for the DynamoDB API");
-        Ok(Some(Self { socket, credentials, connections }))
+        Ok(Self { socket, credentials, connections })
     }
 
     /// Serves the port in `tasks`, until `end` turns true. It answers 503 until [`Port::open`].

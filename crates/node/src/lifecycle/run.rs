@@ -29,7 +29,7 @@ use crate::{
         ring_mark::RingMark,
     },
     config::{Config, EngineKind, MemberConfig},
-    dynamodb::{self, NodeApi},
+    dynamodb::{self, DynamoDbAdminService, NodeApi},
     handoff::{self, HandoffInbox},
     lifecycle::{
         drain::Drain,
@@ -76,9 +76,20 @@ pub enum Ended {
 /// # Errors
 /// The node could not start, for example because a port is in use or the data directory belongs to another node. Or
 /// the engine could not be closed.
-pub async fn run(config: Config, mut stop: watch::Receiver<bool>) -> anyhow::Result<Ended> {
+pub async fn run(config: Config, stop: watch::Receiver<bool>) -> anyhow::Result<Ended> {
+    let sockets = Sockets::bind(&config).await?;
+    run_on(config, sockets, stop).await
+}
+
+/// Like [`run`], on ports that are bound already. So the system can choose them.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<bool>) -> anyhow::Result<Ended> {
     let me = config.this_node();
-    let listeners = Listeners::bind(&config).await?;
+    let Sockets { client, peer, http, dynamodb } = sockets;
+    let dynamodb = dynamodb.map(|socket| dynamodb::Listener::new(&config, socket)).transpose()?;
+    let listeners = Listeners { client, peer, http, dynamodb };
     let id = config.cluster.node_id(&me.name);
     // Locks the data directory until the node has stopped.
     let mut home =
@@ -144,14 +155,29 @@ struct Listeners {
     dynamodb: Option<dynamodb::Listener>,
 }
 
-impl Listeners {
+/// The ports of a node.
+pub struct Sockets {
+    /// For clients.
+    pub client: TcpListener,
+    /// For peers.
+    pub peer: TcpListener,
+    /// For metrics and probes.
+    pub http: TcpListener,
+    /// For the DynamoDB API, if it is on.
+    pub dynamodb: Option<TcpListener>,
+}
+
+impl Sockets {
     async fn bind(config: &Config) -> anyhow::Result<Self> {
         let node = &config.node;
         Ok(Self {
             client: listen("node.client_listen", &node.client_listen).await?,
             peer: listen("node.peer_listen", &node.peer_listen).await?,
             http: listen("node.http_listen", &node.http_listen).await?,
-            dynamodb: dynamodb::Listener::bind(config).await?,
+            dynamodb: match &config.dynamodb.listen {
+                Some(address) => Some(listen("dynamodb.listen", address).await?),
+                None => None,
+            },
         })
     }
 }
@@ -311,6 +337,7 @@ impl Assembly {
             limits: config.limits.clone(),
             node: node.clone(),
             membership: membership.clone(),
+            dynamodb: DynamoDbAdminService { api: api.clone(), port: dynamodb.clone() },
             tasks: TasksService { node: node.clone(), api, maintenance: ring_admin.maintenance_status() },
             ring: ring_admin,
             records: records.clone(),

@@ -5,9 +5,9 @@ use std::{sync::Arc, time::Duration};
 use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
-    compaction_turns_server::CompactionTurnsServer, gossip_server::GossipServer, kv_server::KvServer,
-    losses_server::LossesServer, ring_admin_server::RingAdminServer, tables_server::TablesServer,
-    tasks_server::TasksServer,
+    compaction_turns_server::CompactionTurnsServer, dynamo_db_admin_server::DynamoDbAdminServer,
+    gossip_server::GossipServer, kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer,
+    tables_server::TablesServer, tasks_server::TasksServer,
 };
 use tokio::net::TcpListener;
 use tonic::transport::Server;
@@ -16,6 +16,7 @@ use tonic_health::pb::health_server::{Health, HealthServer};
 use crate::{
     cluster::membership::Membership,
     config::LimitsConfig,
+    dynamodb::DynamoDbAdminService,
     local_node::LocalNode,
     losses::LossesService,
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
@@ -48,6 +49,8 @@ pub struct Clients {
     pub ring: RingService,
     /// Lists the background work.
     pub tasks: TasksService,
+    /// Manages the tables of the DynamoDB API.
+    pub dynamodb: DynamoDbAdminService,
     /// Scans and stores.
     pub records: Arc<NodeRecords>,
     /// Their open sessions.
@@ -62,7 +65,7 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, files, node, membership, ring, tasks, records, sessions, tls } = clients;
+    let Clients { limits, files, node, membership, ring, tasks, dynamodb, records, sessions, tls } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -82,6 +85,7 @@ pub async fn serve_clients(
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
         .add_service(LossesServer::new(LossesService(node.clone())))
         .add_service(TasksServer::new(tasks))
+        .add_service(DynamoDbAdminServer::new(dynamodb))
         .add_service(RingAdminServer::new(ring));
     let cluster = node.cluster.name.clone();
     let (secured, message_bytes) = (tls.as_ref().map(|(tls, _)| tls.clone()), limits.message_bytes);

@@ -22,7 +22,7 @@ pub enum Right {
     Backup,
     /// Create buckets and DynamoDB tables, store records in them, and run the archiver.
     Restore,
-    /// Create and delete buckets, and change the ring.
+    /// Create and delete buckets and DynamoDB tables, and change the ring.
     Admin,
 }
 
@@ -218,6 +218,8 @@ mod tests {
             "/dynamo.v1.RingAdmin/Apply",
             "/dynamo.v1.RingAdmin/Cancel",
             "/dynamo.v1.Losses/Accept",
+            "/dynamo.v1.DynamoDbAdmin/Call",
+            "/dynamo.v1.DynamoDbAdmin/ListAccessKeys",
         ];
         let writing =
             ["/dynamo.v1.Kv/Put", "/dynamo.v1.Kv/Delete", "/dynamo.v1.Kv/BatchPut", "/dynamo.v1.Tables/Write"];

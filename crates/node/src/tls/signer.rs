@@ -4,7 +4,8 @@
 //!
 //! The node needs the signer once, and again after two thirds of each certificate's validity. For a restart, the
 //! certificate on the disk is enough. The node renews a certificate early if it was not signed by the first authority
-//! in the bundle. In this way all nodes move to a new authority without further instructions.
+//! in the bundle. In this way all nodes move to a new authority without further instructions. It also renews one that
+//! lacks a host which the signer has listed in a file beside its own authorities.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -37,6 +38,9 @@ use crate::config::Config;
 const DIR: &str = "tls";
 const FILE: &str = "node.pem";
 const NEW_FILE: &str = "node.pem.new";
+/// Beside `tls.signer_trust_file`: hosts that the signer now puts into certificates, one a line. `{pod}` and `{zone}`
+/// stand for the node's name and zone.
+const HOSTS_FILE: &str = "signer.hosts";
 /// The time limit for one request to the signer.
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_MIN: Duration = Duration::from_secs(1);
@@ -54,6 +58,7 @@ pub struct Signer {
     token: PathBuf,
     bundle: PathBuf,
     name: Name,
+    zone: String,
     hosts: Vec<String>,
 }
 
@@ -84,6 +89,7 @@ impl Signer {
             token: path(&tls.signer_token_file),
             bundle: path(&tls.trust_file),
             name: Name::new(&config.cluster.name, Role::Node, &me.name),
+            zone: me.zone.clone(),
             hosts,
         }))
     }
@@ -165,11 +171,19 @@ impl Signer {
     fn due_in_s(&self, tls: &NodeTls, lot: u16) -> u64 {
         let loaded = tls.loaded.load();
         let material = &loaded.material;
-        if material.signed_by != material.trust.first() {
+        if material.signed_by != material.trust.first()
+            || !self.listed_hosts().iter().all(|its| material.lists_host(its))
+        {
             return 0;
         }
         let due_s = due_s((material.not_before_s, material.not_after_s), lot);
         u64::try_from(due_s - now_s()).unwrap_or_default()
+    }
+
+    fn listed_hosts(&self) -> Vec<String> {
+        let text = fs::read_to_string(self.url_trust.with_file_name(HOSTS_FILE)).unwrap_or_default();
+        let text = text.replace("{pod}", &self.name.name).replace("{zone}", &self.zone);
+        text.trim_start_matches('\u{feff}').split_whitespace().map(str::to_owned).collect()
     }
 
     fn is_mine(&self, material: &Material) -> bool {
@@ -188,7 +202,8 @@ impl Signer {
     /// The certificate request. The signer decides by the token what it signs. The names in the request are only a
     /// proposal.
     fn request(&self, key: &KeyPair) -> anyhow::Result<String> {
-        let mut params = CertificateParams::new(self.hosts.clone()).context("the node's host names")?;
+        let hosts = [self.hosts.clone(), self.listed_hosts()].concat();
+        let mut params = CertificateParams::new(hosts).context("the node's host names")?;
         let uri = Ia5String::try_from(self.name.to_string()).context("the node's name")?;
         params.subject_alt_names.push(SanType::URI(uri));
         params.distinguished_name.push(DnType::CommonName, self.name.name.as_str());

@@ -6,6 +6,7 @@
 
 use std::{
     fmt, fs, io,
+    net::IpAddr,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -19,7 +20,7 @@ use rustls::{
     server::ParsedCertificate,
     sign::CertifiedKey,
 };
-use x509_parser::parse_x509_certificate;
+use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
 use crate::{Name, names_of, provider};
 
@@ -186,6 +187,18 @@ impl Material {
             not_before_s,
             not_after_s,
             digest,
+        })
+    }
+
+    /// Whether the certificate lists this very host name or IP address. A wildcard matches only itself.
+    pub fn lists_host(&self, host: &str) -> bool {
+        let Ok((_, parsed)) = parse_x509_certificate(&self.chain[0]) else { return false };
+        let Ok(Some(names)) = parsed.subject_alternative_name() else { return false };
+        names.value.general_names.iter().any(|name| match (name, host.parse()) {
+            (GeneralName::DNSName(name), Err(_)) => name.eq_ignore_ascii_case(host),
+            (GeneralName::IPAddress(bytes), Ok(IpAddr::V4(address))) => *bytes == address.octets(),
+            (GeneralName::IPAddress(bytes), Ok(IpAddr::V6(address))) => *bytes == address.octets(),
+            _ => false,
         })
     }
 

@@ -546,6 +546,46 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                  service:
+                    description: |-
+                      A further Service, CLUSTER-dynamodb, with only the port of this API. Use it to reach the API from outside
+                      without exposing the gRPC port. Changing it restarts no node.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Service, for a load balancer's controller for instance.
+                        maxProperties: 64
+                        type: object
+                      loadBalancerSourceRanges:
+                        description: 'With type `LoadBalancer`: the networks that may connect, such as 203.0.113.0/24. Default: all.'
+                        items:
+                          maxLength: 49
+                          pattern: ^[0-9a-f.:]+/[0-9]{1,3}$
+                          type: string
+                        maxItems: 64
+                        type: array
+                      nodePort:
+                        description: 'The port on each Kubernetes node. Default: Kubernetes chooses one.'
+                        maximum: 65535.0
+                        minimum: 1.0
+                        type: integer
+                      type:
+                        default: ClusterIP
+                        description: 'The type of the Service: `ClusterIP` (the default), `NodePort` or `LoadBalancer`.'
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - fieldPath: .nodePort
+                      message: 'a Service of type ClusterIP has no node port: set type to NodePort or LoadBalancer, or leave nodePort out'
+                      rule: '!has(self.nodePort) || self.type != ''ClusterIP'''
+                    - fieldPath: .loadBalancerSourceRanges
+                      message: 'only a load balancer limits the networks that may connect: set type to LoadBalancer, or leave loadBalancerSourceRanges out'
+                      rule: '!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0 || self.type == ''LoadBalancer'''
                   volumesEncrypted:
                     description: |-
                       Declares that the storage class encrypts the volumes. Only then does DescribeTable show the server-side
@@ -583,6 +623,11 @@ spec:
                     description: The time of the last request for new node certificates. Set a later time to issue them. No node restarts.
                     format: date-time
                     type: string
+                  hibernate:
+                    description: |-
+                      If true, the operator finishes the work under way and stops all pods. The volumes stay. Set it to false to wake
+                      the cluster. Other edits take effect after it has woken. Default false.
+                    type: boolean
                   pause:
                     default: false
                     description: |-
@@ -3188,6 +3233,22 @@ spec:
                   size: 10Gi
                 description: The volume that each node keeps its data on.
                 properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Annotations of the volume claims. Existing claims follow a change. Set those that a provisioner needs when you
+                      create the cluster: an annotation that you add later reaches a new claim only a moment after its creation.
+                    maxProperties: 64
+                    type: object
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels of the volume claims, beside the operator's own. Existing claims follow a change, and no node restarts.
+                    maxProperties: 64
+                    type: object
                   reclaim:
                     default:
                       onDelete: Retain
@@ -3234,6 +3295,13 @@ spec:
                     minLength: 1
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .labels
+                  message: 'labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are reserved for the operator: choose other names'
+                  rule: '!has(self.labels) || self.labels.all(k, !k.startsWith(''dynamo-k8s.io/'') && !k.startsWith(''app.kubernetes.io/''))'
+                - fieldPath: .annotations
+                  message: 'annotations that begin with dynamo-k8s.io/ are reserved for the operator: choose other names'
+                  rule: '!has(self.annotations) || self.annotations.all(k, !k.startsWith(''dynamo-k8s.io/''))'
               tls:
                 default:
                   caDays: 3650
@@ -3304,6 +3372,17 @@ spec:
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
+                  extraNames:
+                    description: |-
+                      With mode `OperatorCA`: further host names and IP addresses for the nodes' certificates, up to 32, such as those
+                      of a load balancer. Nodes get new certificates within three minutes, without a restart. Nodes of release 0.2
+                      get them at their next renewal.
+                    items:
+                      maxLength: 253
+                      pattern: ^((\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*|[0-9a-f]*:[0-9a-f:]+)$
+                      type: string
+                    maxItems: 32
+                    type: array
                   mode:
                     default: OperatorCA
                     description: |-
@@ -3356,6 +3435,9 @@ spec:
                 - fieldPath: .clients
                   message: 'the operator signs client certificates with tls.mode OperatorCA only: leave tls.clients out, and get client certificates from the authority that signs for your nodes'
                   rule: '!has(self.clients) || self.mode == ''OperatorCA'''
+                - fieldPath: .extraNames
+                  message: 'the operator adds names to certificates with tls.mode OperatorCA only: leave tls.extraNames out, and put the names into your own certificate'
+                  rule: '!has(self.extraNames) || size(self.extraNames) == 0 || self.mode == ''OperatorCA'''
               version:
                 description: |-
                   The release that the nodes run, such as 0.1.0. Default: the operator's release when the cluster is created.

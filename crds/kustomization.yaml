@@ -5,3 +5,5 @@ resources:
 - dynamoclusters.dynamo-k8s.io.yaml
 - dynamobackups.dynamo-k8s.io.yaml
 - dynamobackupschedules.dynamo-k8s.io.yaml
+- dynamotables.dynamo-k8s.io.yaml
+- dynamoaccesskeys.dynamo-k8s.io.yaml

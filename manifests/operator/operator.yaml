@@ -76,6 +76,16 @@ rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamobackupschedules]
     verbs: [get, list, watch]
+  # The patch is for a table's finalizer.
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotables]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamoaccesskeys]
+    verbs: [get, list, watch]
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotables/status, dynamoaccesskeys/status]
+    verbs: [patch]
   # A schedule creates backup objects, and deletes old ones.
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamobackups]
@@ -133,7 +143,7 @@ rules:
     resources: [storageclasses]
     verbs: [get, list, watch]
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters and their backups.
+# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables and keys.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -148,6 +158,10 @@ metadata:
 rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoclusters, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
+    verbs: [create, delete, deletecollection, patch, update]
+  # This gives no more than these users have: they can read the Secret with the key for all tables.
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotables, dynamoaccesskeys]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -165,6 +179,9 @@ metadata:
 rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
+    verbs: [get, list, watch]
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotables, dynamoaccesskeys]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -63,6 +63,14 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has {{ $value }} nodes up, fewer than it should"
           description: >-
             `kubectl dynamo why` names those that are missing, and why.
+      - alert: DynamoResourceBlocked
+        expr: dynamo_resource_blocked == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} needs a person"
+          description: >-
+            It is not as its spec says. `kubectl dynamo why` says why, and what to do.
   - name: dynamo-backups
     rules:
       - alert: DynamoBackupOverdue

@@ -21,6 +21,20 @@ tests:
               description: >-
                 Acknowledged writes may be missing, and backups wait. `kubectl dynamo why` says which disks, and what
                 to do.
+  - name: DynamoResourceBlocked
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_resource_blocked{namespace="prod", kind="DynamoTable", name="orders"}', values: '1x120'}
+      - {series: 'dynamo_resource_blocked{namespace="prod", kind="DynamoTable", name="users"}', values: '1x5 0x115'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: DynamoResourceBlocked
+        exp_alerts:
+          - exp_labels: {namespace: prod, kind: DynamoTable, name: orders, severity: warning}
+            exp_annotations:
+              summary: DynamoTable prod/orders needs a person
+              description: >-
+                It is not as its spec says. `kubectl dynamo why` says why, and what to do.
   - name: DynamoKeysUnavailable
     interval: 1m
     input_series:

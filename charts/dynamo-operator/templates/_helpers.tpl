@@ -95,6 +95,16 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
 - apiGroups: [dynamo-k8s.io]
   resources: [dynamobackupschedules]
   verbs: [get, list, watch]
+# The patch is for a table's finalizer.
+- apiGroups: [dynamo-k8s.io]
+  resources: [dynamotables]
+  verbs: [get, list, watch, patch]
+- apiGroups: [dynamo-k8s.io]
+  resources: [dynamoaccesskeys]
+  verbs: [get, list, watch]
+- apiGroups: [dynamo-k8s.io]
+  resources: [dynamotables/status, dynamoaccesskeys/status]
+  verbs: [patch]
 # A schedule creates backup objects, and deletes old ones.
 - apiGroups: [dynamo-k8s.io]
   resources: [dynamobackups]

@@ -159,7 +159,7 @@ subjects:
     namespace: {{ $top.Release.Namespace }}
 {{- end }}
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters and their backups.
+# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables and keys.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -171,6 +171,10 @@ metadata:
 rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoclusters, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
+    verbs: [create, delete, deletecollection, patch, update]
+  # This gives no more than these users have: they can read the Secret with the key for all tables.
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotables, dynamoaccesskeys]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -185,5 +189,8 @@ metadata:
 rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
+    verbs: [get, list, watch]
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotables, dynamoaccesskeys]
     verbs: [get, list, watch]
 {{- end }}

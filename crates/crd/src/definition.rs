@@ -7,7 +7,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
-use crate::{DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec};
+use crate::{DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec, DynamoTable};
 
 /// Integer formats that Kubernetes does not know and warns about. The schema's bounds already express them.
 const UNKNOWN_FORMATS: [&str; 9] = ["uint8", "uint16", "uint32", "uint64", "uint", "int8", "int16", "int", "double"];
@@ -45,13 +45,20 @@ pub fn definition_yaml_value() -> Value {
 
 /// The definitions of `DynamoBackup` and `DynamoBackupSchedule`, as documents.
 pub fn backup_definitions() -> [Value; 2] {
-    [DynamoBackup::crd(), DynamoBackupSchedule::crd()].map(|definition| {
-        let mut document = serde_json::to_value(definition).expect("a definition can be written");
-        let schema = &mut document["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-        mend(schema);
-        shorten(&mut schema["properties"]["spec"]["properties"]["job"]);
-        sorted(document)
-    })
+    [DynamoBackup::crd(), DynamoBackupSchedule::crd()].map(document)
+}
+
+/// The definitions of `DynamoTable` and `DynamoAccessKey`, as documents.
+pub fn declared_definitions() -> [Value; 2] {
+    [DynamoTable::crd(), DynamoAccessKey::crd()].map(document)
+}
+
+fn document(definition: CustomResourceDefinition) -> Value {
+    let mut document = serde_json::to_value(definition).expect("a definition can be written");
+    let schema = &mut document["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+    mend(schema);
+    schema.pointer_mut("/properties/spec/properties/job").into_iter().for_each(shorten);
+    sorted(document)
 }
 
 /// Removes the descriptions within those keys of a schema that are [`UNDESCRIBED`].
@@ -175,8 +182,8 @@ mod tests {
             assert!(there.contains(&message), "{} is checked nowhere", check.name);
         }
         let count = there.matches("\"messageExpression\"").count() + there.matches("\"rule\":").count();
-        // Two rules are used in two places.
-        assert_eq!(count, rules::ALL.len() + 2, "a rule stands in the definition and not in rules::ALL");
+        // Some rules are used in several places.
+        assert_eq!(count, rules::ALL.len() + 4, "a rule stands in the definition and not in rules::ALL");
     }
 
     #[test]

@@ -1,7 +1,11 @@
 //! The resource's settings for the DynamoDB API.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::{ServiceType, rules};
 
 const ORIGIN: &str = r"^(\*|[A-Za-z0-9+.-]+://[A-Za-z0-9.:_\[\]-]+)$";
 
@@ -38,6 +42,32 @@ pub struct DynamoDb {
     /// them. It needs release 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes_encrypted: Option<bool>,
+    /// A further Service, CLUSTER-dynamodb, with only the port of this API. Use it to reach the API from outside
+    /// without exposing the gRPC port. Changing it restarts no node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<DynamoDbService>,
+}
+
+/// The Service that has only the port of the DynamoDB API.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = rules::NODE_PORT_NEEDS_ITS_TYPE, validation = rules::RANGES_NEED_A_LOAD_BALANCER)]
+pub struct DynamoDbService {
+    /// The type of the Service: `ClusterIP` (the default), `NodePort` or `LoadBalancer`.
+    #[serde(default, rename = "type")]
+    pub type_: ServiceType,
+    /// Annotations of the Service, for a load balancer's controller for instance.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    pub annotations: BTreeMap<String, String>,
+    /// The port on each Kubernetes node. Default: Kubernetes chooses one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub node_port: Option<u16>,
+    /// With type `LoadBalancer`: the networks that may connect, such as 203.0.113.0/24. Default: all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 49), regex(pattern = "^[0-9a-f.:]+/[0-9]{1,3}$")))]
+    pub load_balancer_source_ranges: Vec<String>,
 }
 
 impl DynamoDb {

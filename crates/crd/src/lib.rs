@@ -3,7 +3,7 @@
 //! [`DynamoClusterSpec`] is the desired state, and [`DynamoClusterStatus`] the observed one. Write the comments of
 //! their fields for users: `kubectl explain dynamocluster` shows them. [`rules`] has the validation rules, and
 //! [`definition()`] returns the custom resource definition. [`names`] names the objects of a cluster, and [`quantity`]
-//! parses sizes. [`backup`] has the resources for backups.
+//! parses sizes. [`backup`] has the resources for backups, and [`declared`] those for tables and access keys.
 //!
 //! This crate has no Kubernetes client, so that the pure planner can use its types.
 
@@ -13,6 +13,7 @@ pub mod backup;
 mod buckets;
 mod clients;
 mod cluster;
+pub mod declared;
 mod definition;
 mod dynamodb;
 mod maintenance;
@@ -30,8 +31,9 @@ pub use backup::{DynamoBackup, DynamoBackupSchedule};
 pub use buckets::{Bucket, BucketMode, BucketSettings};
 pub use clients::{Clients, ServiceType};
 pub use cluster::{Durability, DynamoCluster, DynamoClusterSpec, Slo};
-pub use definition::{backup_definitions, definition, definition_yaml_value, sorted};
-pub use dynamodb::DynamoDb;
+pub use declared::{DynamoAccessKey, DynamoTable};
+pub use definition::{backup_definitions, declared_definitions, definition, definition_yaml_value, sorted};
+pub use dynamodb::{DynamoDb, DynamoDbService};
 pub use maintenance::{Maintenance, Replacement};
 pub use pods::PodOverrides;
 pub use replication::Replication;

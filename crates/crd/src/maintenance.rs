@@ -1,4 +1,4 @@
-//! Maintenance requests to the operator: pause, restart, rotate certificates, replace disks, accept a loss.
+//! Maintenance requests to the operator: pause, hibernate, restart, rotate certificates, replace disks, accept a loss.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -17,6 +17,10 @@ pub struct Maintenance {
     /// false. The nodes keep serving, and certificates are still renewed.
     #[serde(default)]
     pub pause: bool,
+    /// If true, the operator finishes the work under way and stops all pods. The volumes stay. Set it to false to wake
+    /// the cluster. Other edits take effect after it has woken. Default false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hibernate: bool,
     /// The time of the last request to restart all nodes, such as 2026-01-31T12:00:00Z. Set a later time to start a
     /// rolling restart of the nodes that have not restarted since.
     #[serde(skip_serializing_if = "Option::is_none")]

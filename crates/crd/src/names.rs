@@ -48,6 +48,11 @@ pub fn client_service(cluster: &str) -> String {
     cluster.to_owned()
 }
 
+/// The Service that has only the port of the DynamoDB API.
+pub fn dynamodb_service(cluster: &str) -> String {
+    format!("{cluster}-dynamodb")
+}
+
 /// The PodDisruptionBudget over all pods of the cluster.
 pub fn disruption_budget(cluster: &str) -> String {
     cluster.to_owned()

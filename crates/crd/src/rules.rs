@@ -84,6 +84,9 @@ pub const ALL: &[Check] = &[
     TOKENS_ARE_FOR_MODE_TOKEN,
     CA_OUTLIVES_CERTIFICATES,
     CLIENTS_NEED_THE_OPERATORS_CA,
+    NAMES_NEED_THE_OPERATORS_CA,
+    NODE_PORT_NEEDS_ITS_TYPE,
+    RANGES_NEED_A_LOAD_BALANCER,
     PLAINTEXT_IS_FIXED,
     BUCKET_IS_NOT_DEFAULT,
     BUCKET_R_WITHIN_N,
@@ -452,6 +455,32 @@ pub const CLIENTS_NEED_THE_OPERATORS_CA: Check = always(
     "!has(self.clients) || self.mode == 'OperatorCA'",
     "the operator signs client certificates with tls.mode OperatorCA only: leave tls.clients out, and get client \
      certificates from the authority that signs for your nodes",
+);
+
+/// The operator can't add names to a certificate of the user's.
+pub const NAMES_NEED_THE_OPERATORS_CA: Check = always(
+    "names need the operator's ca",
+    ".extraNames",
+    "!has(self.extraNames) || size(self.extraNames) == 0 || self.mode == 'OperatorCA'",
+    "the operator adds names to certificates with tls.mode OperatorCA only: leave tls.extraNames out, and put the \
+     names into your own certificate",
+);
+
+/// The API server would refuse the Service.
+pub const NODE_PORT_NEEDS_ITS_TYPE: Check = always(
+    "node port needs its type",
+    ".nodePort",
+    "!has(self.nodePort) || self.type != 'ClusterIP'",
+    "a Service of type ClusterIP has no node port: set type to NodePort or LoadBalancer, or leave nodePort out",
+);
+
+/// A node port would be open to all networks.
+pub const RANGES_NEED_A_LOAD_BALANCER: Check = always(
+    "ranges need a load balancer",
+    ".loadBalancerSourceRanges",
+    "!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0 || self.type == 'LoadBalancer'",
+    "only a load balancer limits the networks that may connect: set type to LoadBalancer, or leave \
+     loadBalancerSourceRanges out",
 );
 
 /// Labels that the operator selects by.

@@ -1,5 +1,7 @@
 //! The nodes' volumes.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,6 +11,7 @@ use crate::rules;
 /// The volume that each node keeps its data on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = rules::LABELS_OF_OTHERS, validation = rules::ANNOTATIONS_OF_OTHERS)]
 pub struct Storage {
     /// The size of each node's volume, such as 20Gi. At least 512Mi, default 10Gi. You can raise it if the storage
     /// class allows expansion. The volumes then grow while the nodes serve. They never shrink. A node with a full
@@ -25,6 +28,17 @@ pub struct Storage {
     /// What happens to volumes that are no longer needed.
     #[serde(default)]
     pub reclaim: Reclaim,
+    /// Labels of the volume claims, beside the operator's own. Existing claims follow a change, and no node restarts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64, "additionalProperties" = {
+        "type": "string", "maxLength": 63, "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$",
+    }))]
+    pub labels: BTreeMap<String, String>,
+    /// Annotations of the volume claims. Existing claims follow a change. Set those that a provisioner needs when you
+    /// create the cluster: an annotation that you add later reaches a new claim only a moment after its creation.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// Volumes of one zone that differ from the cluster's.
@@ -86,6 +100,12 @@ impl Default for Reclaim {
 
 impl Default for Storage {
     fn default() -> Self {
-        Self { size: ten_gib(), storage_class_name: None, reclaim: Reclaim::default() }
+        Self {
+            size: ten_gib(),
+            storage_class_name: None,
+            reclaim: Reclaim::default(),
+            labels: BTreeMap::new(),
+            annotations: BTreeMap::new(),
+        }
     }
 }

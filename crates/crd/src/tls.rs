@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules;
 
+/// A host name, which may begin with a wildcard, or an IP address.
+const HOST: &str = r"^((\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*|[0-9a-f]*:[0-9a-f:]+)$";
+
 /// TLS settings. Nodes authenticate each other with certificates, and present them to clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
@@ -16,7 +19,8 @@ use crate::rules;
     validation = rules::TOKENS_ARE_NAMED,
     validation = rules::TOKENS_ARE_FOR_MODE_TOKEN,
     validation = rules::CA_OUTLIVES_CERTIFICATES,
-    validation = rules::CLIENTS_NEED_THE_OPERATORS_CA
+    validation = rules::CLIENTS_NEED_THE_OPERATORS_CA,
+    validation = rules::NAMES_NEED_THE_OPERATORS_CA
 )]
 pub struct Tls {
     /// Where certificates come from. `OperatorCA` (the default): the operator runs a certificate authority for this
@@ -62,6 +66,12 @@ pub struct Tls {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub clients: Vec<TlsClient>,
+    /// With mode `OperatorCA`: further host names and IP addresses for the nodes' certificates, up to 32, such as those
+    /// of a load balancer. Nodes get new certificates within three minutes, without a restart. Nodes of release 0.2
+    /// get them at their next renewal.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), inner(length(max = 253), regex(pattern = HOST)))]
+    pub extra_names: Vec<String>,
 }
 
 /// A client that gets a certificate.
@@ -146,6 +156,7 @@ impl Default for Tls {
             certificate_days: ninety(),
             ca_days: ten_years(),
             clients: vec![],
+            extra_names: vec![],
         }
     }
 }

@@ -156,6 +156,14 @@ pub enum Command {
     },
     /// Lets the operator work again after pause
     Resume,
+    /// Stops all pods and keeps the volumes, until wake
+    Hibernate(Sure),
+    /// Starts the pods again after hibernate
+    Wake,
+    /// Shows the cluster's DynamoTables
+    Tables(Output),
+    /// Shows the cluster's DynamoAccessKeys
+    Keys(Output),
     /// Backs up the cluster now, in a Job, and waits for the result
     #[command(after_help = "With create, list, verify, prune or restore as its first word, this runs `dynamo backup` \
         on your machine instead.")]

@@ -150,6 +150,24 @@ pub async fn resume(target: &Target) -> Result<(), Failure> {
     say("the operator works again")
 }
 
+pub async fn hibernate(target: &Target, sure: &Sure) -> Result<(), Failure> {
+    let (name, called) = (&target.name, &target.called);
+    if target.cluster.spec.maintenance.hibernate {
+        return say(&format!("{name} is set to hibernate already: `{called} wake` ends that"));
+    }
+    confirm(sure, &format!("all pods of {name} stop, and all requests fail until `{called} wake`; the volumes stay"))?;
+    edit(target, |_| Ok(Some(json!({ "hibernate": true })))).await?;
+    say(&format!("{name} hibernates once the work under way is done: `{called} status` says how far it is"))
+}
+
+pub async fn wake(target: &Target) -> Result<(), Failure> {
+    if !target.cluster.spec.maintenance.hibernate {
+        return say(&format!("{} does not hibernate", target.name));
+    }
+    edit(target, |_| Ok(Some(json!({ "hibernate": null })))).await?;
+    say(&format!("{} wakes: `{} status` says how far it is", target.name, target.called))
+}
+
 fn known(target: &Target) -> Result<&[NodeStatus], Failure> {
     let none = || Failure::Unavailable("no operator has looked at the cluster yet: its nodes are not known".to_owned());
     Ok(&target.cluster.status.as_ref().ok_or_else(none)?.nodes)

@@ -217,7 +217,7 @@ async fn backups(target: &Target) -> Result<Vec<DynamoBackup>, kube::Error> {
     Ok(backups)
 }
 
-fn failure(doing: &str, error: &kube::Error) -> Failure {
+pub fn failure(doing: &str, error: &kube::Error) -> Failure {
     match error {
         kube::Error::Api(status) if status.code == 404 => {
             Failure::Unavailable(format!("{doing}: Kubernetes does not know this resource; upgrade the operator"))

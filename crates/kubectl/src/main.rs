@@ -10,6 +10,7 @@
 //! - `freshness`: whether the status is old.
 //! - `ask`: commands for the operator.
 //! - `backup`: backups that the operator runs.
+//! - `declared`: tables and access keys.
 //! - `forward`: the forwarded port.
 //! - `pass`: commands that `dynamo` carries out.
 //! - `complete`: completions for the shell.
@@ -20,6 +21,7 @@ mod args;
 mod ask;
 mod backup;
 mod complete;
+mod declared;
 mod failure;
 mod forward;
 mod freshness;
@@ -33,6 +35,7 @@ use std::{
 };
 
 use clap::CommandFactory;
+use dynamo_crd::{DynamoAccessKey, DynamoTable};
 
 use args::{Cli, Command};
 use failure::Failure;
@@ -71,6 +74,10 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Rotate { authority, sure } => ask::rotate(&target, authority, &sure).await?,
         Command::Pause { plan_only } => ask::pause(&target, plan_only).await?,
         Command::Resume => ask::resume(&target).await?,
+        Command::Hibernate(sure) => ask::hibernate(&target, &sure).await?,
+        Command::Wake => ask::wake(&target).await?,
+        Command::Tables(output) => declared::list::<DynamoTable>(&target, output.json()).await?,
+        Command::Keys(output) => declared::list::<DynamoAccessKey>(&target, output.json()).await?,
         Command::Backups(output) => backup::list(&target, output.json()).await?,
         Command::Backup(backup) if backup.arguments.is_empty() => backup.run(&target).await?,
         Command::Backup(backup) => return pass::run(&target, "backup", &backup.arguments).await,

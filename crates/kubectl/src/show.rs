@@ -6,11 +6,12 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
     status::{PlannedStep, RotationPhase, StepState},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::{backup, failure::Failure, freshness, target::Target};
+use crate::{backup, declared, failure::Failure, freshness, target::Target};
 
 pub async fn status(target: &Target, as_json: bool) -> Result<(), Failure> {
     let (cluster, status) = (&target.cluster, known(&target.cluster)?);
@@ -35,16 +36,18 @@ pub async fn plan(target: &Target, as_json: bool) -> Result<(), Failure> {
 
 pub async fn why(target: &Target, as_json: bool) -> Result<(), Failure> {
     let status = known(&target.cluster)?;
-    let (stale, backups) = tokio::join!(freshness::why_old(target), backup::problems(target));
+    let (stale, backups, resources) =
+        tokio::join!(freshness::why_old(target), backup::problems(target), declared::problems(target));
     let steps: Vec<PlannedStep> = status.plan.clone().unwrap_or_default().steps;
     let waits: Vec<PlannedStep> = steps.into_iter().filter(|step| !step.waits_for.is_empty()).collect();
     if as_json {
-        let bad: Vec<_> =
-            status.conditions.iter().filter(|condition| is_bad(&condition.type_, &condition.status)).collect();
-        return document(&json!({ "conditions": bad, "waits": waits, "backups": backups, "stale": stale }));
+        let bad: Vec<_> = status.conditions.iter().filter(|condition| is_bad(condition)).collect();
+        return document(
+            &json!({ "conditions": bad, "waits": waits, "backups": backups, "resources": resources, "stale": stale }),
+        );
     }
     let mut text = why_text(&status, &waits);
-    text.extend(backups.iter().map(|problem| format!("{problem}\n")));
+    text.extend(backups.iter().chain(&resources).map(|problem| format!("{problem}\n")));
     if text.is_empty() && stale.is_none() {
         text = format!("nothing waits: {}\n", status.summary);
     }
@@ -78,9 +81,9 @@ fn note(cluster: &DynamoCluster) -> String {
 }
 
 /// Whether a person should look at a condition.
-fn is_bad(kind: &str, status: &str) -> bool {
-    let bad_when = if matches!(kind, "Degraded" | "Progressing") { "True" } else { "False" };
-    status == bad_when && kind != "Progressing"
+fn is_bad(condition: &Condition) -> bool {
+    let bad_when = if condition.type_ == "Degraded" { "True" } else { "False" };
+    condition.status == bad_when && condition.type_ != "Progressing" && condition.reason != "Hibernated"
 }
 
 fn status_text(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> String {
@@ -97,7 +100,7 @@ fn status_text(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> String 
         or(&status.version)
     );
     let conditions = status.conditions.iter().map(|condition| {
-        let marker = if is_bad(&condition.type_, &condition.status) { "!" } else { "" };
+        let marker = if is_bad(condition) { "!" } else { "" };
         let kind = format!("{}{marker}", condition.type_);
         vec![kind, condition.status.clone(), condition.reason.clone(), condition.message.clone()]
     });
@@ -158,7 +161,7 @@ fn why_text(status: &DynamoClusterStatus, waits: &[PlannedStep]) -> String {
         }
         _ => why.clone(),
     };
-    for condition in status.conditions.iter().filter(|condition| is_bad(&condition.type_, &condition.status)) {
+    for condition in status.conditions.iter().filter(|condition| is_bad(condition)) {
         text += &format!("{} is {}: {}\n", condition.type_, condition.status, once(&condition.message));
     }
     for step in waits {

@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
-use dynamo_crd::{backup_definitions, definition_yaml_value, names};
+use dynamo_crd::{backup_definitions, declared_definitions, definition_yaml_value, names};
 use dynamo_test_apiserver::{ADMIN, ControlPlane, Controllers};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::MicroTime, jiff::Timestamp};
 use kube::{
@@ -67,7 +67,9 @@ async fn renew(client: &Client, second: i64) {
 
 /// A settled cluster of one node, and a user `nina` who may look at its namespace only.
 async fn prepare(client: &Client) {
-    for definition in backup_definitions().into_iter().chain([definition_yaml_value()]) {
+    for definition in
+        [backup_definitions(), declared_definitions()].into_iter().flatten().chain([definition_yaml_value()])
+    {
         apply(client, "apiextensions.k8s.io/v1", "CustomResourceDefinition", definition).await;
     }
     let rules = json!([{"apiGroups": ["", "dynamo-k8s.io"], "resources": ["*"], "verbs": ["get", "list"]}]);
@@ -152,4 +154,32 @@ async fn names_failed_backups(client: &Client, user: &Path) {
     let schedule = json!({"metadata": named("nightly"), "spec": spec, "status": status});
     apply(client, OURS, "DynamoBackupSchedule", schedule).await;
     assert_eq!(plugin(user, "why").await.0, "BackedUp of schedule nightly is False: no room\n");
+}
+
+#[tokio::test]
+async fn the_plugin_lists_tables_and_keys_and_names_those_that_need_a_person() {
+    let Some(plane) = ControlPlane::start("the plugin's lists", Controllers::None).await else { return };
+    let (client, nina) = (plane.admin(), plane.kubeconfig("nina", None));
+    prepare(&client).await;
+    let spec = json!({"cluster": "shop", "keySchema": [{"attributeName": "id", "keyType": "HASH"}],
+        "attributeDefinitions": [{"attributeName": "id", "attributeType": "S"}]});
+    let status = json!({"itemCount": 12, "tableSizeBytes": 340, "backfill": "25%",
+        "globalSecondaryIndexes": [{"indexName": "by-city", "indexStatus": "CREATING", "itemCount": 3}],
+        "conditions": conditions("Ready", "False", "Backfilling", "the nodes fill by-city")});
+    apply(&client, OURS, "DynamoTable", json!({"metadata": named("users"), "spec": spec, "status": status})).await;
+    for (name, cluster) in [("web", "shop"), ("of-another", "billing")] {
+        let status = json!({"conditions": conditions("Ready", "False", "NameIsTaken", "rename it")});
+        let key = json!({"metadata": named(name), "spec": {"cluster": cluster, "read": ["users"]}, "status": status});
+        apply(&client, OURS, "DynamoAccessKey", key).await;
+    }
+    let rows = async |line| {
+        let words = |row: &str| Vec::from_iter(row.split_whitespace()).join(" ");
+        Vec::from_iter(plugin(&nina, line).await.0.lines().skip(1).map(words))
+    };
+    let table = "users users 12 340 by-city(25%) Retain Backfilling";
+    assert_eq!(rows("tables").await, [table, "", "users: the nodes fill by-city"]);
+    assert_eq!(rows("keys").await, ["web web - users - - NameIsTaken", "", "web: rename it"]);
+    let listed: Value = serde_json::from_str(&plugin(&nina, "tables -o json").await.0).unwrap();
+    assert_eq!(listed["tables"][0]["status"]["itemCount"], 12);
+    assert_eq!(plugin(&nina, "why").await.0, "DynamoAccessKey web: rename it\n");
 }

@@ -32,6 +32,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Whether the pods stop for hibernation, or have stopped.
+    pub fn hibernation(&self) -> Option<&Why> {
+        self.waits.iter().find(|why| matches!(why, Why::Hibernating | Why::Hibernated))
+    }
+
     pub(crate) fn act(&mut self, action: Action) {
         self.actions.push(action);
     }
@@ -85,6 +90,15 @@ pub enum Action {
         version: Version,
         /// One receipt for each pod that is removed.
         cleared: Vec<Cleared>,
+        /// The disruption slot's number.
+        under: u64,
+    },
+    /// Stops all pods of a StatefulSet for hibernation. Their nodes stay members, and keep their disks.
+    StopSet {
+        /// The StatefulSet's name.
+        set: String,
+        /// Precondition.
+        version: Version,
         /// The disruption slot's number.
         under: u64,
     },
@@ -219,6 +233,7 @@ impl Action {
     pub fn under(&self) -> Option<u64> {
         match self {
             Action::ShrinkSet { under, .. }
+            | Action::StopSet { under, .. }
             | Action::LowerPartition { under, .. }
             | Action::DeletePod { under, .. }
             | Action::DeleteClaim { under, .. }

@@ -74,6 +74,8 @@ pub enum Work {
         /// The incarnation that ends.
         incarnation: u64,
     },
+    /// Stops all pods, and keeps their disks.
+    Hibernate,
 }
 
 /// The kind of work, without the pods that it is about.
@@ -83,6 +85,7 @@ pub(crate) enum Kind {
     Ring,
     Shrink,
     Replace,
+    Hibernate,
 }
 
 impl Work {
@@ -92,6 +95,7 @@ impl Work {
             Work::Ring => Kind::Ring,
             Work::Shrink { .. } => Kind::Shrink,
             Work::Replace { .. } => Kind::Replace,
+            Work::Hibernate => Kind::Hibernate,
         }
     }
 
@@ -102,6 +106,7 @@ impl Work {
             Work::Ring => "changing the ring".to_owned(),
             Work::Shrink { pods } => format!("taking away {}", crate::names::listed(pods)),
             Work::Replace { pod, .. } => format!("giving {pod} an empty disk"),
+            Work::Hibernate => "stopping all pods for hibernation".to_owned(),
         }
     }
 }

@@ -12,11 +12,13 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+pub mod access_keys;
 mod action;
 pub mod backups;
 pub mod certificates;
 pub mod disruption_slot;
 mod founding;
+mod hibernation;
 mod memory;
 mod names;
 mod observed;
@@ -32,6 +34,7 @@ mod ring_changes;
 mod scale_down;
 mod scale_up;
 mod status;
+pub mod tables;
 mod volumes;
 mod wanted;
 mod why;
@@ -47,7 +50,7 @@ pub use observed::{
 };
 pub use plan::plan;
 pub use receipt::Cleared;
-pub use status::{Condition, NODES_ABSENT, conditions};
+pub use status::{Condition, HIBERNATED, NODES_ABSENT, conditions};
 pub use wanted::{Maintenance, MemoryShort, Reclaim, StorageWanted, Wanted, ZoneWanted};
 pub use why::Why;
 pub use words::quantity;

@@ -69,7 +69,7 @@ fn held(wanted: &Wanted, observed: &Observed, work: Option<&Work>) -> Option<&'s
         return Some("a node whose volume goes with its pod has the only copies");
     }
     match work {
-        None | Some(Work::Ring) => {}
+        None | Some(Work::Ring | Work::Hibernate) => {}
         Some(Work::Restart { .. }) => return Some("pods are being restarted"),
         Some(Work::Shrink { .. }) => return Some("pods that left are being taken away"),
         Some(Work::Replace { .. }) => return Some("a disk is being replaced"),

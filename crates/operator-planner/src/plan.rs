@@ -4,7 +4,7 @@ use crate::{
     action::{Action, Plan},
     certificates,
     disruption_slot::{DisruptionSlot, Kind, QUARANTINE_S, Work},
-    founding,
+    founding, hibernation,
     memory::{Fact, Memory},
     names::PodId,
     observed::{Observed, RingView},
@@ -24,6 +24,7 @@ impl Plan {
             Action::CreateSet { set, .. }
             | Action::RaiseSet { set, .. }
             | Action::ShrinkSet { set, .. }
+            | Action::StopSet { set, .. }
             | Action::DeleteSet { set, .. }
             | Action::SetTemplate { set, .. }
             | Action::LowerPartition { set, .. }
@@ -45,7 +46,8 @@ pub fn plan(wanted: &Wanted, observed: &Observed, memory: &Memory) -> Plan {
     if let Some(MemoryShort { limit_bytes, needed_bytes }) = wanted.memory_short {
         plan.wait(Why::MemoryShort { limit_bytes, needed_bytes });
     }
-    if let Some(shape) = zones::decide(wanted, observed, &mut plan) {
+    let shape = zones::decide(wanted, observed, &mut plan);
+    if let Some(shape) = shape.filter(|shape| !hibernation::plan(all.inputs(), shape, &mut plan)) {
         if founding::is_founded(observed, &shape, &mut plan) {
             let refused = scale_up::plan(all.inputs(), &shape, &mut plan);
             volumes::plan(wanted, observed, &shape, &mut plan);
@@ -187,7 +189,7 @@ impl<'a> All<'a> {
             return;
         };
         match &slot.work {
-            Work::Restart { .. } => {}
+            Work::Restart { .. } | Work::Hibernate => {}
             Work::Ring => self.needs(shape, ring).act(slot.id, plan),
             Work::Shrink { .. } => scale_down::act(self.inputs(), shape, slot, plan),
             Work::Replace { pod, .. } => replacement::act(self.inputs(), ring, (slot, pod), plan),
@@ -200,6 +202,8 @@ impl<'a> All<'a> {
             Work::Ring => self.observed.ring.as_ref().is_none_or(|ring| self.needs(shape, ring).is_over(slot)),
             Work::Shrink { .. } => scale_down::is_over(self.inputs(), shape, slot, plan),
             Work::Replace { .. } => replacement::is_over(self.inputs(), slot),
+            // The module `hibernation` keeps the whole plan for as long as its slot may go on.
+            Work::Hibernate => true,
         }
     }
 }

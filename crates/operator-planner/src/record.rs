@@ -107,6 +107,7 @@ pub fn slot_to_data(last: u64, slot: Option<&DisruptionSlot>) -> Data {
             put("pods", pods.iter().map(|(pod, uid)| format!("{pod}={uid}")).collect::<Vec<_>>().join(" "));
         }
         Work::Ring => put("work", "ring".to_owned()),
+        Work::Hibernate => put("work", "hibernate".to_owned()),
         Work::Shrink { pods } => {
             put("work", "shrink".to_owned());
             put("pods", pods.iter().map(PodId::to_string).collect::<Vec<_>>().join(" "));
@@ -135,6 +136,7 @@ pub fn slot_of_data(data: &Data) -> Result<(u64, Option<DisruptionSlot>), Record
             Work::Restart { pods, template: get("template")?.clone() }
         }
         "ring" => Work::Ring,
+        "hibernate" => Work::Hibernate,
         "shrink" => Work::Shrink { pods: names()?.map(str::parse).collect::<Result<BTreeSet<_>, _>>()? },
         "replace" => {
             let (pod, claim) = pair(get("pods")?)?;

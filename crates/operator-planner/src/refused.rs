@@ -124,7 +124,7 @@ impl Memory {
 fn concerned(action: &Action, work: &Work) -> (Kind, BTreeSet<PodId>) {
     let all: BTreeSet<PodId> = match work {
         Work::Restart { pods, .. } => pods.keys().cloned().collect(),
-        Work::Ring => BTreeSet::new(),
+        Work::Ring | Work::Hibernate => BTreeSet::new(),
         Work::Shrink { pods } => pods.clone(),
         Work::Replace { pod, .. } => [pod.clone()].into(),
     };
@@ -170,6 +170,7 @@ impl Action {
     fn has_happened(&self, observed: &Observed) -> bool {
         match self {
             Action::ShrinkSet { set, to, .. } => observed.sets.get(set).is_some_and(|view| view.replicas <= *to),
+            Action::StopSet { set, .. } => observed.sets.get(set).is_none_or(|view| view.replicas == 0),
             Action::LowerPartition { set, to, .. } => observed.sets.get(set).is_some_and(|view| view.partition <= *to),
             Action::DeletePod { pod, uid, .. } => {
                 observed.pods.get(pod).is_none_or(|view| view.deleting || view.uid != *uid)

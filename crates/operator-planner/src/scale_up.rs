@@ -29,6 +29,8 @@ pub fn plan((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &S
     let mut refused = Vec::new();
     for set in shape.sets(observed) {
         match observed.sets.get(&set) {
+            // A StatefulSet without pods forgets its former template, so it wakes before it gets another one.
+            Some(view) if is_asleep(observed, &set, view) => keep(wanted, observed, shape, (&set, view), plan),
             Some(view) => match template(wanted, (&set, view)) {
                 Some(action) if memory.rests(&action, observed.now_s) => {
                     refused.push(action);
@@ -88,8 +90,13 @@ fn above<'a>(pods: impl Iterator<Item = &'a PodId>) -> u32 {
 }
 
 /// The number of pods that the disks ask for: the claims that are not marked.
-fn with_disks(observed: &Observed, set: &str) -> u32 {
+pub fn with_disks(observed: &Observed, set: &str) -> u32 {
     above(observed.claims_of(set).filter(|(_, claim)| claim.mark.is_none() && !claim.deleting).map(|(pod, _)| pod))
+}
+
+fn is_asleep(observed: &Observed, set: &str, view: &SetView) -> bool {
+    let nodes = if observed.ring.is_some() { floor } else { with_disks };
+    view.replicas == 0 && nodes(observed, set) > 0
 }
 
 fn create(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: &mut Plan) {

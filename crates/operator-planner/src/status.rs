@@ -12,6 +12,9 @@ use crate::{
 /// The reason of `Degraded` if nodes do not serve and no person has to do anything.
 pub const NODES_ABSENT: &str = "NodesAbsent";
 
+/// The reason of all conditions while the cluster sleeps.
+pub const HIBERNATED: &str = "Hibernated";
+
 /// A condition of the resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
@@ -33,7 +36,22 @@ impl Condition {
 
 /// All conditions, always in the same order.
 pub fn conditions(observed: &Observed, plan: &Plan) -> Vec<Condition> {
-    vec![available(observed), progressing(observed, plan), degraded(observed, plan), settled(observed), safe(observed)]
+    let mut all = vec![
+        available(observed),
+        progressing(observed, plan),
+        degraded(observed, plan),
+        settled(observed),
+        safe(observed),
+    ];
+    if let Some(why) = plan.hibernation() {
+        // Nodes that are meant to be away are no fault. A refused write still is one.
+        let asks = plan.waits.iter().any(|why| matches!(why, Why::Refused { .. }));
+        for condition in all.iter_mut().filter(|condition| condition.kind != "Degraded" || !asks) {
+            let holds = condition.kind == "Progressing" && *why == Why::Hibernating;
+            *condition = Condition::new(condition.kind, holds, &why.name(), why.to_string());
+        }
+    }
+    all
 }
 
 fn available(observed: &Observed) -> Condition {

@@ -77,6 +77,8 @@ pub struct Maintenance {
     pub plan_only: bool,
     /// Do nothing that moves data or stops a pod.
     pub paused: bool,
+    /// Stop all pods, and keep their disks.
+    pub hibernate: bool,
     /// Disks to give up now, each with its claim's uid, so that this happens only once.
     pub replace: BTreeMap<PodId, Uid>,
     /// Restart pods for this template one at a time, even if a range loses its quorum meanwhile.

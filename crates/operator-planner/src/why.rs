@@ -52,6 +52,9 @@ pub enum Why {
     SigningKeyLost,
     EvictionsHeld { because: &'static str },
     MemoryShort { limit_bytes: u64, needed_bytes: u64 },
+    HibernationWaits { first: String },
+    Hibernating,
+    Hibernated,
     Paused,
     PlanOnly,
     SetEdited { set: String, restart: bool },
@@ -327,6 +330,11 @@ impl fmt::Display for Why {
                 quantity(*needed_bytes)
             ),
             Why::EvictionsHeld { because } => write!(f, "no pod may be evicted now: {because}"),
+            Why::HibernationWaits { first } => write!(f, "the cluster hibernates after {first}"),
+            Why::Hibernating => f.write_str("all pods stop for hibernation, and their volumes stay"),
+            Why::Hibernated => f.write_str(
+                "all pods are stopped, and their volumes stay: set spec.maintenance.hibernate to false to wake them",
+            ),
             Why::Paused => f.write_str("spec.maintenance.pause is set: nothing that stops a pod or moves data is done"),
             Why::SetEdited { set, restart: true } => write!(
                 f,

@@ -25,6 +25,7 @@ impl fmt::Display for Action {
                 let going = cleared.iter().map(|cleared| cleared.pod());
                 write!(f, "shrink StatefulSet {set} to {}: {} may go", pods(*to), listed(going))
             }
+            Action::StopSet { set, .. } => write!(f, "stop the pods of {set}; their volumes stay"),
             Action::DeleteSet { set, orphan: true, .. } => {
                 write!(f, "recreate StatefulSet {set}; its pods stay")
             }

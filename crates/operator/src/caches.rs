@@ -11,7 +11,9 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use dynamo_crd::{DynamoBackup, DynamoBackupSchedule, DynamoCluster, PodOverrides, names::LABEL_CLUSTER};
+use dynamo_crd::{
+    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTable, PodOverrides, names::LABEL_CLUSTER,
+};
 use futures_util::{StreamExt, pin_mut};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -142,6 +144,10 @@ pub struct Caches {
     pub backups: Cache<DynamoBackup>,
     /// Schedules of backups. The same holds for them.
     pub schedules: Cache<DynamoBackupSchedule>,
+    /// Tables. The same holds for them.
+    pub tables: Cache<DynamoTable>,
+    /// Access keys. The same holds for them.
+    pub keys: Cache<DynamoAccessKey>,
     /// StatefulSets: one for each zone.
     pub sets: Cache<StatefulSet>,
     /// The nodes' pods.
@@ -199,6 +205,8 @@ impl Caches {
         let caches = Caches {
             backups: watches.keep("", true, |_| None),
             schedules: watches.keep("", true, |_| None),
+            tables: watches.keep("", true, |_| None),
+            keys: watches.keep("", true, |_| None),
             sets: watches.parts(false),
             pods: watches.parts(true),
             claims: watches.parts(false),

@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_crd::{DynamoCluster, names};
-use dynamo_operator_planner::{Observed, Plan, conditions, plan};
+use dynamo_operator_planner::{Observed, Plan, Why, conditions, plan};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use kube::{
     Resource, ResourceExt,
@@ -27,6 +27,7 @@ use crate::{
     backups::{self, restore::Record},
     caches::{Missing, Queue, Watches},
     context::{Context, id_of},
+    declared,
     metrics::{self, Ended},
     observe::{self, ObserveError, Seen},
     report,
@@ -84,6 +85,7 @@ pub async fn run(context: Arc<Context>, mut watches: Watches) {
     tokio::select! {
         () = kinds => {}
         () = backups::run(&context).boxed() => {}
+        () = declared::run(&context).boxed() => {}
         () = context.serving.clone().run() => {}
         () = async { while outcomes.next().await.is_some() {} } => {}
     }
@@ -289,6 +291,7 @@ fn next_look(looked: &Looked) -> Duration {
     let waits = plan.waits.iter().any(|why| !why.is_notice());
     match () {
         () if seen.observed.slot.current.is_some() || done.written > 0 => IN_SLOT,
+        () if plan.hibernation() == Some(&Why::Hibernated) => SETTLED,
         // Nodes do not report by themselves that they serve or are complete.
         () if done.certificates_load || !is_well(&seen.observed, plan) => WAITING / 2,
         // The Job of a restore is not watched.

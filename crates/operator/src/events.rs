@@ -14,7 +14,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
     status::{ConditionKind, DiskState, NodeState, NodeStatus, RotationPhase},
 };
-use dynamo_operator_planner::{Action, certificates::Step, disruption_slot::Work};
+use dynamo_operator_planner::{Action, HIBERNATED, certificates::Step, disruption_slot::Work};
 use k8s_openapi::{
     api::events::v1::{Event, EventSeries},
     apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
@@ -84,6 +84,7 @@ pub fn of_action(action: &Action) -> Option<Told> {
         Action::TakeSlot { slot, .. } => match &slot.work {
             Work::Restart { .. } => "Restarting",
             Work::Replace { .. } => "ReplacingDisk",
+            Work::Hibernate => "Hibernating",
             Work::Ring | Work::Shrink { .. } => return None,
         },
         _ => return None,
@@ -100,6 +101,13 @@ pub fn of_bucket(name: &str) -> Told {
 pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Told> {
     let mut told = Vec::new();
     told.extend(loss(before, after));
+    if let Some(available) = after.condition(ConditionKind::Available).filter(|its| its.reason.starts_with("Hibernat"))
+    {
+        // The nodes are meant to be away.
+        let is_news = before.condition(ConditionKind::Available).is_some_and(|former| former.reason != HIBERNATED);
+        told.extend((is_news && available.reason == HIBERNATED).then(|| Told::normal(HIBERNATED, &available.message)));
+        return told;
+    }
     told.extend(turned(before, after, ConditionKind::Available, "Available", "Unavailable", false));
     told.extend(turned(before, after, ConditionKind::DataSafe, "DataSafe", "DataAtRisk", false));
     told.extend(turned(before, after, ConditionKind::Degraded, "Degraded", "Recovered", true));

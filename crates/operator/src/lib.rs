@@ -8,6 +8,7 @@
 //! - `apply`: objects that need no decision.
 //! - `authority`: certificates.
 //! - `backups`: backups, schedules, drills, and the restore into a new cluster.
+//! - `declared`: tables and access keys. `dependent` has what they share with backups.
 //! - `losses`: lets the nodes notice that all disks are lost, and passes on that a person accepts a loss.
 //! - `report`, `status`, `events`: what people see.
 //! - `controller`: the control loop.
@@ -24,6 +25,8 @@ pub mod buckets;
 pub mod caches;
 pub mod context;
 pub mod controller;
+pub mod declared;
+mod dependent;
 pub mod edited;
 pub mod events;
 pub mod leader;

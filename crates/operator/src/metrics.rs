@@ -65,6 +65,7 @@ fn describe() {
     describe_gauge!("dynamo_cluster_condition", "1 where the condition holds");
     describe_gauge!("dynamo_node_hints_held", "Hints that a node holds for others");
     describe_gauge!("dynamo_node_refilling_partitions", "Partitions that are incomplete on a node");
+    describe_gauge!("dynamo_resource_blocked", "1 if a DynamoTable or a DynamoAccessKey needs a person");
     crate::backups::gauges::describe();
 }
 
@@ -108,6 +109,10 @@ pub fn seen(cluster: &DynamoCluster, observed: &Observed, plan: &Plan) {
     let reasons: BTreeSet<String> = plan.waits.iter().map(Why::name).collect();
     for reason in reasons {
         gauge!("dynamo_cluster_waits", &with(&labels, "reason", reason)).set(1.0);
+    }
+    // The other gauges would fire alerts for nodes that are meant to be away.
+    if plan.hibernation().is_some() && !plan.waits.iter().any(Why::wants_a_person) {
+        return;
     }
     for condition in dynamo_operator_planner::conditions(observed, plan) {
         let labels = with(&labels, "condition", condition.kind.to_owned());
@@ -272,6 +277,16 @@ mod tests {
         let waits = r#"dynamo_cluster_waits{namespace="prod",cluster="shop",reason="NoNodeAnswers"} 1"#;
         assert!(shown.contains(waits), "{shown}");
         assert!(shown.contains(r#"condition="Available"} 0"#), "{shown}");
+    }
+
+    #[test]
+    fn a_hibernated_cluster_has_no_gauge_that_fires_an_alert() {
+        let recorder = PrometheusBuilder::new().build_recorder();
+        let cluster = DynamoCluster::new("shop", dynamo_crd::DynamoClusterSpec::default());
+        let plan = Plan { waits: vec![Why::Hibernated], ..Plan::default() };
+        metrics::with_local_recorder(&recorder, || seen(&cluster, &Observed::default(), &plan));
+        let shown = recorder.handle().render();
+        assert!(shown.contains(r#"reason="Hibernated"} 1"#) && !shown.contains("condition"), "{shown}");
     }
 
     /// Checks the rules of `promtool check metrics` that our metrics could break.

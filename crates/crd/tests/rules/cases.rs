@@ -61,6 +61,7 @@ pub fn all() -> Vec<Case> {
         .into_iter()
         .flatten()
         .chain(bootstrap())
+        .chain(service())
         .collect()
 }
 
@@ -389,6 +390,25 @@ fn tls() -> Vec<Case> {
         .keeps(&[CLIENTS_NEED_THE_OPERATORS_CA]),
         new("clients in plaintext", tls(json!({ "mode": "Plaintext", "clients": [{ "name": "web" }] })))
             .breaks(CLIENTS_NEED_THE_OPERATORS_CA),
+        new("further names", tls(json!({ "extraNames": ["db.example.com", "*.db.example.com", "192.0.2.1", "::1"] })))
+            .keeps(&[NAMES_NEED_THE_OPERATORS_CA]),
+        new("names in plaintext", tls(json!({ "mode": "Plaintext", "extraNames": ["db.example.com"] })))
+            .breaks(NAMES_NEED_THE_OPERATORS_CA),
+    ]
+}
+
+fn service() -> Vec<Case> {
+    use rules::*;
+    let service = |type_: &str, mut service: Value| {
+        service["type"] = json!(type_);
+        json!({ "dynamodb": { "service": service } })
+    };
+    let (port, ranges) = (|| json!({ "nodePort": 30800 }), || json!({ "loadBalancerSourceRanges": ["192.0.2.0/24"] }));
+    vec![
+        new("a node port", service("NodePort", port())).keeps(&[NODE_PORT_NEEDS_ITS_TYPE]),
+        new("a node port inside", service("ClusterIP", port())).breaks(NODE_PORT_NEEDS_ITS_TYPE),
+        new("source ranges", service("LoadBalancer", ranges())).keeps(&[RANGES_NEED_A_LOAD_BALANCER]),
+        new("source ranges of a node port", service("NodePort", ranges())).breaks(RANGES_NEED_A_LOAD_BALANCER),
     ]
 }
 

@@ -6,6 +6,7 @@
 mod applied;
 mod backups;
 mod cases;
+mod declared;
 mod evaluated;
 mod served;
 mod server;

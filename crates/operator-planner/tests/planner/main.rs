@@ -4,6 +4,8 @@ mod backups;
 mod budget;
 mod converges;
 mod decisions;
+mod declared;
+mod hibernation;
 mod memory;
 mod records;
 mod refused;

@@ -23,7 +23,7 @@ fn works() -> impl Strategy<Value = Work> {
     let shrinks = collection::btree_set(pods(), 0..5).prop_map(|pods| Work::Shrink { pods });
     let replaces =
         (pods(), uids(), any::<u64>()).prop_map(|(pod, claim, incarnation)| Work::Replace { pod, claim, incarnation });
-    prop_oneof![restarts, Just(Work::Ring), shrinks, replaces]
+    prop_oneof![restarts, Just(Work::Ring), Just(Work::Hibernate), shrinks, replaces]
 }
 
 fn marks() -> impl Strategy<Value = Mark> {

@@ -95,7 +95,9 @@ pub async fn carry_out(
     let mut refused: Vec<&Action> = Vec::new();
     for action in &plan.actions {
         let is_off = match action {
-            Action::ShrinkSet { set, .. } | Action::DeleteSet { set, .. } => done.off.contains(set),
+            Action::ShrinkSet { set, .. } | Action::StopSet { set, .. } | Action::DeleteSet { set, .. } => {
+                done.off.contains(set)
+            }
             _ => false,
         };
         if is_off || refused.iter().any(|earlier| action.needs(earlier)) || writer.rests(action) {
@@ -234,6 +236,7 @@ impl Writer<'_> {
             Action::RaiseSet { set, to, version } | Action::ShrinkSet { set, to, version, .. } => {
                 self.scale(set, *to, version).await
             }
+            Action::StopSet { set, version, .. } => self.scale(set, 0, version).await,
             Action::DeleteSet { set, uid, version, orphan } => self.delete_set(set, uid, version, *orphan).await,
             Action::SetTemplate { set, version, .. } => self.set_template(set, version).await,
             Action::LowerPartition { set, to, version, .. } => self.partition(set, *to, version).await,

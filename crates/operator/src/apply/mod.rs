@@ -139,7 +139,7 @@ pub async fn beside(client: &Client, live: &impl Live, basis: &Basis<'_>) -> App
         let done = work.prune(kind, &names, live).await;
         work.note(done);
     }
-    let done = work.own_claims(live).await;
+    let done = work.keep_claims(live).await;
     work.note(done);
     Applied { changed: work.changed, failed: work.failed, pods_may_come }
 }

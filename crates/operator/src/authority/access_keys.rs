@@ -1,8 +1,8 @@
 //! The access keys that the operator generates for the DynamoDB API.
 //!
-//! The Secret `<cluster>-generated-keys` has a key file for each id in `spec.dynamodb.generatedKeys`, and nothing else.
-//! It stays when the API is turned off, because pods mount it until they have restarted. The operator never reads the
-//! user's own keys.
+//! The Secret `<cluster>-generated-keys` has a key file for each id in `spec.dynamodb.generatedKeys`, and one for each
+//! DynamoAccessKey, which the module `declared` keeps. It stays when the API is turned off, because pods mount it until
+//! they have restarted. The operator never reads the user's own keys.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,8 @@ use super::{
     state::Data,
 };
 
+/// How the entries of DynamoAccessKeys begin.
+pub(crate) const DECLARED: &str = "declared-";
 const SECRET_LINE: &str = "aws_secret_access_key = ";
 
 /// A generated key. It has no `Debug`, so its secret can't get into a log.
@@ -29,7 +31,8 @@ pub(super) async fn keep(objects: &Objects, cluster: &DynamoCluster) -> Result<O
     let Some(dynamodb) = &cluster.spec.dynamodb else { return Ok(None) };
     let name = names::generated_keys(&objects.cluster);
     let found: Option<Secret> = objects.get(&name).await?;
-    let has = found.as_ref().map(Kept::data).unwrap_or_default();
+    let mut has = found.as_ref().map(Kept::data).unwrap_or_default();
+    has.retain(|entry, _| !entry.starts_with(DECLARED));
     let mut wanted = Data::new();
     for id in &dynamodb.generated_keys {
         let secret = secret_in(&has, id).map_or_else(context_key::made, Ok)?;

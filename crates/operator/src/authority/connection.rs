@@ -39,11 +39,11 @@ const PORT: &str = "port";
 const ENDPOINT: &str = "endpoint";
 const PROFILE: &str = "profile.json";
 /// The entries for certificates, named as in every Secret of the type `kubernetes.io/tls`.
-const TRUST: &str = "ca.crt";
+pub(crate) const TRUST: &str = "ca.crt";
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
 /// The entries for the DynamoDB API. They do not have AWS's names, because an application may have AWS keys, too.
-const DYNAMODB_ENDPOINT: &str = "dynamodb-endpoint";
+pub(crate) const DYNAMODB_ENDPOINT: &str = "dynamodb-endpoint";
 const DYNAMODB_KEY_ID: &str = "dynamodb-access-key-id";
 const DYNAMODB_SECRET: &str = "dynamodb-secret-access-key";
 

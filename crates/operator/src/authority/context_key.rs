@@ -62,7 +62,7 @@ pub(super) async fn keep(objects: &Objects) -> Result<bool, AuthorityError> {
 }
 
 /// A new random key, in hex.
-pub(super) fn made() -> Result<String, Unusable> {
+pub(crate) fn made() -> Result<String, Unusable> {
     let mut bytes = [0u8; BYTES];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| Unusable("the random number generator failed".to_owned()))?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())

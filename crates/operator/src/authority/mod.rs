@@ -36,6 +36,7 @@ use std::{
 
 use dynamo_crd::{DynamoCluster, TlsClient, TlsMode};
 use dynamo_operator_planner::certificates::{Authorities, Step};
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 
 pub use ca::Unusable;
@@ -46,6 +47,12 @@ pub use objects::{AuthorityError, Call, Watched};
 pub use requester::AUDIENCE;
 pub use serving::{Serving, wall_s};
 pub use state::{CONTEXT_KEY, SIGNER_KEY, SIGNING_KEY, State, TRUST_KEY};
+pub(crate) use {
+    access_keys::DECLARED,
+    connection::{DYNAMODB_ENDPOINT, TRUST},
+    context_key::made as random_hex,
+    objects::Kept,
+};
 
 /// Maintains the authorities of all clusters.
 pub struct Authority {
@@ -230,6 +237,9 @@ impl Authority {
     ) -> Result<(), AuthorityError> {
         let objects = objects::Objects::of(&self.client, cluster)?.watched(self.watched.clone());
         let access_key = access_keys::keep(&objects, cluster).await?;
+        if seen.trust_version().is_some() {
+            list_hosts(&objects, cluster).await?;
+        }
         let trust = match (cluster.spec.tls.mode, &seen.state) {
             (TlsMode::Plaintext, _) => None,
             (_, Some(state)) => Some(state.bundle()),
@@ -273,4 +283,17 @@ impl Authority {
     pub fn forget(&self, uid: &str) {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
     }
+}
+
+/// Lists the spec's hosts beside the signer's authorities. A node whose certificate lacks one asks for another.
+async fn list_hosts(objects: &objects::Objects, cluster: &DynamoCluster) -> Result<(), AuthorityError> {
+    const HOSTS_KEY: &str = "signer.hosts";
+    let name = dynamo_crd::names::trust(&objects.cluster);
+    let Some(trust) = objects.get::<ConfigMap>(&name).await? else { return Ok(()) };
+    let hosts = Some(names::of_spec(cluster, "{pod}", "{zone}").join("\n")).filter(|hosts| !hosts.is_empty());
+    if trust.data.as_ref().and_then(|data| data.get(HOSTS_KEY)) == hosts.as_ref() {
+        return Ok(());
+    }
+    let entries = [(HOSTS_KEY.to_owned(), hosts)].into();
+    objects.put::<ConfigMap>(&name, trust.resource_version().as_deref(), entries).await
 }

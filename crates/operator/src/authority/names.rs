@@ -20,11 +20,20 @@ pub(super) fn node(cluster: &DynamoCluster, called: &str, pod: &str, zone: &str)
         hosts.extend(within(&base, &namespace));
     }
     hosts.extend(["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()]);
-    let advertised = cluster.spec.clients.advertised(pod, zone);
-    hosts.extend(advertised.as_deref().and_then(host_of));
+    hosts.extend(of_spec(cluster, pod, zone));
     let uri = Some(uri(called, "node", pod));
     let seconds = u64::from(cluster.spec.tls.certificate_days) * DAY_S;
     Leaf { uri, common_name: pod.to_owned(), hosts, seconds }
+}
+
+/// The hosts in a node's certificate that depend on the spec.
+pub(super) fn of_spec(cluster: &DynamoCluster, pod: &str, zone: &str) -> Vec<String> {
+    let mut hosts = cluster.spec.tls.extra_names.clone();
+    if cluster.spec.dynamodb.as_ref().is_some_and(|api| api.service.is_some()) {
+        hosts.extend(within(&names::dynamodb_service(&cluster.name_any()), &cluster.namespace().unwrap_or_default()));
+    }
+    hosts.extend(cluster.spec.clients.advertised(pod, zone).as_deref().and_then(host_of));
+    hosts
 }
 
 /// What the operator's own certificate says.

@@ -87,7 +87,7 @@ pub(super) struct Objects {
 }
 
 /// A kind of object whose data this module writes.
-pub(super) trait Kept:
+pub(crate) trait Kept:
     Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
     + Clone
     + std::fmt::Debug

@@ -174,7 +174,12 @@ fn spec(
         image,
         resources: drill.resources.clone().or(like.resources),
         tls: if like.tls.mode == TlsMode::Plaintext { like.tls } else { secured },
-        dynamodb: like.dynamodb.map(|api| DynamoDb { keys_secret_name: None, certificate_secret_name: None, ..api }),
+        dynamodb: like.dynamodb.map(|api| DynamoDb {
+            keys_secret_name: None,
+            certificate_secret_name: None,
+            service: None,
+            ..api
+        }),
         network_policies: like.network_policies,
         // With the user's labels, the user's Services could lead to these pods.
         pod_template: PodOverrides { labels: Default::default(), ..like.pod_template },
@@ -193,6 +198,9 @@ fn storage(drill: &Drill, like: &DynamoClusterSpec) -> Storage {
         size: drill.storage_size.clone().unwrap_or_else(|| quantity(enough)),
         storage_class_name: drill.storage_class_name.as_deref().or(like.storage_class(largest)).map(str::to_owned),
         reclaim: Reclaim { on_delete: ReclaimPolicy::Delete, on_scale_down: ReclaimPolicy::Delete },
+        // A provisioner may need the annotations. With the labels, the user's tools could take these claims for real.
+        annotations: like.storage.annotations.clone(),
+        labels: Default::default(),
     }
 }
 

@@ -6,6 +6,7 @@ use dynamo_crd::{
     names,
     status::ConditionKind,
 };
+use dynamo_operator_planner::HIBERNATED;
 use k8s_openapi::api::batch::v1::Job;
 use kube::{ResourceExt, api::ListParams};
 
@@ -96,7 +97,7 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
     jobs::start(context, &task).await
 }
 
-/// The work for the Job. `None`: the cluster has not started, or is still being restored.
+/// The work for the Job. `None`: the cluster has not started, hibernates, or is still being restored.
 fn task<'a>(context: &Context, backup: &'a DynamoBackup, cluster: &'a DynamoCluster) -> Option<Task<'a>> {
     let (called, image, continues) = source(context, cluster, &backup.spec.destination)?;
     Some(Task::backup(backup, &id(backup), (cluster, called), image, continues))
@@ -114,8 +115,8 @@ pub(super) fn source<'a>(
     let founders = context.caches.config_maps.get(&namespace, &names::founders(&name));
     let founders = founders.filter(|founders| founders.annotations().get(ANNOTATION_NAME) == Some(called));
     let record = Record::of(context, cluster, founders.as_deref());
-    let is_starting = status.ring.is_none() || status.condition(ConditionKind::Available)?.reason == STARTING;
-    if is_starting || record == Record::Pending {
+    let is_away = [STARTING, HIBERNATED].contains(&status.condition(ConditionKind::Available)?.reason.as_str());
+    if is_away || status.ring.is_none() || record == Record::Pending {
         return None;
     }
     // Only a cluster with the destination's data may continue its backups. An empty one would displace them.

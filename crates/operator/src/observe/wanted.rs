@@ -48,6 +48,7 @@ fn maintenance(asked: &dynamo_crd::Maintenance) -> Maintenance {
     Maintenance {
         plan_only: asked.plan_only,
         paused: asked.pause,
+        hibernate: asked.hibernate,
         replace,
         restart_anyway: asked.restart_anyway.clone(),
     }

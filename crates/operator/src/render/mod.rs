@@ -7,6 +7,7 @@
 
 mod accounts;
 mod budget;
+pub mod claim_metadata;
 mod config;
 pub mod job;
 mod monitor;
@@ -164,6 +165,7 @@ pub fn objects(basis: &Basis<'_>) -> Vec<Rendered> {
         Rendered::new(Kind::Service, services::nodes(basis)),
         Rendered::new(Kind::Service, services::clients(basis)),
     ];
+    objects.extend(services::dynamodb(basis).map(|service| Rendered::new(Kind::Service, service)));
     if basis.cluster.spec.network_policies {
         objects.push(Rendered::new(Kind::NetworkPolicy, network::policy(basis)));
     }

@@ -9,7 +9,7 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 
-use super::{Basis, CLIENT_PORT, HTTP_PORT, LABEL_SERVICE, PEER_PORT};
+use super::{Basis, CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, LABEL_SERVICE, PEER_PORT, pod::some};
 
 /// The headless Service, which gives each node its stable host name. Nodes that are not ready are included, because
 /// they have to find each other to form a quorum.
@@ -32,20 +32,42 @@ pub(super) fn clients(basis: &Basis<'_>) -> Service {
     let cluster = basis.resource();
     let clients = &basis.cluster.spec.clients;
     let mut service = service(basis, names::client_service(&cluster), "clients");
-    service.metadata.annotations =
-        (!clients.service_annotations.is_empty()).then(|| clients.service_annotations.clone());
+    service.metadata.annotations = some(clients.service_annotations.clone());
     let grpc = ServicePort { app_protocol: Some(protocol(basis).to_owned()), ..port("client", CLIENT_PORT) };
     // The target is a port's name. So while the API is turned on, only restarted pods get its requests.
     let dynamodb = basis.dynamodb_port().map(|number| port("dynamodb", number));
-    // No pod has this label. So clients do not see a half-filled cluster, and the Service keeps its address.
-    let closed = basis.restoring.then(|| ("dynamo-k8s.io/closed".to_owned(), "until-restored".to_owned()));
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(clients.service_type).to_owned()),
-        selector: Some(names::selector(&cluster).into_iter().chain(closed).collect()),
+        selector: Some(serving(basis)),
         ports: Some([grpc].into_iter().chain(dynamodb).collect()),
         ..ServiceSpec::default()
     });
     service
+}
+
+/// The Service with only the DynamoDB API, if the spec asks for it.
+pub(super) fn dynamodb(basis: &Basis<'_>) -> Option<Service> {
+    let wanted = basis.cluster.spec.dynamodb.as_ref()?.service.as_ref()?;
+    let mut service = service(basis, names::dynamodb_service(&basis.resource()), "dynamodb");
+    service.metadata.annotations = some(wanted.annotations.clone());
+    service.spec = Some(ServiceSpec {
+        type_: Some(type_of(wanted.type_).to_owned()),
+        selector: Some(serving(basis)),
+        ports: Some(vec![ServicePort {
+            node_port: wanted.node_port.map(i32::from),
+            ..port("dynamodb", DYNAMODB_PORT)
+        }]),
+        load_balancer_source_ranges: some(wanted.load_balancer_source_ranges.clone()),
+        ..ServiceSpec::default()
+    });
+    Some(service)
+}
+
+/// The selector of the pods that clients may reach.
+fn serving(basis: &Basis<'_>) -> BTreeMap<String, String> {
+    // No pod has this label. So clients do not see a half-filled cluster, and a Service keeps its address.
+    let closed = basis.restoring.then(|| ("dynamo-k8s.io/closed".to_owned(), "until-restored".to_owned()));
+    names::selector(&basis.resource()).into_iter().chain(closed).collect()
 }
 
 /// The protocol that a mesh or a load balancer is told for the clients' port. With TLS this must not be gRPC, or a

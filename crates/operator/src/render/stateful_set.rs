@@ -19,7 +19,7 @@ use k8s_openapi::{
     },
 };
 
-use super::{Basis, DATA, LABEL_TEMPLATE, ZonePlace, pod, template};
+use super::{Basis, DATA, LABEL_TEMPLATE, ZonePlace, claim_metadata, pod, template};
 
 /// Renders a zone's StatefulSet. Pods from the number `partition` on may be recreated, and new volumes get
 /// `storage_bytes`.
@@ -58,7 +58,7 @@ pub fn stateful_set(
             }),
             revision_history_limit: Some(10),
             template: pod::pods(basis, zone, &labels),
-            volume_claim_templates: Some(vec![claim(&labels, zone, size(basis.cluster, storage_bytes))]),
+            volume_claim_templates: Some(vec![claim(basis, &labels, zone, size(basis.cluster, storage_bytes))]),
             ..StatefulSetSpec::default()
         }),
         ..StatefulSet::default()
@@ -71,10 +71,21 @@ fn selector(cluster: &str, labels: &BTreeMap<String, String>) -> BTreeMap<String
     names::selector(cluster).into_iter().chain(zone).collect()
 }
 
-fn claim(labels: &BTreeMap<String, String>, zone: &ZonePlace, size: Quantity) -> PersistentVolumeClaim {
+fn claim(
+    basis: &Basis<'_>,
+    labels: &BTreeMap<String, String>,
+    zone: &ZonePlace,
+    size: Quantity,
+) -> PersistentVolumeClaim {
+    let storage = &basis.cluster.spec.storage;
     let requests = BTreeMap::from([("storage".to_owned(), size)]);
     PersistentVolumeClaim {
-        metadata: ObjectMeta { name: Some(DATA.to_owned()), labels: Some(labels.clone()), ..ObjectMeta::default() },
+        metadata: ObjectMeta {
+            name: Some(DATA.to_owned()),
+            labels: Some(storage.labels.clone().into_iter().chain(labels.clone()).collect()),
+            annotations: pod::some(claim_metadata::annotations(storage)),
+            ..ObjectMeta::default()
+        },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             resources: Some(VolumeResourceRequirements { requests: Some(requests), limits: None }),

@@ -66,11 +66,21 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         buckets: _,
         bootstrap: _,
     } = spec;
-    let Tls { mode, secret_name, client_auth, tokens_secret_name, certificate_days: _, ca_days: _, clients: _ } = tls;
+    let Tls {
+        mode,
+        secret_name,
+        client_auth,
+        tokens_secret_name,
+        certificate_days: _,
+        ca_days: _,
+        clients: _,
+        extra_names: _,
+    } = tls;
     let Maintenance {
         restart_requested_at,
         plan_only: _,
         pause: _,
+        hibernate: _,
         certificates_requested_at: _,
         ca_requested_at: _,
         restart_anyway: _,
@@ -83,6 +93,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
             keys_secret_name,
             certificate_secret_name,
             generated_keys: _,
+            service: _,
             // These are parts of their own, so that a template without them keeps its name.
             allowed_origins: _,
             volumes_encrypted: _,
@@ -258,7 +269,8 @@ mod tests {
                 "certificatesRequestedAt": "2026-01-31T12:00:00Z"
             }}),
             json!({"maintenance": {"replace": [{"node": "shop-a-0", "claimUid": "x"}]}}),
-            json!({"replaceAfterSeconds": 1}),
+            json!({"replaceAfterSeconds": 1, "maintenance": {"hibernate": true}}),
+            json!({"tls": {"extraNames": ["db.example.com"]}, "storage": {"labels": {"team": "shop"}}}),
             json!({"clients": {"serviceType": "LoadBalancer", "serviceAnnotations": {"a": "b"}}}),
             json!({"networkPolicies": false}),
             json!({"serviceMonitor": true}),

@@ -3,6 +3,7 @@
 //! Each request has a short time limit, because an old plan is worthless. A node is reached at its pod's IP address,
 //! so no name has to be looked up.
 
+mod dynamodb;
 mod identity;
 mod link;
 mod own;
@@ -10,7 +11,10 @@ mod view;
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -25,6 +29,7 @@ use tonic::{Code, Status};
 
 use crate::context::ClusterId;
 
+pub use dynamodb::CallError;
 pub use identity::Line;
 pub use link::{Security, Target};
 pub use own::{Loaded, by_own_word};
@@ -55,6 +60,8 @@ pub struct Asker {
     port: u16,
     links: Links,
     identities: Identities,
+    /// The pods of each cluster, and how to connect to them, as of its last look.
+    last: Mutex<BTreeMap<ClusterId, (Vec<Target>, Security)>>,
     /// Rotates which node is asked first.
     next_node: AtomicUsize,
 }
@@ -92,7 +99,13 @@ pub enum ChangeError {
 impl Asker {
     /// Asks nodes at this port.
     pub fn new(port: u16) -> Asker {
-        Asker { port, links: Links::default(), identities: Identities::default(), next_node: AtomicUsize::new(0) }
+        Asker {
+            port,
+            links: Links::default(),
+            identities: Identities::default(),
+            last: Mutex::default(),
+            next_node: AtomicUsize::new(0),
+        }
     }
 
     /// Sets the nodes' name for their cluster, once it is founded. From then on, answers from nodes of other clusters
@@ -109,13 +122,21 @@ impl Asker {
     /// The nodes of a cluster that has these pods.
     pub fn nodes(&self, cluster: ClusterId, targets: Vec<Target>, security: Security) -> Nodes<'_> {
         self.links.keep(&cluster, &targets);
-        let name = self.identities.name(&cluster);
+        self.last.lock().unwrap_or_else(PoisonError::into_inner).insert(cluster.clone(), (targets, security));
+        self.last_seen(cluster)
+    }
+
+    /// The nodes of a cluster as of its last look. There are none before the first one.
+    pub fn last_seen(&self, cluster: ClusterId) -> Nodes<'_> {
+        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).get(&cluster).cloned();
+        let ((targets, security), name) = (last.unwrap_or_default(), self.identities.name(&cluster));
         Nodes { asker: self, cluster, name, targets, security }
     }
 
     /// Forgets a cluster that was deleted.
     pub fn forget(&self, cluster: &ClusterId) {
         self.links.keep(cluster, &[]);
+        self.last.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
         self.identities.forget(cluster);
     }
 }

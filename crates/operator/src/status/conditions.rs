@@ -2,7 +2,7 @@
 //! conditions.
 
 use dynamo_crd::{DynamoCluster, status::ConditionKind};
-use dynamo_operator_planner::{NODES_ABSENT, conditions as planned};
+use dynamo_operator_planner::{HIBERNATED, NODES_ABSENT, conditions as planned};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Told, Trouble, cut, time};
@@ -33,7 +33,9 @@ pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, 
 
 pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition> {
     let mut found = planned(told.observed, told.plan);
-    found.iter_mut().for_each(|condition| excuse(condition, before, told.wall_s));
+    if told.plan.hibernation().is_none() {
+        found.iter_mut().for_each(|condition| excuse(condition, before, told.wall_s));
+    }
     for condition in found.iter_mut().filter(|condition| condition.kind == ConditionKind::Degraded.as_str()) {
         // Why pods do not start says more than that nodes do not serve. What the planner asks of a person says more
         // than either.
@@ -48,6 +50,8 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
     let condition = |condition: dynamo_operator_planner::Condition| {
         let status = if condition.holds { "True" } else { "False" };
         let former = before.iter().find(|former| former.type_ == condition.kind && former.status == status);
+        // A cluster that wakes gets its time to start from now on.
+        let former = former.filter(|former| former.reason != HIBERNATED || condition.reason == HIBERNATED);
         Condition {
             type_: condition.kind.to_owned(),
             status: status.to_owned(),
@@ -61,8 +65,8 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
     found.into_iter().map(condition).collect()
 }
 
-/// Reports a new cluster as starting instead of degraded, as long as its nodes have never served and have not had
-/// much time.
+/// Reports a cluster that is new or wakes as starting instead of degraded, as long as its nodes have not served yet and
+/// have not had much time.
 fn excuse(condition: &mut dynamo_operator_planner::Condition, before: &[Condition], wall_s: u64) {
     let is_absence = match condition.kind {
         kind if kind == ConditionKind::Available.as_str() => !condition.holds,
@@ -70,7 +74,7 @@ fn excuse(condition: &mut dynamo_operator_planner::Condition, before: &[Conditio
     };
     let is_new = before.iter().find(|former| former.type_ == condition.kind).is_none_or(|former| {
         let since = u64::try_from(former.last_transition_time.0.as_second()).unwrap_or_default();
-        former.reason == STARTING && wall_s < since + STARTING_MAX_S
+        former.reason == HIBERNATED || (former.reason == STARTING && wall_s < since + STARTING_MAX_S)
     });
     if is_absence && is_new {
         let message = "the first nodes have not all started yet".to_owned();

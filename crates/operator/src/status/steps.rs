@@ -58,6 +58,8 @@ fn sentence(why: &Why) -> String {
 fn goal(why: &Why, has_served: bool) -> Option<&'static str> {
     Some(match why {
         Why::InTurn { .. } | Why::TurnBegins { .. } | Why::Paused | Why::PlanOnly => return None,
+        Why::Hibernating | Why::Hibernated => return None,
+        Why::HibernationWaits { .. } => "hibernate",
         Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } if has_served => "run nodes in every zone",
         Why::NoZone | Why::NoHostIn { .. } | Why::ZoneClosed { .. } => "found the cluster",
         Why::FoundersLost => "manage the cluster",

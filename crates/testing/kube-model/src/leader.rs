@@ -182,6 +182,8 @@ impl<S: Store> World<S> {
         leader.looking_since = None;
         leader.memory.observe(&observed);
         let planned = plan(&leader.spec, &observed, &leader.memory);
+        let stops_all = planned.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
+        assert!(leader.spec.maintenance.hibernate || !stops_all, "pods stop, and the spec does not ask for it");
         let actions = planned.actions.into();
         leader.pending = Some(Pending { actions, observed_at, checked_at: None });
         true

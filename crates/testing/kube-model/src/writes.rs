@@ -122,6 +122,13 @@ impl<S: Store> World<S> {
                     self.judge_departure(&PodId::new(set, ordinal));
                 }
             }
+            Action::StopSet { set, version, .. } => {
+                self.kube.set(set, version)?;
+                self.kube.edit_set(set, |set| set.replicas = 0);
+                // The spec asks for this loss of the quorum.
+                let pods: Vec<PodId> = self.kube.pods.keys().filter(|pod| pod.set == *set).cloned().collect();
+                pods.iter().for_each(|pod| self.kill(pod));
+            }
             Action::DeleteSet { set, uid, version, orphan } => {
                 let view = self.kube.set(set, version)?;
                 assert_eq!(view.uid, *uid);

@@ -24,6 +24,15 @@ const BACKUP_HEAD: &str = "\
 `schedule`. [Backups in Kubernetes](tasks/BACKUP-SCHEDULES.md) shows how to use them.
 ";
 
+const DECLARED_HEAD: &str = "\
+<!-- Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. -->
+
+# DynamoTable and DynamoAccessKey
+
+`dynamo-k8s.io/v1alpha1`, short `dt` and `dak`. Both need `cluster`, and a table also needs `attributeDefinitions` and
+`keySchema`. [Tables and access keys in Kubernetes](../using/DECLARE.md) shows how to use them.
+";
+
 /// Kubernetes' own types. The page names them, but does not list their keys.
 const KUBERNETES_TYPES: [&str; 19] = [
     "spec.bootstrap.restoreFrom.job.env[]",
@@ -55,12 +64,21 @@ pub fn page(definition: &Value) -> String {
 
 /// The page of the resources for backups.
 pub fn backup_page(definitions: &[&Value]) -> String {
-    let mut page = BACKUP_HEAD.to_owned();
+    page_of_kinds(BACKUP_HEAD, definitions, dynamo_crd::backup::rules::ALL)
+}
+
+/// The page of the resources for tables and access keys.
+pub fn declared_page(definitions: &[&Value]) -> String {
+    page_of_kinds(DECLARED_HEAD, definitions, dynamo_crd::declared::rules::ALL)
+}
+
+fn page_of_kinds(head: &str, definitions: &[&Value], checks: &[rules::Check]) -> String {
+    let mut page = head.to_owned();
     for definition in definitions {
         let kind = definition["spec"]["names"]["kind"].as_str().expect("a kind");
         page.extend(["spec", "status"].map(|part| table(kind, part, definition)));
     }
-    page + &refusals(dynamo_crd::backup::rules::ALL)
+    page + &refusals(checks)
 }
 
 fn table(title: &str, part: &str, definition: &Value) -> String {

@@ -6,30 +6,14 @@ mod restores;
 mod schedules;
 mod single;
 
-use std::fmt::Debug;
-
-use k8s_openapi::{
-    NamespaceResourceScope,
-    api::core::v1::{Pod, Secret, ServiceAccount},
-};
+use k8s_openapi::api::core::v1::{Pod, Secret, ServiceAccount};
 use kube::{
-    Resource, ResourceExt,
+    ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
-use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use crate::support::{World, patient, plane::from};
-
-trait Object:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Serialize
-{
-}
-
-impl<K> Object for K where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Serialize
-{
-}
 
 fn s3(path: &str) -> Value {
     let url = format!("s3://backups/{path}");
@@ -66,13 +50,6 @@ impl World {
         self.api().create(&PostParams::default(), &account).await.unwrap();
     }
 
-    async fn add<K: Object>(&self, name: &str, spec: Value) -> K {
-        self.api()
-            .create(&PostParams::default(), &from(json!({"metadata": {"name": name}, "spec": spec})))
-            .await
-            .unwrap()
-    }
-
     async fn add_secret(&self, name: &str, data: Value) {
         let secret: Secret = from(json!({"metadata": {"name": name}, "stringData": data}));
         self.api().create(&PostParams::default(), &secret).await.unwrap();
@@ -80,31 +57,6 @@ impl World {
 
     async fn add_keys(&self) {
         self.add_secret("keys", json!({"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"})).await;
-    }
-
-    async fn change<K: Object>(&self, name: &str, patch: Value) {
-        self.api::<K>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
-    }
-
-    async fn has<K: Object>(&self, name: &str) -> bool {
-        self.api::<K>().get_opt(name).await.unwrap().is_some()
-    }
-
-    async fn discard<K: Object>(&self, name: &str) {
-        self.api::<K>().delete(name, &DeleteParams::background()).await.unwrap();
-    }
-
-    /// Waits until a condition has this reason, and returns its message.
-    async fn reports<K: Object>(&self, name: &str, kind: &str, reason: &str) -> String {
-        let mut found = Value::Null;
-        patient(&format!("{kind} of {name} is {reason}"), async || {
-            let object = json!(self.api::<K>().get(name).await.unwrap());
-            let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-            found = conditions.find(|condition| condition["type"] == kind).cloned().unwrap_or_default();
-            found["reason"] == reason
-        })
-        .await;
-        found["message"].as_str().unwrap().to_owned()
     }
 
     /// Waits for a new pod of a Job whose name begins like this.

@@ -3,7 +3,7 @@
 
 use std::{borrow::Borrow, collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
-use dynamo_crd::{DynamoCluster, backup_definitions, definition, status::ConditionKind};
+use dynamo_crd::{DynamoCluster, backup_definitions, declared_definitions, definition, status::ConditionKind};
 use dynamo_operator::{
     context::Clock,
     operator,
@@ -83,7 +83,9 @@ pub const CONTROLLERS: Controllers = Controllers::AllBut(&[
 pub async fn prepared(plane: ControlPlane, namespaces: &[&str]) -> ControlPlane {
     let admin = plane.admin();
     let put = PostParams::default();
-    for definition in backup_definitions().map(from).into_iter().chain([definition()]) {
+    for definition in
+        [backup_definitions(), declared_definitions()].into_iter().flatten().map(from).chain([definition()])
+    {
         Api::<CustomResourceDefinition>::all(admin.clone()).create(&put, &definition).await.unwrap();
     }
     for name in namespaces.iter().chain(&["dynamo-system"]) {

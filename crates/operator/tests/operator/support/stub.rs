@@ -21,12 +21,16 @@ use dynamo_wire::{
         DescribeBucketRequest, DescribeBucketResponse, ErrorCode, GoneLife, ListBucketsRequest, ListBucketsResponse,
         NodeStatus, PlanRequest, PlanResponse, PreferenceList, ProgressRequest, ProgressResponse, ReceiptRequest,
         ReceiptResponse, RingChange, StatusRequest, StatusResponse, ViewChange, ViewNode, ViewRequest, ViewResponse,
-        admin_server, losses_server, ring_admin_server, ring_edit,
+        admin_server, dynamo_db_admin_client::DynamoDbAdminClient, dynamo_db_admin_server, losses_server,
+        ring_admin_server, ring_edit,
     },
 };
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::TcpListenerStream;
-use tonic::{Request, Response, Status, transport::Server};
+use tonic::{
+    Request, Response, Status,
+    transport::{Channel, Server},
+};
 
 use super::{nodes::Nodes, plane::Id, tls::Tls};
 
@@ -48,6 +52,8 @@ pub struct Cluster {
     pub is_older: AtomicBool,
     /// What the nodes report until it is accepted.
     pub loss: Mutex<Option<v1::PossibleLoss>>,
+    /// A real node that answers for all nodes about tables and keys. Without it they are of release 0.2.0.
+    pub engine: OnceLock<DynamoDbAdminClient<Channel>>,
 }
 
 struct Inner {
@@ -78,7 +84,8 @@ impl Cluster {
         };
         let (inner, asked, began) = (Mutex::new(inner), AtomicU64::new(0), Instant::now());
         let (name, is_older) = (OnceLock::new(), AtomicBool::new(false));
-        Arc::new(Cluster { id, port, net, speed, began, inner, tls, asked, name, is_older, loss: Mutex::default() })
+        let (loss, engine) = Default::default();
+        Arc::new(Cluster { id, port, net, speed, began, inner, tls, asked, name, is_older, loss, engine })
     }
 
     /// Sets the nodes' name for their cluster. Only the first call counts.
@@ -170,6 +177,7 @@ impl Cluster {
             let node = Node { pod: pod.clone(), cluster: Arc::clone(self) };
             let serve = Server::builder()
                 .add_service(admin_server::AdminServer::new(node.clone()))
+                .add_service(dynamo_db_admin_server::DynamoDbAdminServer::new(node.clone()))
                 .add_service(losses_server::LossesServer::new(node.clone()))
                 .add_service(ring_admin_server::RingAdminServer::new(node))
                 .serve_with_incoming(TcpListenerStream::new(listener));
@@ -207,6 +215,25 @@ impl Node {
     fn up(&self) -> Result<MutexGuard<'_, Inner>, Status> {
         let inner = self.cluster.lock();
         if inner.nodes.is_up(&self.pod) { Ok(inner) } else { Err(Status::unavailable("it is down")) }
+    }
+
+    fn engine(&self) -> Result<DynamoDbAdminClient<Channel>, Status> {
+        drop(self.up()?);
+        self.cluster.engine.get().cloned().ok_or_else(|| Status::unimplemented(""))
+    }
+}
+
+#[tonic::async_trait]
+impl dynamo_db_admin_server::DynamoDbAdmin for Node {
+    async fn call(&self, call: Request<v1::DynamoDbCallRequest>) -> Result<Response<v1::DynamoDbCallResponse>, Status> {
+        self.engine()?.call(call.into_inner()).await
+    }
+
+    async fn list_access_keys(
+        &self,
+        request: Request<v1::ListAccessKeysRequest>,
+    ) -> Result<Response<v1::ListAccessKeysResponse>, Status> {
+        self.engine()?.list_access_keys(request.into_inner()).await
     }
 }
 

@@ -283,7 +283,12 @@ fn the_definition_is_installed_with_the_release_and_stays_without_it() {
     let Some(helm) = Helm::find("the_definition_is_installed_with_the_release_and_stays_without_it") else { return };
     let all = helm.template(OPERATOR, &[]).unwrap();
     let definitions = of_kind(&all, "CustomResourceDefinition");
-    let mut made = [&[dynamo_crd::definition_yaml_value()][..], &dynamo_crd::backup_definitions()].concat();
+    let mut made = [
+        &[dynamo_crd::definition_yaml_value()][..],
+        &dynamo_crd::backup_definitions(),
+        &dynamo_crd::declared_definitions(),
+    ]
+    .concat();
     for definition in &mut made {
         definition["metadata"]["annotations"] = json!({"helm.sh/resource-policy": "keep"});
     }

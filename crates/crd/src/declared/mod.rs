@@ -1,0 +1,29 @@
+//! The custom resources `DynamoTable` and `DynamoAccessKey`.
+
+mod access_key;
+pub mod rules;
+mod table;
+
+pub use access_key::{DynamoAccessKey, DynamoAccessKeySpec, DynamoAccessKeyStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+pub use table::{
+    AttributeDefinition, DynamoTable, DynamoTableSpec, DynamoTableStatus, IndexStatus, KeySchemaElement, KeyType,
+    PointInTimeRecovery, Projection, ProjectionType, SecondaryIndex, StreamSpecification, StreamViewType, Tag,
+    TimeToLive,
+};
+
+/// The tag of a table that names its DynamoTable.
+pub const TAG_RESOURCE: &str = "dynamo-k8s.io/resource";
+/// The finalizer of a DynamoTable with `deletionPolicy: Delete`.
+pub const FINALIZER: &str = "dynamo-k8s.io/delete-table";
+
+/// The condition that a table or a key is as its spec says.
+pub const READY: &str = "Ready";
+/// The condition that a key's last rotation is over.
+pub const ROTATED: &str = "Rotated";
+
+/// Whether a condition reports a problem that does not pass by itself.
+pub fn needs_a_person(condition: &Condition) -> bool {
+    let passing = ["Updating", "Backfilling", "Loading", "Overlap"];
+    condition.status == "False" && !passing.contains(&condition.reason.as_str())
+}

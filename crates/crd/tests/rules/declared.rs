@@ -1,0 +1,81 @@
+//! Tests the rules of `DynamoTable` and `DynamoAccessKey` against a real API server, starting from the example.
+
+use dynamo_crd::{declared::rules, declared_definitions};
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
+};
+use serde_json::{Value, json};
+
+use crate::server::{self, person, told, until};
+
+const TABLE: &str = include_str!("../../../../docs/examples/twitter/kubernetes/table.yaml");
+const KEY: &str = include_str!("../../../../docs/examples/twitter/kubernetes/key.yaml");
+
+/// An edit of the spec, and a part of the answer. An empty one: it is accepted.
+type Edit = (Value, &'static str);
+
+fn keys(attributes: &[(&str, &str)]) -> Value {
+    attributes.iter().map(|(name, role)| json!({"attributeName": name, "keyType": role})).collect()
+}
+
+fn index(name: &str, key: &str, projection: &str) -> Value {
+    json!([{"indexName": name, "keySchema": keys(&[(key, "HASH")]), "projection": {"projectionType": projection}}])
+}
+
+fn of_table() -> Vec<Edit> {
+    let numbers = ["PK", "SK", "tag", "tweet_id"].map(|name| json!({"attributeName": name, "attributeType": "N"}));
+    vec![
+        (json!({"cluster": "other"}), rules::CLUSTER_IS_FIXED.message),
+        (json!({"tableName": "other"}), rules::TABLE_NAME_IS_FIXED.message),
+        (json!({"tableName": "twitter"}), ""),
+        (json!({"keySchema": keys(&[("PK", "HASH")])}), rules::KEYS_ARE_FIXED.message),
+        (json!({"keySchema": keys(&[("SK", "RANGE"), ("PK", "HASH")])}), rules::KEY_SCHEMA.message),
+        (json!({"attributeDefinitions": numbers}), rules::TYPE_IS_FIXED.message),
+        (json!({"localSecondaryIndexes": index("local", "PK", "ALL")}), rules::LOCAL_INDEXES_ARE_FIXED.message),
+        (json!({"globalSecondaryIndexes": index("by-tag", "tag", "ALL")}), rules::INDEX_IS_FIXED.message),
+        (json!({"globalSecondaryIndexes": index("new", "author", "ALL")}), rules::KEYS_ARE_DEFINED.message),
+        (json!({"globalSecondaryIndexes": index("new", "tag", "INCLUDE")}), rules::PROJECTION.message),
+        (json!({"globalSecondaryIndexes": index("new", "tag", "KEYS_ONLY")}), ""),
+        (json!({"globalSecondaryIndexes": null, "streamSpecification": null}), ""),
+        (json!({"tags": [{"key": "dynamo-k8s.io/resource", "value": "other"}]}), rules::TAG_OF_OTHERS.message),
+    ]
+}
+
+fn of_key() -> Vec<Edit> {
+    vec![
+        (json!({"cluster": "other"}), rules::CLUSTER_IS_FIXED.message),
+        (json!({"secretName": "other"}), rules::SECRET_NAME_IS_FIXED.message),
+        (json!({"secretName": "twitter", "read": ["*", "shop-*"]}), ""),
+        // In a key file, these would be further rights.
+        (json!({"read": ["twitter\nmanage = *"]}), "spec.read[0]"),
+        (json!({"write": ["twitter, other"]}), "spec.write[0]"),
+    ]
+}
+
+#[tokio::test]
+async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
+    let Some((plane, _)) = server::start("the rules of tables and keys").await else { return };
+    for definition in declared_definitions() {
+        server::install(&plane.admin(), &serde_json::from_value(definition).unwrap()).await;
+    }
+    let mut answers = String::new();
+    for (text, edits) in [(TABLE, of_table()), (KEY, of_key())] {
+        let mut object: Value = serde_yaml::from_str(text).unwrap();
+        let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, object["kind"].as_str().unwrap());
+        let api = Api::<DynamicObject>::namespaced_with(plane.admin(), "default", &ApiResource::from_gvk(&kind));
+        until("the kind is served", async || api.list(&Default::default()).await.is_ok()).await;
+        api.patch("twitter", &person(), &Patch::Apply(&object)).await.unwrap();
+        for (spec, says) in edits {
+            let edited = api.patch("twitter", &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await;
+            let said = edited.err().map(|error| told(&error)).unwrap_or_default();
+            assert!(said.contains(says) && said.is_empty() == says.is_empty(), "{spec}: {said}");
+            answers += &said;
+        }
+        object["metadata"]["name"] = json!("ab");
+        answers.extend(api.patch("ab", &person(), &Patch::Apply(&object)).await.err().as_ref().map(told));
+    }
+    for rule in rules::ALL {
+        assert!(answers.contains(rule.message), "nothing has broken the rule: {}", rule.name);
+    }
+}

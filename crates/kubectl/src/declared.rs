@@ -1,0 +1,126 @@
+//! Shows the DynamoTables and DynamoAccessKeys of a cluster.
+
+use std::fmt::Debug;
+
+use dynamo_crd::{
+    DynamoAccessKey, DynamoTable,
+    declared::{IndexStatus, needs_a_person},
+};
+use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Condition};
+use kube::{Api, Resource, ResourceExt};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
+
+use crate::{
+    backup::failure,
+    failure::Failure,
+    freshness,
+    show::{document, print, table, warning},
+    target::Target,
+};
+
+/// A kind that names a cluster, and how it is listed.
+pub trait Listed:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+{
+    /// The key of the list in JSON.
+    const LIST: &str;
+    /// The columns between the name and the status.
+    const COLUMNS: &[&str];
+    fn cluster(&self) -> &str;
+    fn conditions(&self) -> &[Condition];
+    fn cells(&self) -> Vec<String>;
+}
+
+impl Listed for DynamoTable {
+    const LIST: &str = "tables";
+    const COLUMNS: &[&str] = &["TABLE", "ITEMS", "BYTES", "GLOBAL INDEXES", "ON DELETE"];
+
+    fn cluster(&self) -> &str {
+        &self.spec.cluster
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        DynamoTable::conditions(self)
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let status = self.status.clone().unwrap_or_default();
+        let index = |index: &IndexStatus| match &status.backfill {
+            Some(share) if index.index_status == "CREATING" => format!("{}({share})", index.index_name),
+            _ => index.index_name.clone(),
+        };
+        let [items, bytes] =
+            [status.item_count, status.table_size_bytes].map(|its| cell(its.iter().map(u64::to_string)));
+        let indexes = cell(status.global_secondary_indexes.iter().map(index));
+        vec![self.table_name(), items, bytes, indexes, format!("{:?}", self.spec.deletion_policy)]
+    }
+}
+
+impl Listed for DynamoAccessKey {
+    const LIST: &str = "keys";
+    const COLUMNS: &[&str] = &["SECRET", "KEY ID", "READ", "WRITE", "MANAGE"];
+
+    fn cluster(&self) -> &str {
+        &self.spec.cluster
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        DynamoAccessKey::conditions(self)
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let id = cell(self.status.iter().filter_map(|status| status.access_key_id.clone()));
+        let rights = [&self.spec.read, &self.spec.write, &self.spec.manage].map(|tables| cell(tables.iter().cloned()));
+        [self.secret_name(), id].into_iter().chain(rights).collect()
+    }
+}
+
+fn cell(words: impl Iterator<Item = String>) -> String {
+    Some(Vec::from_iter(words).join(",")).filter(|cell| !cell.is_empty()).unwrap_or_else(|| "-".to_owned())
+}
+
+/// Prints the cluster's resources of one kind, and below them what each one waits for.
+pub async fn list<K: Listed>(target: &Target, as_json: bool) -> Result<(), Failure> {
+    let all = of_cluster::<K>(target).await.map_err(|error| failure(&format!("listing {}s", K::kind(&())), &error))?;
+    let stale = freshness::why_old(target).await;
+    if as_json {
+        return document(&json!({ K::LIST: all, "stale": stale }));
+    }
+    let row = |resource: &K| {
+        let status = unmet(resource).or(resource.conditions().first()).map(|condition| condition.reason.clone());
+        [vec![resource.name_any()], resource.cells(), vec![cell(status.into_iter())]].concat()
+    };
+    let mut text = match all.is_empty() {
+        true => format!("{} has no {}: docs/using/DECLARE.md shows one\n", target.name, K::kind(&())),
+        false => table(&[&["NAME"], K::COLUMNS, &["STATUS"]].concat(), all.iter().map(row).collect()),
+    };
+    let waits: String =
+        all.iter().filter_map(|its| Some(format!("{}: {}\n", its.name_any(), unmet(its)?.message))).collect();
+    if !waits.is_empty() {
+        text += &format!("\n{waits}");
+    }
+    print(&(warning(target, stale.as_deref()) + &text))
+}
+
+/// The tables and keys that need a person, a sentence each. Kinds that can't be listed are left out.
+pub async fn problems(target: &Target) -> Vec<String> {
+    async fn of_kind<K: Listed>(target: &Target) -> Vec<String> {
+        let problem = |resource: &K| {
+            let condition = resource.conditions().iter().find(|condition| needs_a_person(condition))?;
+            Some(format!("{} {}: {}", K::kind(&()), resource.name_any(), condition.message))
+        };
+        of_cluster::<K>(target).await.unwrap_or_default().iter().filter_map(problem).collect()
+    }
+    let (tables, keys) = tokio::join!(of_kind::<DynamoTable>(target), of_kind::<DynamoAccessKey>(target));
+    [tables, keys].concat()
+}
+
+fn unmet(resource: &impl Listed) -> Option<&Condition> {
+    resource.conditions().iter().find(|condition| condition.status != "True")
+}
+
+async fn of_cluster<K: Listed>(target: &Target) -> Result<Vec<K>, kube::Error> {
+    let all = Api::<K>::namespaced(target.client.clone(), &target.namespace).list(&Default::default()).await?;
+    Ok(all.into_iter().filter(|resource| resource.cluster() == target.name).collect())
+}

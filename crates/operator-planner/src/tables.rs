@@ -1,0 +1,296 @@
+//! The decisions about a DynamoTable: which resource manages a table, and which call brings it closer to the spec.
+//!
+//! A tag on the table names its resource, so the operator remembers nothing. It makes one call, reads the table
+//! again, and decides again.
+//!
+//! *Invariants:*
+//! - Only the resource that the tag names changes or deletes a table.
+//! - A table is deleted only while its resource is being deleted with the policy `Delete`, and no other resource
+//!   declares it.
+//! - Adopting a table removes nothing from it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use crate::names::listed;
+
+/// An attribute of a key, in the API's words.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyAttribute {
+    /// Its name.
+    pub name: String,
+    /// `S`, `N` or `B`.
+    pub attribute_type: String,
+    /// `HASH` or `RANGE`.
+    pub key_type: String,
+}
+
+/// A local or a global index.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Index {
+    /// Its keys.
+    pub keys: Vec<KeyAttribute>,
+    /// The attributes that it holds beside the keys. `None`: all.
+    pub projected: Option<BTreeSet<String>>,
+}
+
+/// All that a spec says of a table.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Definition {
+    /// The table's keys.
+    pub keys: Vec<KeyAttribute>,
+    /// The local indexes by name.
+    pub local: BTreeMap<String, Index>,
+    /// The global indexes by name.
+    pub global: BTreeMap<String, Index>,
+    /// The attribute by which items expire.
+    pub ttl: Option<String>,
+    /// The view type of the stream.
+    pub stream: Option<String>,
+    /// For how many days the table's history is kept.
+    pub recovery_days: Option<u64>,
+    /// The tags, without the operator's own.
+    pub tags: BTreeMap<String, String>,
+    /// Whether the table is protected from deletion.
+    pub protected: bool,
+}
+
+/// A DynamoTable.
+#[derive(Debug, Clone)]
+pub struct Declared {
+    /// The resource's name.
+    pub name: String,
+    /// The names of all resources for this table, the oldest first. This one is among them.
+    pub claimants: Vec<String>,
+    /// Whether it may take over a table.
+    pub adopts: bool,
+    /// Whether it is being deleted, and [`Finalizer::Keep`] holds it until its table is deleted.
+    pub is_deleted: bool,
+    /// The table that it asks for.
+    pub wanted: Definition,
+}
+
+/// A table that exists.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Found {
+    /// What it is like.
+    pub definition: Definition,
+    /// The resource that its tag names.
+    pub owner: Option<String>,
+    /// Its `TableStatus`.
+    pub status: String,
+    /// The global indexes that do not serve yet.
+    pub filling: Vec<String>,
+}
+
+/// One call to the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the sentence of each stands below")]
+pub enum Change {
+    Create,
+    Adopt,
+    Delete,
+    Protect(bool),
+    Untag(Vec<String>),
+    Tag(BTreeMap<String, String>),
+    EndTtl(String),
+    StartTtl(String),
+    EndStream,
+    StartStream(String),
+    RemoveIndex(String),
+    AddIndex(String),
+    SetRecovery(Option<u64>),
+}
+
+/// Why a table is not as its spec says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the sentence of each stands below")]
+pub enum Hold {
+    Conflict { other: String },
+    TableExists,
+    KeysDiffer,
+    WouldRemove(Vec<Change>),
+    DeletionProtected,
+    StillDeclared { other: String },
+    Updating { status: String },
+    Backfilling { indexes: Vec<String> },
+}
+
+/// What to do about a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Next {
+    /// Make this call.
+    Make(Change),
+    /// Report this, and look again later.
+    Wait(Hold),
+    /// Nothing: the table is as its spec says.
+    Ready,
+    /// Remove the finalizer: the table is deleted, or belongs to another resource.
+    Release,
+}
+
+/// What to do about a resource's finalizer, before the cluster is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Finalizer {
+    /// Add it.
+    Add,
+    /// Remove it. The table stays.
+    Remove,
+    /// Leave it as it is, and go on with [`next`].
+    Keep,
+    /// Leave the resource alone: it is being deleted, and its table stays.
+    Ignore,
+}
+
+/// A resource has the finalizer only while its policy `deletes` the table, and never waits for a cluster that is gone.
+pub fn finalizer(has_it: bool, deletes: bool, is_deleted: bool, cluster_is_gone: bool) -> Finalizer {
+    match (has_it, is_deleted) {
+        (false, true) => Finalizer::Ignore,
+        (false, false) if deletes => Finalizer::Add,
+        (true, _) if !deletes || (is_deleted && cluster_is_gone) => Finalizer::Remove,
+        _ => Finalizer::Keep,
+    }
+}
+
+/// The next step for a table. `found` is `None` if it does not exist.
+pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
+    let owner = found.and_then(|found| found.owner.as_ref());
+    if declared.is_deleted {
+        let other = declared.claimants.iter().find(|name| **name != declared.name);
+        return match found.filter(|found| owner == Some(&declared.name) && found.status != "DELETING") {
+            None => Next::Release,
+            // This is how a resource that was renamed in Git looks.
+            Some(_) if let Some(other) = other => Next::Wait(Hold::StillDeclared { other: other.clone() }),
+            Some(_) if declared.wanted.protected => Next::Wait(Hold::DeletionProtected),
+            Some(found) if found.definition.protected => Next::Make(Change::Protect(false)),
+            Some(_) => Next::Make(Change::Delete),
+        };
+    }
+    let manager = owner.filter(|owner| declared.claimants.contains(owner)).or(declared.claimants.first());
+    if let Some(other) = manager.filter(|manager| **manager != declared.name) {
+        return Next::Wait(Hold::Conflict { other: other.clone() });
+    }
+    let Some(found) = found else { return Next::Make(Change::Create) };
+    let (wanted, has, is_own) = (&declared.wanted, &found.definition, owner == Some(&declared.name));
+    if found.status != "ACTIVE" {
+        return Next::Wait(Hold::Updating { status: found.status.clone() });
+    }
+    if !is_own && !declared.adopts {
+        return Next::Wait(Hold::TableExists);
+    }
+    if wanted.keys != has.keys || wanted.local != has.local {
+        return Next::Wait(Hold::KeysDiffer);
+    }
+    let mut changes = changes(wanted, has);
+    if !is_own {
+        changes.retain(|change| change.removes_from(has));
+        return if changes.is_empty() { Next::Make(Change::Adopt) } else { Next::Wait(Hold::WouldRemove(changes)) };
+    }
+    match changes.into_iter().next() {
+        Some(change) => Next::Make(change),
+        None if found.filling.is_empty() => Next::Ready,
+        None => Next::Wait(Hold::Backfilling { indexes: found.filling.clone() }),
+    }
+}
+
+/// The calls that turn `has` into `wanted`. Those that the cluster may refuse come last, and so hold up no others.
+fn changes(wanted: &Definition, has: &Definition) -> Vec<Change> {
+    let mut all = Vec::new();
+    all.extend((wanted.protected != has.protected).then_some(Change::Protect(wanted.protected)));
+    let spare: Vec<String> = has.tags.keys().filter(|key| !wanted.tags.contains_key(*key)).cloned().collect();
+    all.extend((!spare.is_empty()).then_some(Change::Untag(spare)));
+    let mut lacking = wanted.tags.clone();
+    lacking.retain(|key, value| has.tags.get(key) != Some(value));
+    all.extend((!lacking.is_empty()).then_some(Change::Tag(lacking)));
+    if wanted.ttl != has.ttl {
+        all.extend(has.ttl.clone().map(Change::EndTtl));
+        all.extend(wanted.ttl.clone().map(Change::StartTtl));
+    }
+    if wanted.stream != has.stream {
+        all.extend(has.stream.as_ref().map(|_| Change::EndStream));
+        all.extend(wanted.stream.clone().map(Change::StartStream));
+    }
+    let only_in = |one: &Definition, other: &Definition| -> Vec<String> {
+        let differs = one.global.iter().filter(|(name, index)| other.global.get(*name) != Some(index));
+        differs.map(|(name, _)| name.clone()).collect()
+    };
+    all.extend(only_in(has, wanted).into_iter().map(Change::RemoveIndex));
+    all.extend(only_in(wanted, has).into_iter().map(Change::AddIndex));
+    all.extend((wanted.recovery_days != has.recovery_days).then_some(Change::SetRecovery(wanted.recovery_days)));
+    all
+}
+
+impl Change {
+    fn removes_from(&self, has: &Definition) -> bool {
+        match self {
+            Change::SetRecovery(days) => *days < has.recovery_days,
+            Change::Protect(is_on) => !is_on,
+            _ => matches!(self, Change::Untag(_) | Change::EndTtl(_) | Change::EndStream | Change::RemoveIndex(_)),
+        }
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Change::Create => f.write_str("create the table"),
+            Change::Adopt => f.write_str("adopt the table"),
+            Change::Delete => f.write_str("delete the table with its items"),
+            Change::Protect(is_on) => write!(f, "switch deletion protection {}", if *is_on { "on" } else { "off" }),
+            Change::Untag(keys) => write!(f, "remove the tags {}", listed(keys)),
+            Change::Tag(tags) => write!(f, "set the tags {}", listed(tags.keys())),
+            Change::EndTtl(attribute) => write!(f, "end expiry by {attribute}"),
+            Change::StartTtl(attribute) => write!(f, "let items expire by {attribute}"),
+            Change::EndStream => f.write_str("end the stream"),
+            Change::StartStream(view) => write!(f, "begin a stream with {view}"),
+            Change::RemoveIndex(name) => write!(f, "delete the index {name}"),
+            Change::AddIndex(name) => write!(f, "add the index {name}"),
+            Change::SetRecovery(None) => f.write_str("switch recovery off"),
+            Change::SetRecovery(Some(days)) => write!(f, "keep {days} days for recovery"),
+        }
+    }
+}
+
+impl Hold {
+    /// The CamelCase name that conditions and events show.
+    pub fn name(&self) -> String {
+        format!("{self:?}").split([' ', '(']).next().unwrap_or_default().to_owned()
+    }
+}
+
+impl fmt::Display for Hold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Hold::Conflict { other } => write!(
+                f,
+                "DynamoTable {other} is for the same table, so this one changes nothing: delete one of the two"
+            ),
+            Hold::TableExists => f.write_str(
+                "the table exists, and this resource has not created it: it was left as it is; set spec.adopt to take \
+                 it over",
+            ),
+            Hold::KeysDiffer => f.write_str(
+                "the table has other keys or local indexes than the spec: it was left as it is; create this resource \
+                 again with those of the table",
+            ),
+            Hold::WouldRemove(changes) => write!(
+                f,
+                "the table was not adopted, because the operator would {}: write what the table has into the spec",
+                listed(changes)
+            ),
+            Hold::DeletionProtected => f.write_str(
+                "the table is protected, and stays: set deletionProtectionEnabled to false to delete it, or \
+                 deletionPolicy to Retain to keep it",
+            ),
+            Hold::StillDeclared { other } => write!(
+                f,
+                "the table stays, because DynamoTable {other} declares it too: set deletionPolicy to Retain to keep \
+                 it, or delete {other} to delete it"
+            ),
+            Hold::Updating { status } => write!(f, "waiting while the table is {status}"),
+            Hold::Backfilling { indexes } => write!(f, "the table serves while the nodes fill {}", listed(indexes)),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Tests the decisions about tables and access keys.
+
+use dynamo_operator_planner::{
+    access_keys::{self, KeyStep, KeysView},
+    tables::{Change, Declared, Definition, Finalizer, Found, Hold, Index, KeyAttribute, Next, finalizer, next},
+};
+use proptest::{collection::btree_map, option, prelude::*};
+
+fn definitions() -> impl Strategy<Value = Definition> {
+    let index = any::<bool>().prop_map(|all| Index { keys: vec![], projected: (!all).then(Default::default) });
+    let settings = (option::of("[ab]"), option::of("[ab]"), option::of(1..3_u64), any::<bool>());
+    (btree_map("[abc]", index, 0..3), btree_map("[abc]", "[xy]", 0..3), settings).prop_map(|(global, tags, rest)| {
+        let (ttl, stream, recovery_days, protected) = rest;
+        Definition { global, tags, ttl, stream, recovery_days, protected, ..Definition::default() }
+    })
+}
+
+fn declared(wanted: Definition) -> Declared {
+    Declared { name: "one".into(), claimants: vec!["one".into()], adopts: false, is_deleted: false, wanted }
+}
+
+fn found(definition: Definition, owner: Option<&str>) -> Found {
+    Found { definition, owner: owner.map(str::to_owned), status: "ACTIVE".into(), filling: vec![] }
+}
+
+/// Makes a change as the API would, and panics where that refuses.
+fn make(change: Change, wanted: &Definition, has: &mut Definition) {
+    match change {
+        Change::Protect(is_on) => has.protected = is_on,
+        Change::Untag(keys) => has.tags.retain(|key, _| !keys.contains(key)),
+        Change::Tag(tags) => has.tags.extend(tags),
+        Change::EndTtl(attribute) => assert_eq!(has.ttl.take(), Some(attribute)),
+        Change::StartTtl(attribute) => assert_eq!(has.ttl.replace(attribute), None),
+        Change::EndStream => assert!(has.stream.take().is_some()),
+        Change::StartStream(view) => assert_eq!(has.stream.replace(view), None),
+        Change::RemoveIndex(name) => assert_ne!(has.global.remove(&name).as_ref(), wanted.global.get(&name)),
+        Change::AddIndex(name) => assert_eq!(has.global.insert(name.clone(), wanted.global[&name].clone()), None),
+        Change::SetRecovery(days) => has.recovery_days = days,
+        Change::Create | Change::Adopt | Change::Delete => panic!("{change}"),
+    }
+}
+
+proptest! {
+    #[test]
+    fn any_table_becomes_any_other_in_calls_that_the_api_accepts(wanted in definitions(), has in definitions()) {
+        let (declared, mut table) = (declared(wanted.clone()), found(has, Some("one")));
+        for _ in 0..12 {
+            let Next::Make(change) = next(&declared, Some(&table)) else { break };
+            make(change, &wanted, &mut table.definition);
+        }
+        prop_assert_eq!(next(&declared, Some(&table)), Next::Ready);
+        prop_assert_eq!(table.definition, wanted);
+    }
+
+    #[test]
+    fn a_table_of_others_is_adopted_only_if_it_loses_nothing(wanted in definitions(), has in definitions()) {
+        let (mut declared, table) = (declared(wanted.clone()), found(has.clone(), None));
+        prop_assert_eq!(next(&declared, Some(&table)), Next::Wait(Hold::TableExists));
+        declared.adopts = true;
+        let keeps_all = has.global.iter().all(|(name, index)| wanted.global.get(name) == Some(index))
+            && has.tags.keys().all(|key| wanted.tags.contains_key(key))
+            && [(&has.ttl, &wanted.ttl), (&has.stream, &wanted.stream)].iter().all(|(a, b)| a.is_none() || a == b)
+            && has.recovery_days <= wanted.recovery_days
+            && has.protected <= wanted.protected;
+        match next(&declared, Some(&table)) {
+            Next::Make(Change::Adopt) => prop_assert!(keeps_all),
+            other => prop_assert!(!keeps_all && matches!(other, Next::Wait(Hold::WouldRemove(_)))),
+        }
+        declared.is_deleted = true;
+        prop_assert_eq!(next(&declared, Some(&table)), Next::Release);
+    }
+}
+
+#[test]
+fn of_two_resources_the_tagged_one_or_else_the_older_one_manages_the_table() {
+    let claimants = vec!["older".to_owned(), "one".to_owned()];
+    let younger = Declared { claimants, adopts: true, ..declared(Definition::default()) };
+    let conflict = Next::Wait(Hold::Conflict { other: "older".into() });
+    assert_eq!(next(&younger, None), conflict);
+    for (owner, step) in [(None, &conflict), (Some("older"), &conflict), (Some("one"), &Next::Ready)] {
+        assert_eq!(next(&younger, Some(&found(Definition::default(), owner))), *step);
+    }
+}
+
+#[test]
+fn renaming_a_resource_does_not_delete_its_table() {
+    let mut deleted = Declared { is_deleted: true, ..declared(Definition::default()) };
+    let table = found(Definition::default(), Some("one"));
+    assert_eq!(next(&deleted, Some(&table)), Next::Make(Change::Delete));
+    deleted.claimants.push("renamed".into());
+    assert_eq!(next(&deleted, Some(&table)), Next::Wait(Hold::StillDeclared { other: "renamed".into() }));
+}
+
+#[test]
+fn a_table_with_other_keys_is_left_alone() {
+    let key = KeyAttribute { name: "id".into(), attribute_type: "S".into(), key_type: "HASH".into() };
+    let table = found(Definition { keys: vec![key], ..Definition::default() }, Some("one"));
+    assert_eq!(next(&declared(Definition::default()), Some(&table)), Next::Wait(Hold::KeysDiffer));
+}
+
+#[test]
+fn a_finalizer_waits_only_for_a_table_that_is_to_be_deleted_in_a_cluster_that_exists() {
+    for [has_it, deletes, is_gone] in (0..8).map(|bits| [bits & 1 != 0, bits & 2 != 0, bits & 4 != 0]) {
+        let step = finalizer(has_it, deletes, true, is_gone);
+        assert_eq!(step == Finalizer::Keep, has_it && deletes && !is_gone);
+        assert_eq!(step == Finalizer::Ignore, !has_it);
+        assert_ne!(step, Finalizer::Add);
+    }
+}
+
+#[test]
+fn a_rotation_takes_its_steps_in_order_and_the_next_one_waits_for_it() {
+    let step = |next_is_loaded, overlap_left_s, old_pods| {
+        let is_rotation_asked = true;
+        access_keys::next(&KeysView { has_current: true, next_is_loaded, overlap_left_s, old_pods, is_rotation_asked })
+    };
+    let web = vec!["web".to_owned()];
+    assert_eq!(step(None, None, None), KeyStep::Generate);
+    assert_eq!(step(Some(false), None, None), KeyStep::AwaitNodes);
+    assert_eq!(step(Some(true), None, None), KeyStep::Publish);
+    assert_eq!(step(None, Some(1), Some(vec![])), KeyStep::AwaitOverlap);
+    assert_eq!(step(None, Some(0), None), KeyStep::FindPods);
+    assert_eq!(step(None, Some(0), Some(web.clone())), KeyStep::AwaitPods(web));
+    assert_eq!(step(None, Some(0), Some(vec![])), KeyStep::Revoke);
+}

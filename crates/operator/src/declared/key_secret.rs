@@ -1,0 +1,162 @@
+//! The Secret of a DynamoAccessKey, which `envFrom` turns into an SDK's configuration, and the pods that use it.
+
+use std::collections::BTreeMap;
+
+use dynamo_crd::{DynamoAccessKey, DynamoCluster, names};
+use k8s_openapi::{
+    api::core::v1::{Pod, Secret},
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
+use kube::{
+    Resource, ResourceExt,
+    api::{ListParams, PostParams},
+};
+use serde_json::{Value, json};
+
+use super::key_file::KeyPair;
+use crate::{
+    authority::{DYNAMODB_ENDPOINT, Kept, TRUST},
+    context::{Context, id_of},
+    dependent::{api, is_owned_by, name_is_taken, seconds, trouble},
+    status::Trouble,
+};
+
+const ID: &str = "AWS_ACCESS_KEY_ID";
+const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
+
+/// The resource's Secret, if it exists. The API server is asked unless the cache has the resource's own.
+pub(super) async fn find(context: &Context, key: &DynamoAccessKey) -> Result<Option<Secret>, Trouble> {
+    let name = key.secret_name();
+    let cached = context.caches.secrets.get(&key.namespace().unwrap_or_default(), &name);
+    if let Some(cached) = cached.filter(|cached| is_owned_by(&**cached, key)) {
+        return Ok(Some(Secret::clone(&cached)));
+    }
+    match api::<Secret>(context, key).get_opt(&name).await? {
+        Some(found) if !is_owned_by(&found, key) => Err(name_is_taken::<Secret>(&name)),
+        found => Ok(found),
+    }
+}
+
+/// The key in a resource's Secret.
+pub(super) fn pair_in(secret: &Secret) -> Option<KeyPair> {
+    let mut data = secret.data();
+    Some(KeyPair { id: data.remove(ID)?, secret: data.remove(SECRET)? }).filter(KeyPair::is_well_formed)
+}
+
+/// Writes the Secret unless `found` has this key and the present endpoint and authorities.
+pub(super) async fn keep(
+    context: &Context,
+    (key, cluster): (&DynamoAccessKey, &DynamoCluster),
+    pair: &KeyPair,
+    found: &mut Option<Secret>,
+) -> Result<(), Trouble> {
+    let data = data(context, key, cluster, pair)?;
+    if found.as_ref().is_some_and(|found| found.data() == data) {
+        return Ok(());
+    }
+    let owner = key.owner_ref(&()).map(|owner| OwnerReference { controller: Some(true), ..owner });
+    let metadata = ObjectMeta {
+        name: Some(key.secret_name()),
+        owner_references: Some(owner.into_iter().collect()),
+        ..ObjectMeta::default()
+    };
+    let mut secret = found.clone().unwrap_or_else(|| Secret::empty(metadata));
+    secret.labels_mut().insert(names::LABEL_CLUSTER.to_owned(), cluster.name_any());
+    secret.set(data);
+    let (secrets, params) = (api::<Secret>(context, key), PostParams::default());
+    let written = match found {
+        Some(_) => secrets.replace(&key.secret_name(), &params, &secret).await,
+        None => secrets.create(&params, &secret).await,
+    };
+    match written {
+        Err(kube::Error::Api(status)) if status.code == 409 => {
+            return Err(trouble("Updating", "the Secret has changed meanwhile: the operator looks again"));
+        }
+        written => *found = Some(written?),
+    }
+    Ok(())
+}
+
+fn data(
+    context: &Context,
+    key: &DynamoAccessKey,
+    cluster: &DynamoCluster,
+    pair: &KeyPair,
+) -> Result<BTreeMap<String, String>, Trouble> {
+    let (namespace, name) = id_of(cluster);
+    let name = names::connection(&name);
+    let connection = context.caches.secrets.get(&namespace, &name).map(|secret| secret.data()).unwrap_or_default();
+    let waits = || trouble("ClusterNotReady", format!("waiting until Secret {name} has the API's endpoint"));
+    let endpoint = connection.get(DYNAMODB_ENDPOINT).ok_or_else(waits)?;
+    let mut data = vec![
+        (ID, pair.id.as_str()),
+        (SECRET, &pair.secret),
+        ("AWS_ENDPOINT_URL_DYNAMODB", endpoint),
+        ("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", endpoint),
+        ("AWS_REGION", "us-east-1"),
+        ("AWS_DEFAULT_REGION", "us-east-1"),
+        // Retries get past a lost node.
+        ("AWS_RETRY_MODE", "standard"),
+        ("AWS_MAX_ATTEMPTS", "10"),
+    ];
+    let path = format!("{}/{TRUST}", key.spec.mount_path);
+    // The operator does not know the authority of the user's own certificate.
+    let has_own = cluster.spec.dynamodb.as_ref().is_some_and(|api| api.certificate_secret_name.is_some());
+    if let Some(trust) = connection.get(TRUST).filter(|_| !has_own) {
+        data.extend([(TRUST, trust.as_str()), ("AWS_CA_BUNDLE", &path), ("NODE_EXTRA_CA_CERTS", &path)]);
+    }
+    Ok(data.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect())
+}
+
+/// The pods that refer to the Secret, and have a container that runs since `until_s` or longer. A container reads its
+/// variables only when it starts.
+pub(super) async fn old_pods(context: &Context, key: &DynamoAccessKey, until_s: u64) -> Result<Vec<String>, Trouble> {
+    let (pods, name) = (api::<Pod>(context, key), key.secret_name());
+    let is_old = |pod: &&Pod| {
+        let statuses = pod.status.iter().flat_map(|its| [&its.container_statuses, &its.init_container_statuses]);
+        let running = statuses.flatten().flatten().filter_map(|its| its.state.as_ref()?.running.as_ref());
+        let is_old = running.filter_map(|running| running.started_at.as_ref()).any(|start| seconds(start) <= until_s);
+        is_old && refers_to(&json!(pod.spec), &name)
+    };
+    // In pages, because these pods are in no cache, and a namespace may have thousands.
+    let (mut old, mut page) = (Vec::new(), ListParams::default().limit(200));
+    loop {
+        let listed = pods.list(&page).await?;
+        old.extend(listed.items.iter().filter(is_old).map(ResourceExt::name_any));
+        page.continue_token = listed.metadata.continue_.filter(|token| !token.is_empty());
+        if page.continue_token.is_none() {
+            return Ok(old);
+        }
+    }
+}
+
+/// Whether a part of a pod's spec uses the Secret: in `envFrom`, in `env`, or as a volume.
+fn refers_to(part: &Value, secret: &str) -> bool {
+    match part {
+        Value::Object(map) => map.iter().any(|(key, value)| {
+            let is_reference = ["secretRef", "secretKeyRef", "secret"].contains(&key.as_str());
+            (is_reference && (value["name"] == secret || value["secretName"] == secret)) || refers_to(value, secret)
+        }),
+        Value::Array(values) => values.iter().any(|value| refers_to(value, secret)),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_uses_a_secret_through_its_variables_or_its_volumes() {
+        for spec in [
+            json!({"containers": [{"envFrom": [{"secretRef": {"name": "web"}}]}]}),
+            json!({"initContainers": [{"env": [{"valueFrom": {"secretKeyRef": {"name": "web", "key": ID}}}]}]}),
+            json!({"volumes": [{"secret": {"secretName": "web"}}]}),
+            json!({"volumes": [{"projected": {"sources": [{"secret": {"name": "web"}}]}}]}),
+        ] {
+            assert!(refers_to(&spec, "web") && !refers_to(&spec, "other"), "{spec}");
+        }
+        let others = json!({"containers": [{"name": "web", "envFrom": [{"configMapRef": {"name": "web"}}]}]});
+        assert!(!refers_to(&others, "web"));
+    }
+}

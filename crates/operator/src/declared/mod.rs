@@ -1,0 +1,208 @@
+//! Tables and access keys that are declared as resources. The operator asks the nodes as any administrator could, and
+//! the planner decides each step.
+//!
+//! Each cluster has a loop for its tables and one for its keys. So a cluster that does not answer holds up no other,
+//! and slow tables hold up no revocation. The clusters' own loop depends on neither, and goes on while these kinds or
+//! their rights are not installed.
+//!
+//! - `table`: one reconciliation of a DynamoTable. `table_api` translates to and from the DynamoDB API.
+//! - `keys`: one reconciliation of all DynamoAccessKeys of a cluster. `key_file` has the format that nodes load, and
+//!   `key_secret` the Secret that applications get.
+
+mod key_file;
+mod key_secret;
+mod keys;
+mod table;
+mod table_api;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use dynamo_crd::{DynamoCluster, DynamoTable, declared::needs_a_person, status::ConditionKind};
+use dynamo_operator_planner::HIBERNATED;
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
+use metrics::gauge;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use crate::{
+    caches::Kind,
+    context::{ClusterId, Context, id_of},
+    dependent::{Conditions, is_mine, trouble},
+    events::Told,
+    ring::CallError,
+    status::Trouble,
+};
+
+/// The pause between two passes over the caches.
+const PASS: Duration = Duration::from_secs(1);
+/// When a resource is looked at again: while it changes, while it needs a person, and while it is as it should be.
+const SOON_S: u64 = 2;
+const BLOCKED_S: u64 = 15;
+const SETTLED_S: u64 = 60;
+/// The most unchanged tables that a pass looks at. Describing a table asks every partition for its count.
+const TABLES_A_PASS: usize = 4;
+
+/// Tends all tables and keys until it is dropped.
+pub async fn run(context: &Context) {
+    let caches = &context.caches;
+    let named = |namespace: Option<String>, cluster: &String| (namespace.unwrap_or_default(), cluster.clone());
+    let with_tables =
+        || caches.tables.everywhere().iter().map(|table| named(table.namespace(), &table.spec.cluster)).collect();
+    let with_keys = || {
+        let declared = caches.keys.everywhere().into_iter().map(|key| named(key.namespace(), &key.spec.cluster));
+        // Their resources may be gone.
+        let existing = caches.clusters.everywhere().into_iter().map(|cluster| id_of(&cluster));
+        declared.chain(existing.filter(|id| keys::are_given_out(context, id))).collect()
+    };
+    tokio::join!(
+        for_each_cluster(context, with_tables, |id| tend_tables(context, id).boxed()),
+        for_each_cluster(context, with_keys, |id| tend_keys(context, id).boxed()),
+    );
+}
+
+/// Keeps one loop running for each of the clusters. A loop ends when its cluster has nothing to tend.
+async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
+    context: &Context,
+    clusters: impl Fn() -> BTreeSet<ClusterId>,
+    tend: impl Fn(ClusterId) -> Loop,
+) {
+    let (mut loops, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut passes = interval(context.clock.pause(PASS));
+    passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            Some(id) = loops.next() => drop(running.remove(&id)),
+            _ = passes.tick() => {
+                loops.extend(clusters().into_iter().filter(|id| running.insert(id.clone())).map(&tend));
+            }
+        }
+    }
+}
+
+async fn tend_keys(context: &Context, id: ClusterId) -> ClusterId {
+    let mut due = Due::default();
+    while keys::pass(context, &id, &mut due).await {
+        sleep(context.clock.pause(PASS)).await;
+    }
+    id
+}
+
+async fn tend_tables(context: &Context, id: ClusterId) -> ClusterId {
+    let mut due = BTreeMap::new();
+    loop {
+        let mut tables = context.caches.tables.within(&id.0);
+        tables.retain(|table| table.spec.cluster == id.1);
+        if tables.is_empty() || !is_mine(context, &id.0, &id.1) {
+            return id;
+        }
+        pass_over_tables(context, &id, tables, &mut due).await;
+        sleep(context.clock.pause(PASS)).await;
+    }
+}
+
+/// When to look again, unless the inputs change before.
+#[derive(Debug, Clone, Default)]
+struct Due {
+    inputs: String,
+    at_s: u64,
+}
+
+async fn pass_over_tables(
+    context: &Context,
+    id: &ClusterId,
+    mut tables: Vec<Arc<DynamoTable>>,
+    due: &mut BTreeMap<Option<String>, Due>,
+) {
+    tables.sort_by_key(|table| (table.creation_timestamp(), table.name_any()));
+    let mut claimants: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for table in &tables {
+        claimants.entry(table.table_name()).or_default().push(table.name_any());
+        gauge_of(&**table, &id.1, table.conditions());
+    }
+    let cluster = context.caches.clusters.get(&id.0, &id.1);
+    let state = cluster.map(|cluster| (cluster.metadata.generation, serving(&cluster).map_err(|why| why.reason)));
+    let inputs = |table: &DynamoTable| {
+        let (meta, claimants) = (&table.metadata, &claimants[&table.table_name()]);
+        format!("{:?}", (meta.generation, &meta.finalizers, &meta.deletion_timestamp, claimants, &state))
+    };
+    *due = tables.iter().filter_map(|table| due.remove_entry(&table.uid())).collect();
+    // Edits come first, then other changes, and then the checks for drift.
+    let urgency = |table: &DynamoTable| {
+        let is_seen = table.status.as_ref().is_some_and(|its| its.observed_generation == table.metadata.generation);
+        due.get(&table.uid()).filter(|due| due.inputs == inputs(table)).map_or(u64::from(is_seen), |due| due.at_s)
+    };
+    let now_s = context.clock.now_s();
+    let mut chosen: Vec<_> = tables.iter().map(|table| (urgency(table), table)).filter(|its| its.0 <= now_s).collect();
+    chosen.sort_by_key(|(urgency, _)| *urgency);
+    let edited = chosen.iter().filter(|(urgency, _)| *urgency == 0).count().min(8 * TABLES_A_PASS);
+    for (_, table) in chosen.into_iter().take(edited + TABLES_A_PASS) {
+        let pause_s = table::tend(context, table, &claimants[&table.table_name()]).await;
+        due.insert(table.uid(), Due { inputs: inputs(table), at_s: context.clock.now_s() + pause_s });
+    }
+}
+
+/// Checks that a cluster can be asked. One that is being restored is not available yet.
+fn serving(cluster: &DynamoCluster) -> Result<(), Trouble> {
+    let name = cluster.name_any();
+    match cluster.status.as_ref().and_then(|status| status.condition(ConditionKind::Available)) {
+        Some(available) if available.status == "True" => Ok(()),
+        Some(available) if available.reason == HIBERNATED => {
+            Err(trouble(HIBERNATED, format!("waiting until cluster {name} wakes")))
+        }
+        _ => Err(trouble("ClusterNotReady", format!("waiting until cluster {name} is available"))),
+    }
+}
+
+/// The condition for a problem. Its status is `Unknown` if the operator only can't look at present.
+fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &Trouble) -> Condition {
+    let is_known = ![HIBERNATED, "ClusterNotReady", "Paused", "Unreached"].contains(&why.reason.as_str());
+    conditions.make(kind, is_known.then_some(false), &why.reason, &why.message)
+}
+
+/// How soon to look again at a resource with these conditions.
+fn pause_s(conditions: &[Condition]) -> u64 {
+    let of = |condition: &Condition| match condition.reason.as_str() {
+        _ if condition.status == "True" => SETTLED_S,
+        HIBERNATED | "Paused" => SETTLED_S,
+        "Overlap" => BLOCKED_S,
+        _ if needs_a_person(condition) => BLOCKED_S,
+        _ => SOON_S,
+    };
+    conditions.iter().map(of).min().unwrap_or(SOON_S)
+}
+
+/// The warnings for the conditions that have begun to need a person.
+fn warnings(before: &Conditions<'_>, now: &[Condition]) -> Vec<Told> {
+    let new = now.iter().filter(|condition| needs_a_person(condition) && before.is_news(condition));
+    new.map(|its| Told { warning: true, reason: its.reason.clone(), note: its.message.clone() }).collect()
+}
+
+fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) {
+    let labels = [
+        ("namespace", resource.namespace().unwrap_or_default()),
+        ("cluster", cluster.to_owned()),
+        ("kind", K::kind(&()).into_owned()),
+        ("name", resource.name_any()),
+    ];
+    gauge!("dynamo_resource_blocked", &labels).set(u8::from(conditions.iter().any(needs_a_person)));
+}
+
+impl From<CallError> for Trouble {
+    fn from(error: CallError) -> Trouble {
+        match error {
+            CallError::TooOld => trouble(
+                "NodesTooOld",
+                "nodes before release 0.3 do not know this resource: nothing was changed; set the cluster's \
+                 spec.version to 0.3.0 or later",
+            ),
+            CallError::Api(error) if !error.may_pass => trouble("Refused", error.message),
+            CallError::Api(error) => trouble("ClusterNotReady", error.message),
+            CallError::Unanswered(why) => trouble("ClusterNotReady", format!("{why}; the operator asks again")),
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Reconciles one DynamoTable: makes the calls that the planner decides on, and reports the table in the status.
+
+use dynamo_crd::{
+    DynamoCluster, DynamoTable, ReclaimPolicy,
+    declared::{DynamoTableStatus, FINALIZER, IndexStatus, READY},
+};
+use dynamo_operator_planner::tables::{self, Change, Declared, Finalizer, Hold, Next};
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams},
+};
+use serde_json::{Value, json};
+
+use super::{
+    SOON_S, condition_of, pause_s, serving,
+    table_api::{self, list, text},
+    warnings,
+};
+use crate::{
+    context::{Context, id_of},
+    dependent::{self, Conditions, api, cluster_of, patiently, trouble, unless_stale},
+    events::Told,
+    ring::Nodes,
+    status::Trouble,
+};
+
+/// The most calls that change a table in one look. A client that undoes each of them can't keep the operator busy.
+const CHANGES_MAX: usize = 16;
+
+/// Returns the seconds until the next look. `claimants` are the resources for its table, the oldest first.
+pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &[String]) -> u64 {
+    let before = table.status.clone().unwrap_or_default();
+    let mut status = DynamoTableStatus {
+        observed_generation: table.metadata.generation,
+        table_name: Some(table.table_name()),
+        ..before.clone()
+    };
+    let (generation, now_s) = (table.metadata.generation, context.clock.now_s());
+    let conditions = Conditions { before: &before.conditions, generation, now_s };
+    let ready = match advance(context, table, claimants, &mut status).await {
+        Ok(Outcome::Ready) => conditions.make(READY, Some(true), "Active", "the table is as its spec says"),
+        Ok(Outcome::Outdated) => return SOON_S,
+        Err(why) => condition_of(&conditions, READY, &why),
+    };
+    status.conditions = vec![ready];
+    if status != before {
+        match patiently(dependent::write(context, table, &status)).await {
+            Ok(true) => context.recorder.send(table, warnings(&conditions, &status.conditions)).await,
+            Ok(false) => return 0,
+            Err(why) => tracing::warn!(namespace = table.namespace(), name = table.name_any(), "{}", why.message),
+        }
+    }
+    pause_s(&status.conditions)
+}
+
+enum Outcome {
+    Ready,
+    /// The resource has changed or is going, so it gets no status now.
+    Outdated,
+}
+
+async fn advance(
+    context: &Context,
+    table: &DynamoTable,
+    claimants: &[String],
+    status: &mut DynamoTableStatus,
+) -> Result<Outcome, Trouble> {
+    let cluster = cluster_of(context, table, &table.spec.cluster);
+    let has_finalizer = table.finalizers().iter().any(|name| name == FINALIZER);
+    let is_deleted = table.metadata.deletion_timestamp.is_some();
+    let deletes = table.spec.deletion_policy == ReclaimPolicy::Delete;
+    match tables::finalizer(has_finalizer, deletes, is_deleted, cluster.is_err()) {
+        Finalizer::Add => return set_finalizer(context, table, true).await,
+        Finalizer::Remove => return set_finalizer(context, table, false).await,
+        Finalizer::Ignore => return Ok(Outcome::Outdated),
+        Finalizer::Keep => {}
+    }
+    let cluster = cluster?;
+    serving(&cluster)?;
+    let nodes = context.rings.last_seen(id_of(&cluster));
+    let (name, claimants, wanted) = (table.name_any(), claimants.to_vec(), table_api::wanted(table));
+    let declared = Declared { name, claimants, adopts: table.spec.adopt, is_deleted, wanted };
+    for _ in 0..CHANGES_MAX {
+        let description = table_api::describe(&nodes, &table.table_name()).await?;
+        let found = description.as_ref().map(table_api::found);
+        let (description, had_table) = (description.unwrap_or_default(), status.table_id.is_some());
+        if found.as_ref().is_some_and(|found| found.owner.as_ref() == Some(&declared.name)) {
+            report(&description, status);
+        }
+        match tables::next(&declared, found.as_ref()) {
+            Next::Ready => return Ok(Outcome::Ready),
+            Next::Release => return set_finalizer(context, table, false).await,
+            Next::Wait(hold) => {
+                if let Hold::Backfilling { indexes } = &hold {
+                    status.backfill = Some(backfill(&nodes, &description, indexes).await);
+                }
+                return Err(trouble(&hold.name(), hold.to_string()));
+            }
+            Next::Make(change) => {
+                may_change(&cluster, &change)?;
+                if !is_current(context, table).await? {
+                    return Ok(Outcome::Outdated);
+                }
+                let (operation, parameters) = table_api::call(&change, table, &description);
+                let failed = |why: Trouble| Trouble { message: format!("{change}: {}", why.message), ..why };
+                nodes.call(operation, &parameters).await.map_err(|error| failed(error.into()))?;
+                context.recorder.send(table, [event(&change, had_table)]).await;
+            }
+        }
+    }
+    Err(trouble("Updating", "the operator is changing the table"))
+}
+
+/// Asks the API server, because an old spec in the cache could delete what the present one keeps.
+async fn is_current(context: &Context, table: &DynamoTable) -> Result<bool, Trouble> {
+    let read = async { Ok(api::<DynamoTable>(context, table).get_opt(&table.name_any()).await?) };
+    Ok(patiently(read).await?.is_some_and(|now| now.uid() == table.uid() && now.spec == table.spec))
+}
+
+fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), Trouble> {
+    let (asked, name) = (&cluster.spec.maintenance, cluster.name_any());
+    if asked.pause || asked.plan_only {
+        return Err(trouble("Paused", format!("the operator will {change} when cluster {name} is resumed")));
+    }
+    match cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref()) {
+        // An empty table in place of a lost one would hide the loss from applications, and hinder a restore.
+        Some(loss) if *change == Change::Create => Err(trouble(
+            "PossibleLoss",
+            format!(
+                "the table does not exist, and the cluster reports {}: restore what you need, then run `kubectl dynamo \
+                 accept-loss`",
+                loss.id
+            ),
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn event(change: &Change, had_table: bool) -> Told {
+    let (warning, reason, note) = match change {
+        Change::Create if had_table => {
+            (true, "TableRecreated", "the table was gone, and the operator has created an empty one".to_owned())
+        }
+        _ => (false, "TableChanged", change.to_string()),
+    };
+    Told { warning, reason: reason.to_owned(), note }
+}
+
+async fn set_finalizer(context: &Context, table: &DynamoTable, is_wanted: bool) -> Result<Outcome, Trouble> {
+    let others = table.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
+    let finalizers: Vec<&str> = others.chain(is_wanted.then_some(FINALIZER)).collect();
+    let patch = json!({"metadata": {"resourceVersion": table.resource_version(), "finalizers": finalizers}});
+    let (tables, name) = (api::<DynamoTable>(context, table), table.name_any());
+    let write = async { unless_stale(tables.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await) };
+    patiently(write).await.map(|_| Outcome::Outdated)
+}
+
+fn report(description: &Value, status: &mut DynamoTableStatus) {
+    let index = |index: &Value| IndexStatus {
+        index_name: text(&index["IndexName"]),
+        index_status: text(&index["IndexStatus"]),
+        item_count: index["ItemCount"].as_u64().unwrap_or_default(),
+    };
+    status.table_id = Some(text(&description["TableId"]));
+    status.item_count = description["ItemCount"].as_u64();
+    status.table_size_bytes = description["TableSizeBytes"].as_u64();
+    status.latest_stream_arn = description["LatestStreamArn"].as_str().map(str::to_owned);
+    status.global_secondary_indexes = list(&description["GlobalSecondaryIndexes"]).map(index).collect();
+    status.backfill = None;
+}
+
+/// The share of the items that are copied into these indexes. The nodes report none left before they begin, too.
+async fn backfill(nodes: &Nodes<'_>, description: &Value, indexes: &[String]) -> String {
+    let left = nodes.left_to_fill(&text(&description["TableName"])).await;
+    let all = description["ItemCount"].as_u64().unwrap_or_default() * indexes.len() as u64;
+    let has_begun = list(&description["GlobalSecondaryIndexes"])
+        .any(|index| indexes.contains(&text(&index["IndexName"])) && index["ItemCount"] != 0);
+    let percent = if left > 0 || has_begun { all.saturating_sub(left) * 100 / all.max(1) } else { 0 };
+    format!("{}%", percent.min(99))
+}

@@ -1,0 +1,140 @@
+//! What the resources share that name a cluster: backups, schedules, tables and access keys.
+
+use std::{sync::Arc, time::Duration};
+
+use dynamo_crd::{DynamoCluster, names};
+use k8s_openapi::{
+    NamespaceResourceScope,
+    apimachinery::pkg::apis::meta::v1::{Condition, Time},
+};
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use serde::Serialize;
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::{
+    act::{right_that_lacks, said},
+    caches::Kind,
+    context::Context,
+    status::{Trouble, cut, time},
+};
+
+/// The longest time for one object, so that a request without an answer does not stop the others for good.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+pub async fn patiently<T>(work: impl Future<Output = Result<T, Trouble>>) -> Result<T, Trouble> {
+    let late = |_| Err(trouble("Unreached", "the API server did not answer in time: the operator tries again"));
+    timeout(PATIENCE, work).await.unwrap_or_else(late)
+}
+
+/// Whether this operator now tends the resources that name a cluster: no other installation manages that cluster.
+pub fn is_mine(context: &Context, namespace: &str, cluster: &str) -> bool {
+    let caches = &context.caches;
+    let is_known = caches.clusters.is_known(namespace).and(caches.are_known(namespace)).is_ok();
+    let manager = caches.clusters.get(namespace, cluster).and_then(|found| found.status.as_ref()?.operator.clone());
+    is_known && manager.is_none_or(|manager| manager == context.settings.installation())
+}
+
+/// The cluster that a resource names.
+pub fn cluster_of(context: &Context, object: &impl Kind, name: &str) -> Result<Arc<DynamoCluster>, Trouble> {
+    let found = context.caches.clusters.get(&object.namespace().unwrap_or_default(), name);
+    let missing = || trouble("ClusterNotFound", format!("waiting for DynamoCluster {name}, which does not exist"));
+    found.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()).ok_or_else(missing)
+}
+
+/// The API of a kind, in the namespace of `beside`.
+pub fn api<K: Kind + Resource<Scope = NamespaceResourceScope>>(context: &Context, beside: &impl Kind) -> Api<K> {
+    Api::namespaced(context.client.clone(), &beside.namespace().unwrap_or_default())
+}
+
+/// The result of a write. `None`: the object has changed, come or gone meanwhile, and the next pass sees that.
+pub fn unless_stale<T>(written: Result<T, kube::Error>) -> Result<Option<T>, Trouble> {
+    match written {
+        Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(None),
+        written => Ok(Some(written?)),
+    }
+}
+
+pub fn is_owned_by(object: &impl Kind, owner: &impl Kind) -> bool {
+    object.owner_references().iter().any(|found| Some(&found.uid) == owner.meta().uid.as_ref())
+}
+
+pub fn seconds(time: &Time) -> u64 {
+    u64::try_from(time.0.as_second()).unwrap_or_default()
+}
+
+pub fn trouble(reason: &str, message: impl Into<String>) -> Trouble {
+    Trouble { reason: reason.to_owned(), message: message.into() }
+}
+
+pub fn name_is_taken<K: Kind>(name: &str) -> Trouble {
+    let kind = K::kind(&());
+    trouble("NameIsTaken", format!("{kind} {name} belongs to something else, and was left alone: rename or delete it"))
+}
+
+impl From<kube::Error> for Trouble {
+    fn from(error: kube::Error) -> Trouble {
+        match (right_that_lacks(&error), &error) {
+            (Some(right), _) => trouble("Forbidden", format!("{right}: give the operator's ServiceAccount that right")),
+            (None, kube::Error::Api(_)) => trouble("Refused", said(&error)),
+            (None, _) => trouble("Unreached", said(&error)),
+        }
+    }
+}
+
+/// Builds the conditions of one object. A condition keeps its transition time while its status stays.
+pub struct Conditions<'a> {
+    pub before: &'a [Condition],
+    pub generation: Option<i64>,
+    pub now_s: u64,
+}
+
+impl Conditions<'_> {
+    /// A condition. `holds` is `None` if that is not known yet.
+    pub fn make(&self, kind: &str, holds: Option<bool>, reason: &str, message: &str) -> Condition {
+        let status = holds.map_or("Unknown", |holds| if holds { "True" } else { "False" });
+        let former = find(self.before, kind).filter(|former| former.status == status);
+        Condition {
+            type_: kind.to_owned(),
+            status: status.to_owned(),
+            reason: reason.to_owned(),
+            message: cut(message, 2048),
+            observed_generation: self.generation,
+            last_transition_time: former.map_or_else(|| time(self.now_s), |former| former.last_transition_time.clone()),
+        }
+    }
+
+    /// A condition that does not hold because of this problem.
+    pub fn failing(&self, kind: &str, why: &Trouble) -> Condition {
+        self.make(kind, Some(false), &why.reason, &why.message)
+    }
+
+    /// Whether the condition's reason has changed, so that it deserves an event.
+    pub fn is_news(&self, condition: &Condition) -> bool {
+        find(self.before, &condition.type_).is_none_or(|former| former.reason != condition.reason)
+    }
+}
+
+pub fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
+    conditions.iter().find(|condition| condition.type_ == kind)
+}
+
+/// Writes a status, unless the object has changed since it was read. So an old cache can't take a result back. Returns
+/// whether it was written.
+pub async fn write<K>(context: &Context, object: &K, status: &(impl Serialize + Sync)) -> Result<bool, Trouble>
+where
+    K: Kind + Resource<Scope = NamespaceResourceScope>,
+{
+    let name = object.name_any();
+    let patch = Patch::Apply(json!({
+        "apiVersion": K::api_version(&()),
+        "kind": K::kind(&()),
+        "metadata": {"name": name, "resourceVersion": object.resource_version()},
+        "status": status,
+    }));
+    let params = PatchParams::apply(names::FIELD_MANAGER).force();
+    Ok(unless_stale(api::<K>(context, object).patch_status(&name, &params, &patch).await)?.is_some())
+}

@@ -1,0 +1,177 @@
+# Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: dynamoaccesskeys.dynamo-k8s.io
+spec:
+  group: dynamo-k8s.io
+  names:
+    categories:
+    - dynamo
+    kind: DynamoAccessKey
+    plural: dynamoaccesskeys
+    shortNames:
+    - dak
+    singular: dynamoaccesskey
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster
+      name: Cluster
+      type: string
+    - jsonPath: .status.secretName
+      name: Secret
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Status
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Rotated")].reason
+      name: Rotation
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.accessKeyId
+      name: Key id
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: An access key for the DynamoDB API, in a Secret for envFrom. Deleting this resource revokes the key.
+        properties:
+          spec:
+            description: The key's rights, and its Secret. No right includes another, and each lets the key describe the table.
+            properties:
+              cluster:
+                description: The name of a DynamoCluster in this namespace. It cannot change.
+                maxLength: 28
+                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              manage:
+                description: The tables that it may create, change and delete. An application needs no such right for a DynamoTable.
+                items:
+                  maxLength: 256
+                  pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
+                  type: string
+                maxItems: 64
+                type: array
+              mountPath:
+                default: /etc/dynamo
+                description: The folder at which pods mount the Secret. SDKs read its ca.crt there, if the port has the nodes' certificate.
+                maxLength: 255
+                pattern: ^(/[A-Za-z0-9_.-]+)+$
+                type: string
+              overlapSeconds:
+                default: 3600
+                description: |-
+                  For how many seconds the previous key stays valid after the Secret has got a new one. Default: an hour. It
+                  stays longer while a pod runs that has started with it.
+                maximum: 7776000.0
+                minimum: 0.0
+                type: integer
+              read:
+                description: The tables whose items and streams the key may read. A trailing `*` matches any rest of a name.
+                items:
+                  maxLength: 256
+                  pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
+                  type: string
+                maxItems: 64
+                type: array
+              rotationRequestedAt:
+                description: The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
+                format: date-time
+                type: string
+              secretName:
+                description: 'The Secret that the operator writes. Default: the name of this resource. It cannot change.'
+                maxLength: 253
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                type: string
+              write:
+                description: The tables whose items it may write and delete.
+                items:
+                  maxLength: 256
+                  pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
+                  type: string
+                maxItems: 64
+                type: array
+            required:
+            - cluster
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .cluster
+              message: 'the cluster cannot change: create another resource'
+              reason: FieldValueForbidden
+              rule: self.cluster == oldSelf.cluster
+          status:
+            description: The state of the key.
+            properties:
+              accessKeyId:
+                description: The id of the key in the Secret.
+                type: string
+              conditions:
+                description: |-
+                  `Ready`: the Secret has a key, and all ready nodes give it the rights of the spec. `Rotated`: no rotation is
+                  under way, and no previous key is valid.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                type: integer
+              previousAccessKeyId:
+                description: The id of the previous key, while it is valid.
+                type: string
+              secretName:
+                description: The name of the Secret.
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - fieldPath: .spec.secretName
+          message: 'the Secret of a key cannot change: set secretName back, or create another DynamoAccessKey'
+          reason: FieldValueForbidden
+          rule: '(has(self.spec.secretName) ? self.spec.secretName : self.metadata.name) == (has(oldSelf.spec.secretName) ? oldSelf.spec.secretName : self.metadata.name)'
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,30 @@
+# A cluster whose DynamoDB API is reached from outside through the Gateway API: docs/using/CONNECT.md. Fill in your
+# host name and your GatewayClass. The Gateway passes TLS through, so clients check the nodes' own certificate.
+apiVersion: dynamo-k8s.io/v1alpha1
+kind: DynamoCluster
+metadata:
+  name: orders
+spec:
+  dynamodb:
+    service: {}
+  tls:
+    extraNames: [db.example.com]
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata:
+  name: orders
+spec:
+  gatewayClassName: your-class
+  listeners:
+    - {name: dynamodb, hostname: db.example.com, port: 443, protocol: TLS, tls: {mode: Passthrough}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: TLSRoute
+metadata:
+  name: orders
+spec:
+  parentRefs: [{name: orders}]
+  hostnames: [db.example.com]
+  rules:
+    - backendRefs: [{name: orders-dynamodb, port: 8000}]

@@ -28,9 +28,19 @@ spec:
   schedule: "@yearly"
   destination: $place
   archive: {}
+---
+apiVersion: dynamo-k8s.io/v1alpha1
+kind: DynamoTable
+metadata: {name: declared}
+spec:
+  cluster: shop
+  attributeDefinitions: [{attributeName: id, attributeType: S}]
+  keySchema: [{attributeName: id, keyType: HASH}]
+  pointInTimeRecoverySpecification: {recoveryPeriodInDays: 7}
 Y
 wait_for 180 "the archiver runs" schedule_has yearly Archiving
-for table in accounts receipts; do
+k wait dynamotable/declared --for=condition=Ready --timeout=180s >/dev/null
+for table in accounts receipts declared; do
   wait_for 180 "the archive has the $table" tells "table $table can be restored" k logs deployment/yearly-archiver
 done
 transfers_go_on

@@ -210,7 +210,13 @@ def main():
     endpoint = os.environ.get("AWS_ENDPOINT_URL_DYNAMODB")
     if not endpoint:
         sys.exit("Set AWS_ENDPOINT_URL_DYNAMODB to the endpoint that `dynamo local` prints.")
-    table = boto3.resource("dynamodb", endpoint_url=endpoint).create_table(
+    db = boto3.resource("dynamodb", endpoint_url=endpoint)
+    # In Kubernetes the operator creates the table, perhaps after this program has started.
+    if name := os.environ.get("TWITTER_TABLE"):
+        db.Table(name).wait_until_exists(WaiterConfig={"Delay": 2, "MaxAttempts": 150})
+        demonstrate(Twitter(db.Table(name)))
+        return
+    table = db.create_table(
         TableName=f"twitter-{uuid.uuid4()}",
         KeySchema=[{"AttributeName": "PK", "KeyType": "HASH"}, {"AttributeName": "SK", "KeyType": "RANGE"}],
         AttributeDefinitions=[

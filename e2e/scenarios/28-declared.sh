@@ -1,0 +1,120 @@
+# shellcheck shell=bash disable=SC2154
+# The Twitter example is declared in a folder. An index is added, the key is rotated, and the cluster hibernates.
+# subject: crates/operator/src/declared crates/operator-planner/src/hibernation.rs e2e/lib/declared_client.py
+# subject: docs/examples/twitter/kubernetes
+example=$e2e/../docs/examples/twitter
+machine=$DYNAMO_E2E_CLUSTER-control-plane
+image=$("$e2e/images/boto3")
+"$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" --nodes "$machine" "$image" >/dev/null 2>&1
+
+# The example's objects of one kind. No registry is in reach, so the Job gets an image that has the SDK.
+declared() { # KIND
+  k create -k "$example" --dry-run=client -o json | jq --arg kind "$1" --arg image "$image" --arg machine "$machine" '
+    select(.kind == $kind) | if .kind != "Job" then . else .spec.template.spec |= (del(.initContainers)
+      | .nodeName = $machine
+      | .containers[0] |= (. + {image: $image, imagePullPolicy: "Never", args: .command[1:]} | del(.command))
+      | .containers[0].env |= map(select(.name != "PYTHONPATH"))
+      | .containers[0].env += [{name: "AWS_EC2_METADATA_DISABLED", value: "true"}]) end'
+}
+
+reports() { # KIND CONDITION REASON. For wait_for.
+  k get "$1" twitter -o json | jq -r --arg type "$2" --arg reason "$3" '
+    ([.status.conditions[]? | select(.type == $type)] | first) as $found
+    | if .status.observedGeneration == .metadata.generation and $found.reason == $reason then $found.message
+      else "\($type) is \($found.reason): \($found.message)", halt_error(1) end'
+}
+
+writes_of() { (k logs "$1" --tail=1 2>/dev/null || true) | awk '$2 == "writes," { n = $1 } END { print n + 0 }'; }
+has_written() { [ "$(writes_of "$1")" -ge "$2" ]; } # POD WRITES
+goes_on() { wait_for 120 "$1 has 50 more writes acknowledged" has_written "$1" $(($(writes_of "$1") + 50)); }
+
+writer_begins() { # POD
+  declared Job | jq --arg name "$1" '{apiVersion: "v1", kind: "Pod", metadata: {name: $name}, spec: .spec.template.spec}
+    | .spec.terminationGracePeriodSeconds = 1 | .spec.containers[0].args = ["-u", "/program/declared_client.py"]
+    | (.spec.volumes[] | select(.configMap)).configMap.name = "writer"' | applies
+  goes_on "$1"
+}
+
+writer_ends() { # POD VERDICT
+  k exec "$1" -- python -c "import os, signal; os.kill(1, signal.SIGUSR1)"
+  wait_for 60 "$1 ends with $2" tells "verdict: $2" k logs "$1" --tail=1
+}
+
+# Makes a call in the pod `new`, and prints its answer or its error.
+calls() { # CALL [VARIABLE=VALUE...]
+  k exec new -- python -c "import boto3, os, sys
+os.environ.update(pair.split('=') for pair in sys.argv[1:])
+print(boto3.client('dynamodb').$1)" "${@:2}"
+}
+
+variable() { k get secret twitter -o "jsonpath={.data.$1}" | base64 -d; }
+
+begins "the application comes first, and the cluster last"
+# shellcheck disable=SC2119
+operator_is_there
+for kind in Job ConfigMap DynamoAccessKey DynamoTable; do declared $kind | applies; done
+wait_for 60 "the table waits" reports dynamotable Ready ClusterNotFound
+declared DynamoCluster | applies
+wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
+wait_for 120 "the table is ready" reports dynamotable Ready Active
+wait_for 120 "the key is ready" reports dynamoaccesskey Ready Active
+wait_for 240 "the example has ended" tells True k get job twitter -o 'jsonpath={.status.conditions[*].status}'
+is "$(k get job twitter -o 'jsonpath={.status.succeeded}')" 1 "the runs that succeeded"
+# The last two lines come from the index, which is eventually consistent.
+is "$(k logs job/twitter | head -n 12)" "$(grep -A 11 '^@alice signed up' "$example/README.md")" "the output"
+lives=$(lives_of shop)
+
+begins "an index is added under load, and the API gets a node port with a name of its own"
+k create configmap writer --from-file="$e2e/lib/declared_client.py" >/dev/null
+writer_begins old
+cluster_edited shop '{"dynamodb": {"service": {"type": "NodePort", "nodePort": 30800}},
+  "tls": {"extraNames": ["db.example.com"]}}'
+k patch dynamotable twitter --type json -p '[
+  {"op": "add", "path": "/spec/attributeDefinitions/-", "value": {"attributeName": "author", "attributeType": "S"}},
+  {"op": "add", "path": "/spec/globalSecondaryIndexes/-", "value": {"indexName": "by-author",
+    "keySchema": [{"attributeName": "author", "keyType": "HASH"}], "projection": {"projectionType": "KEYS_ONLY"}}}
+]' >/dev/null
+wait_for 180 "the index is filled" reports dynamotable Ready Active
+wait_for 30 "the plugin lists it" tells by-author kd tables
+
+begins "the key is rotated under load"
+former=("AWS_ACCESS_KEY_ID=$(variable AWS_ACCESS_KEY_ID)" "AWS_SECRET_ACCESS_KEY=$(variable AWS_SECRET_ACCESS_KEY)")
+k patch dynamoaccesskey twitter --type merge \
+  -p "{\"spec\": {\"rotationRequestedAt\": \"$(date -u +%FT%TZ)\", \"overlapSeconds\": 0}}" >/dev/null
+wait_for 180 "the former key stays for the pod that has it" reports dynamoaccesskey Rotated OldKeyInUse
+writer_begins new
+goes_on old
+writer_ends old "0 lost, 0 failed"
+wait_for 120 "the rotation is over" reports dynamoaccesskey Rotated Done
+wait_for 120 "the former key is refused" tells UnrecognizedClientException calls "list_tables()" "${former[@]}"
+wait_for 30 "the key has only its rights" tells AccessDeniedException calls "delete_table(TableName='twitter')"
+wait_for 30 "the index has the example's tweets" tells "'Count': 76," calls "query(TableName='twitter',
+  IndexName='by-author', KeyConditionExpression='author = :a', ExpressionAttributeValues={':a': {'S': 'alice'}})"
+goes_on new
+wait_for 10 "no request has failed" tells ", 0 failed" k logs new --tail=1
+
+begins "a client outside accepts the certificate"
+address=$("$kubectl" get node "$machine" -o 'jsonpath={.status.addresses[?(@.type=="InternalIP")].address}')
+from_outside() {
+  variable 'ca\.crt' | curl -sS --max-time 5 --noproxy '*' --cacert /dev/stdin \
+    --resolve "db.example.com:30800:$address" https://db.example.com:30800/
+}
+kubelet_looks shop
+wait_for 180 "it gets an answer" tells healthy from_outside
+is "$(lives_of shop)" "$lives" "the pods after all these edits"
+
+begins "the cluster hibernates under load, and wakes"
+k apply -f "$e2e/../manifests/examples/autoscaler.yaml" >/dev/null
+claim=$(claim_of shop-a-0)
+kd hibernate --yes
+wait_for 180 "the table knows that the cluster sleeps" reports dynamotable Ready Hibernated
+is "$(lives_of shop)" "" "the pods"
+kd wake
+wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
+is "$(claim_of shop-a-0)" "$claim" "the claim of shop-a-0"
+goes_on new
+wait_for 60 "the table is ready" reports dynamotable Ready Active
+wait_for 60 "the autoscaler reads the cluster's size" tells SucceededGetScale k describe hpa shop
+kd tables
+kd keys
+writer_ends new "0 lost"

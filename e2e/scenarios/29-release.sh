@@ -1,0 +1,62 @@
+# shellcheck shell=bash disable=SC2154
+# The packaged chart upgrades the operator of 0.2.0, and restarts no node. The one manifest installs an operator too.
+# subject: .ci/release .ci/released crates/operator/src/render/pod.rs
+work=$(mktemp -d)
+undoes "rm -rf $work"
+"$e2e/../.ci/release" "$work/release" kubernetes >/dev/null
+git -C "$e2e/.." archive d1245dd charts/dynamo-operator | tar x -C "$work"
+for image in $(DYNAMO_BINARIES=$("$e2e/../.ci/released") "$e2e/images/build" 0.2.0 node operator); do
+  "$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" "$image" >/dev/null 2>&1
+done
+cd "$work/release" || fails "there is no release"
+version=$("$helm" show chart dynamo-operator-*.tgz | sed -n 's/^appVersion: //p')
+
+nothing_is_installed() {
+  "$helm" uninstall dynamo-operator --namespace "$system" --ignore-not-found --wait >/dev/null
+  "$kubectl" delete -f "$work/release/dynamo-operator-$version.yaml" --ignore-not-found --timeout=180s >/dev/null
+}
+table_is() { k get dynamotable users -o 'jsonpath={.status.conditions[0].reason}'; }
+containers() { k get pods -l dynamo-k8s.io/cluster=shop -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'; }
+
+begins "the operator and three nodes of 0.2.0, and a test client"
+nothing_is_installed
+chart=$work/charts/dynamo-operator operator_is_there --set image.tag=0.2.0,nodeImage.version=0.2.0
+cluster_applied shop <<<$'storage: {size: 1Gi}\ndynamodb: {}'
+wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
+client_begins shop
+before=$(containers)
+
+begins "the packaged chart upgrades the operator"
+chart=dynamo-operator-$version.tgz operator_is_there
+applies <<Y
+apiVersion: dynamo-k8s.io/v1alpha1
+kind: DynamoTable
+metadata: {name: users}
+spec:
+  cluster: shop
+  attributeDefinitions: [{attributeName: id, attributeType: S}]
+  keySchema: [{attributeName: id, keyType: HASH}]
+Y
+wait_for 120 "the new operator leads, and a table says what it needs" tells NodesTooOld table_is
+# The operator has planned with its own templates once it has seen this edit.
+cluster_edited shop '{"storage": {"labels": {"team": "shop"}}}'
+wait_for 120 "three nodes serve, and nothing is left to do" has_nodes shop 3
+client_writes 100
+is "$(containers)" "$before" "the containers after the operator's upgrade"
+
+begins "the nodes are upgraded, and the table comes"
+cluster_edited shop '{"version": "dev"}'
+wait_for 600 "the status has the new version" tells dev k get dynamocluster shop -o 'jsonpath={.status.version}'
+wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
+wait_for 60 "the table is ready" tells Active table_is
+client_ends
+sloppy_holds 8 0
+
+begins "the one manifest installs the operator, and the packaged chart a cluster"
+nothing_is_installed
+for name in node operator; do image_also_called "dynamo-k8s/$name:dev" "dynamo-k8s/$name:$version"; done
+undoes "$kubectl delete -f $work/release/dynamo-operator-$version.yaml"
+"$kubectl" apply --server-side -f "dynamo-operator-$version.yaml" >/dev/null
+"$kubectl" wait --for=condition=Established crd/dynamoclusters.dynamo-k8s.io --timeout=60s >/dev/null
+"$helm" install billing "dynamo-cluster-$version.tgz" --namespace "$namespace" >/dev/null
+wait_for 300 "three nodes serve, and nothing is left to do" has_nodes billing 3

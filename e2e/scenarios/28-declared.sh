@@ -61,7 +61,7 @@ wait_for 120 "the key is ready" reports dynamoaccesskey Ready Active
 wait_for 240 "the example has ended" tells True k get job twitter -o 'jsonpath={.status.conditions[*].status}'
 is "$(k get job twitter -o 'jsonpath={.status.succeeded}')" 1 "the runs that succeeded"
 # The last two lines come from the index, which is eventually consistent.
-is "$(k logs job/twitter | head -n 12)" "$(grep -A 11 '^@alice signed up' "$example/README.md")" "the output"
+is "$(k logs job/twitter | sed -n 1,12p)" "$(grep -A 11 '^@alice signed up' "$example/README.md")" "the output"
 lives=$(lives_of shop)
 
 begins "an index is added under load, and the API gets a node port with a name of its own"
@@ -88,7 +88,8 @@ writer_ends old "0 lost, 0 failed"
 wait_for 120 "the rotation is over" reports dynamoaccesskey Rotated Done
 wait_for 120 "the former key is refused" tells UnrecognizedClientException calls "list_tables()" "${former[@]}"
 wait_for 30 "the key has only its rights" tells AccessDeniedException calls "delete_table(TableName='twitter')"
-wait_for 30 "the index has the example's tweets" tells "'Count': 76," calls "query(TableName='twitter',
+# Her 25 tweets, 2 copies for tags, and 24 in each of two timelines.
+wait_for 30 "the index has the example's tweets" tells "'Count': 75," calls "query(TableName='twitter',
   IndexName='by-author', KeyConditionExpression='author = :a', ExpressionAttributeValues={':a': {'S': 'alice'}})"
 goes_on new
 wait_for 10 "no request has failed" tells ", 0 failed" k logs new --tail=1

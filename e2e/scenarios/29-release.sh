@@ -2,14 +2,14 @@
 # The packaged chart upgrades the operator of 0.2.0, and restarts no node. The one manifest installs an operator too.
 # subject: .ci/release .ci/released crates/operator/src/render/pod.rs
 work=$(mktemp -d)
+undoes nothing_is_installed
 undoes "rm -rf $work"
 "$e2e/../.ci/release" "$work/release" kubernetes >/dev/null
 git -C "$e2e/.." archive d1245dd charts/dynamo-operator | tar x -C "$work"
 for image in $(DYNAMO_BINARIES=$("$e2e/../.ci/released") "$e2e/images/build" 0.2.0 node operator); do
   "$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" "$image" >/dev/null 2>&1
 done
-cd "$work/release" || fails "there is no release"
-version=$("$helm" show chart dynamo-operator-*.tgz | sed -n 's/^appVersion: //p')
+version=$("$helm" show chart "$work"/release/dynamo-operator-*.tgz | sed -n 's/^appVersion: //p')
 
 nothing_is_installed() {
   "$helm" uninstall dynamo-operator --namespace "$system" --ignore-not-found --wait >/dev/null
@@ -27,7 +27,7 @@ client_begins shop
 before=$(containers)
 
 begins "the packaged chart upgrades the operator"
-chart=dynamo-operator-$version.tgz operator_is_there
+chart=$work/release/dynamo-operator-$version.tgz operator_is_there
 applies <<Y
 apiVersion: dynamo-k8s.io/v1alpha1
 kind: DynamoTable
@@ -55,8 +55,7 @@ sloppy_holds 8 0
 begins "the one manifest installs the operator, and the packaged chart a cluster"
 nothing_is_installed
 for name in node operator; do image_also_called "dynamo-k8s/$name:dev" "dynamo-k8s/$name:$version"; done
-undoes "$kubectl delete -f $work/release/dynamo-operator-$version.yaml"
-"$kubectl" apply --server-side -f "dynamo-operator-$version.yaml" >/dev/null
+"$kubectl" apply --server-side -f "$work/release/dynamo-operator-$version.yaml" >/dev/null
 "$kubectl" wait --for=condition=Established crd/dynamoclusters.dynamo-k8s.io --timeout=60s >/dev/null
-"$helm" install billing "dynamo-cluster-$version.tgz" --namespace "$namespace" >/dev/null
+"$helm" install billing "$work/release/dynamo-cluster-$version.tgz" --namespace "$namespace" >/dev/null
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes billing 3

@@ -25,7 +25,7 @@ def db():
 
 @pytest.fixture
 def five_nodes(tmp_path, monkeypatch):
-    """The first node of a cluster. The test runs in its folder, so that `dynamo local kill` finds it."""
+    """The first node of a cluster. The test runs in its folder, so that `dynamo local kill-node` finds it."""
     monkeypatch.chdir(tmp_path)
     description = tmp_path / ".dynamo" / "cluster.json"
     with subprocess.Popen(["dynamo", "local", "--nodes", "5", "--port", "7600"]) as cluster:

@@ -101,8 +101,8 @@ pub fn of_bucket(name: &str) -> Told {
 pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Told> {
     let mut told = Vec::new();
     told.extend(loss(before, after));
-    if let Some(available) = after.condition(ConditionKind::Available).filter(|its| its.reason.starts_with("Hibernat"))
-    {
+    let available = after.condition(ConditionKind::Available);
+    if let Some(available) = available.filter(|its| ["Hibernating", HIBERNATED].contains(&its.reason.as_str())) {
         // The nodes are meant to be away.
         let is_news = before.condition(ConditionKind::Available).is_some_and(|former| former.reason != HIBERNATED);
         told.extend((is_news && available.reason == HIBERNATED).then(|| Told::normal(HIBERNATED, &available.message)));

@@ -130,6 +130,8 @@ async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_delet
 
     world.add::<DynamoTable>("another", table(&json!({"deletionPolicy": "Delete", "adopt": true}))).await;
     assert!(world.table_is("another", "Conflict").await.contains("DynamoTable one"));
+    let blocked = r#"dynamo_resource_blocked{namespace="shop",cluster="c",kind="DynamoTable",name="another"} 1"#;
+    patient(blocked, async || crate::metrics().render().contains(blocked)).await;
     world.discard::<DynamoTable>("another").await;
     world.table_is_gone("another").await;
     let found = engine.described().await;

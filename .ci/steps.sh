@@ -71,12 +71,14 @@ when_idle() { # SECONDS in which the slow steps may begin
   by_turns $(($1 - SECONDS)) "${slow_computing[@]}"
 }
 
+# The step whose turn it is may begin up to 20 minutes late. A run that is later still has to end.
 by_turns() { # SECONDS STEP...
-  local end=$((SECONDS + $1)) suites=("${@:2}") first suite
+  local end=$((SECONDS + $1)) suites=("${@:2}") grace=$((20 * 60)) first suite
   first=$(($(git rev-list --count HEAD) % ${#suites[@]}))
   for suite in "${suites[@]:first}" "${suites[@]:0:first}"; do
     within=$((end > SECONDS ? end - SECONDS : 0))
-    if [ $within -gt 0 ] || [ "$suite" = "${suites[first]}" ]; then run "$suite"; else record 'not run' 0 "$suite"; fi
+    if [ $SECONDS -lt $((end + grace)) ]; then run "$suite"; else record 'not run' 0 "$suite"; fi
+    grace=0
   done
 }
 

@@ -5,7 +5,6 @@ mod backups;
 mod budget;
 mod certificates;
 mod deaths;
-mod declared;
 mod founding;
 mod hands;
 mod hibernation;
@@ -25,13 +24,3 @@ mod strangers;
 mod support;
 mod told;
 mod zones;
-
-use std::sync::OnceLock;
-
-use dynamo_process::metrics::Metrics;
-
-/// The metrics of all operators in this process, from the first call on.
-fn metrics() -> &'static Metrics {
-    static METRICS: OnceLock<Metrics> = OnceLock::new();
-    METRICS.get_or_init(|| dynamo_operator::metrics::install().unwrap())
-}

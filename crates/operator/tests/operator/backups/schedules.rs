@@ -132,7 +132,7 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
     (copy.metadata.labels, copy.metadata.owner_references) = (original.labels, original.owner_references);
     world.api().create(&PostParams::default(), &copy).await.unwrap();
     drop(operator);
-    let metrics = crate::metrics();
+    let metrics = dynamo_operator::metrics::install().unwrap();
     world.succeed(&good).await;
     world.fail(&bad, "a part is damaged").await;
     world.change::<Schedule>("hangs", json!({"spec": {"drill": {"timeoutSeconds": 10}}})).await;
@@ -144,5 +144,5 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
     patient("the drills' disks are gone", async || world.claims().await.len() == 3).await;
     let clusters = world.api::<DynamoCluster>().list(&ListParams::default()).await.unwrap();
     assert_eq!(clusters.iter().map(ResourceExt::name_any).collect::<Vec<_>>(), ["c", "drill-copy-1"]);
-    has_all_metrics(metrics).await;
+    has_all_metrics(&metrics).await;
 }

@@ -1,5 +1,6 @@
 use dynamo_crd::{DynamoCluster, DynamoTable};
 use kube::ResourceExt;
+use metrics_exporter_prometheus::PrometheusBuilder;
 use serde_json::{Value, json};
 
 use super::Engine;
@@ -115,6 +116,8 @@ async fn a_table_follows_its_spec_and_outlives_its_resource() {
 #[tokio::test]
 async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_deleted_cluster() {
     let Some(world) = World::start("adopted tables").await else { return };
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _of_this_thread = metrics::set_default_local_recorder(&recorder);
     let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
     world.create(3, json!({"dynamodb": {}})).await;
     let create = json!({"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
@@ -131,7 +134,7 @@ async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_delet
     world.add::<DynamoTable>("another", table(&json!({"deletionPolicy": "Delete", "adopt": true}))).await;
     assert!(world.table_is("another", "Conflict").await.contains("DynamoTable one"));
     let blocked = r#"dynamo_resource_blocked{namespace="shop",cluster="c",kind="DynamoTable",name="another"} 1"#;
-    patient(blocked, async || crate::metrics().render().contains(blocked)).await;
+    patient(blocked, async || recorder.handle().render().contains(blocked)).await;
     world.discard::<DynamoTable>("another").await;
     world.table_is_gone("another").await;
     let found = engine.described().await;

@@ -1,6 +1,15 @@
 //! Tests DynamoTables and DynamoAccessKeys. One real node has the tables and loads the keys.
+//!
+//! These tests have a process of their own, because that node installs the process's recorder of metrics.
+
+#![allow(clippy::print_stderr, reason = "a test may end by a failed write")]
 
 mod keys;
+#[path = "../operator/objects.rs"]
+mod objects;
+#[allow(dead_code, unused_imports, reason = "tests/operator uses the rest")]
+#[path = "../operator/support/mod.rs"]
+mod support;
 mod tables;
 
 use std::fs;

@@ -24,9 +24,15 @@ fn send(node: &Node, report: Report) -> Orders {
 }
 
 fn round(node: &Node, collector: &mut Collector) -> Round {
+    round_with_lock(node, collector, u64::MAX)
+}
+
+/// A round in which another table has a lock of the given time.
+fn round_with_lock(node: &Node, collector: &mut Collector, lock_us: u64) -> Round {
     for partition in 0..send(node, archiver(1, "here")).partitions as u16 {
         while {
-            let collected = node.run(|_, backend| collect(backend, collector.request(partition))).unwrap();
+            let mut collected = node.run(|_, backend| collect(backend, collector.request(partition))).unwrap();
+            collected.resolved_us = collected.resolved_us.map(|us| us.min(lock_us - 1));
             !collector.on_collected(partition, collected)
         } {}
     }
@@ -100,6 +106,23 @@ fn the_last_changes_of_a_deleted_table_wait_for_the_archiver() {
     round(&node, &mut collector);
     node.keep_indexes(MINUTE_MS);
     assert_eq!(log_bytes(&node), 0);
+}
+
+#[test]
+fn the_history_of_a_deleted_table_reaches_its_deletion_although_another_table_has_an_old_lock() {
+    let (node, mut collector) = archived();
+    let lock_us = START_US + node.state().now_ms * 1000;
+    node.state().now_ms += MINUTE_MS;
+    put_large(&node, 1);
+    let deleted_us = START_US + node.state().now_ms * 1000;
+    node.ok("DeleteTable", json!({}));
+    node.keep_indexes(MINUTE_MS);
+    for _ in 0..3 {
+        assert_eq!(endings(&round_with_lock(&node, &mut collector, lock_us)), []);
+    }
+    let last = round(&node, &mut collector);
+    assert_eq!(endings(&last), [SpanEnd::Deleted]);
+    assert!(last.piece.until_us > deleted_us);
 }
 
 #[test]

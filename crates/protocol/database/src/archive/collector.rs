@@ -39,7 +39,7 @@ struct_codec!(SpanPiece { span, positions, runs });
 /// Why a span has ended by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SpanEnd {
-    /// Its table was deleted. It is whole up to the end of this round.
+    /// Its table was deleted. This round's piece reaches beyond the table's last change.
     Deleted,
     /// A log has dropped its cursor. It is whole up to the end of the round before.
     Overflow,
@@ -70,9 +70,10 @@ struct Followed {
     /// `None` until the partition has answered.
     reached: Vec<Option<u64>>,
     runs: Vec<Run>,
-    /// In how many partitions this round has found the log final, and whether the last round found all so.
+    /// In how many partitions this round has found the log final.
     final_logs: usize,
-    was_final: bool,
+    /// The highest clock of the first round that found all logs final. The table was deleted before that time.
+    deleted_us: Option<u64>,
     broken: Option<SpanEnd>,
 }
 
@@ -102,10 +103,10 @@ impl Collector {
     /// Between two rounds: follows a new span, or one that an earlier collector has begun.
     pub fn follow(&mut self, span: TableId, table: TableId, losses: u64, is_new: bool) {
         let steps = vec![if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) }; self.partitions];
-        let (reached, (runs, final_logs, was_final, broken)) = (vec![None; self.partitions], Default::default());
+        let (reached, (runs, final_logs, deleted_us, broken)) = (vec![None; self.partitions], Default::default());
         // A request names a table only once, and the new span takes the old one's cursors away.
         self.leaving.retain(|(_, its)| *its != table);
-        self.spans.insert(span, Followed { table, losses, steps, reached, runs, final_logs, was_final, broken });
+        self.spans.insert(span, Followed { table, losses, steps, reached, runs, final_logs, deleted_us, broken });
     }
 
     /// Between two rounds: ends a span.
@@ -176,8 +177,9 @@ impl Collector {
         let mut ended = Vec::new();
         for (span, its) in &mut self.spans {
             let is_final = std::mem::take(&mut its.final_logs) == self.partitions;
-            // Only the second such round has raised all clocks above the table's last change.
-            let is_over = std::mem::replace(&mut its.was_final, is_final) && is_final;
+            // A restore goes no further than the span's last piece, and a lock in any table holds that back.
+            let is_over = is_final && its.deleted_us.is_some_and(|deleted_us| deleted_us <= piece.until_us);
+            its.deleted_us = is_final.then(|| its.deleted_us.unwrap_or(self.clock_us));
             ended.extend(its.broken.or(is_over.then_some(SpanEnd::Deleted)).map(|why| (*span, why)));
             its.steps
                 .iter_mut()

@@ -40,6 +40,12 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     world.set_state(&world.archiver_pod("--keep=7d").await, "Running", json!({"running": {}})).await;
     world.reports::<Schedule>("first", "Archiving", "Running").await;
 
+    world.edit(json!({"maintenance": {"hibernate": true}})).await;
+    world.reports::<Schedule>("first", "Archiving", "ClusterNotReady").await;
+    assert!(!world.has::<Deployment>("first-archiver").await);
+    world.edit(json!({"maintenance": {"hibernate": false}})).await;
+    patient("the archiver is back", async || world.has::<Deployment>("first-archiver").await).await;
+
     world.add::<Schedule>("second", spec("second")).await;
     assert!(world.reports::<Schedule>("second", "Archiving", "OtherArchiver").await.contains("schedule first"));
     assert!(!world.has::<Deployment>("second-archiver").await);

@@ -4,7 +4,7 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
     "dynamo/v1/tables.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 11] = [
     "dynamo/v1/buckets.proto",
     "dynamo/v1/compaction.proto",
     "dynamo/v1/dynamodb_admin.proto",
+    "dynamo/v1/insight.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

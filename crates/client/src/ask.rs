@@ -72,7 +72,23 @@ impl Shared {
     }
 
     /// Sends a request to one node after the other. Once a node may have begun it, only a read goes to another one.
-    pub(crate) async fn ask(self: &Arc<Self>, key: &[u8], request: Request, until: Instant) -> Result<Response, Error> {
+    pub(crate) fn ask(
+        self: &Arc<Self>,
+        key: &[u8],
+        request: Request,
+        until: Instant,
+    ) -> impl Future<Output = Result<Response, Error>> {
+        self.ask_from(0, key, request, until)
+    }
+
+    /// The same, but the home with this place in the key's preference list comes first.
+    pub(crate) async fn ask_from(
+        self: &Arc<Self>,
+        home: usize,
+        key: &[u8],
+        request: Request,
+        until: Instant,
+    ) -> Result<Response, Error> {
         let kind = Kind::of(&request);
         let mut tries = Tries::default();
         let mut pause = PAUSE_MIN;
@@ -81,7 +97,7 @@ impl Shared {
         }
         loop {
             let mut asked = Vec::new();
-            while let Some(address) = self.next(key, &asked) {
+            while let Some(address) = self.next(home, key, &asked) {
                 let failed = match self.ask_one(&address, request.clone(), until, tries.count).await {
                     Ok(response) => {
                         self.nodes.answered(&address);
@@ -137,9 +153,10 @@ impl Shared {
 
     /// The node to ask next: the key's homes in the order of preference, then the fallbacks, then the endpoints. Nodes
     /// that have just failed come last.
-    fn next(&self, key: &[u8], asked: &[Arc<str>]) -> Option<Arc<str>> {
+    fn next(&self, home: usize, key: &[u8], asked: &[Arc<str>]) -> Option<Arc<str>> {
         let map = self.map();
-        let walk = (self.config.routing == Routing::Coordinator).then(|| map.walk(key));
+        let first = || (home > 0).then(|| map.walk(key).nth(home)).flatten();
+        let walk = (self.config.routing == Routing::Coordinator).then(|| first().into_iter().chain(map.walk(key)));
         let mut avoided = None;
         for address in walk.into_iter().flatten().chain(&self.endpoints) {
             if asked.contains(address) {
@@ -276,9 +293,12 @@ impl Tries {
 
 /// Between half the pause and all of it, so that requests that failed together do not return together.
 pub(crate) fn jittered(pause: Duration) -> Duration {
-    // Each `RandomState` has new keys. That is random enough here, without a dependency.
-    let chance = RandomState::new().hash_one(0u8) % 512;
-    pause / 2 + pause * chance as u32 / 1024
+    pause / 2 + pause * (chance() % 512) as u32 / 1024
+}
+
+/// Each `RandomState` has new keys. That is random enough here, without a dependency.
+pub(crate) fn chance() -> u64 {
+    RandomState::new().hash_one(0u8)
 }
 
 #[cfg(test)]

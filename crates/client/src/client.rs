@@ -9,7 +9,7 @@ use futures_util::{Stream, StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    ask::{Shared, jittered},
+    ask::{Shared, chance, jittered},
     attempt::Kind,
     config::Config,
     error::{Code, Error},
@@ -30,6 +30,7 @@ const CONFLICT_PAUSE: Duration = Duration::from_millis(2);
 #[derive(Clone)]
 pub struct Client {
     pub(crate) shared: Arc<Shared>,
+    spreads_gets: bool,
 }
 
 impl Client {
@@ -45,7 +46,7 @@ impl Client {
         for endpoint in &config.endpoints {
             let began = Instant::now();
             match learn(&nodes, endpoint, config.connect_timeout).await {
-                Ok(map) => return Ok(Self { shared: Arc::new(Shared::new(config, nodes, map)) }),
+                Ok(map) => return Ok(Self::new(config, nodes, map)),
                 Err(error) => errors.push(error),
             }
             if began.elapsed() >= config.connect_timeout {
@@ -55,10 +56,21 @@ impl Client {
         for (asked, endpoint) in silent.iter().enumerate() {
             let left = until.saturating_duration_since(Instant::now()) / (silent.len() - asked) as u32;
             if let Ok(map) = learn(&nodes, endpoint, left).await {
-                return Ok(Self { shared: Arc::new(Shared::new(config, nodes, map)) });
+                return Ok(Self::new(config, nodes, map));
             }
         }
         Err(not_connected(&config.endpoints, errors))
+    }
+
+    fn new(config: Config, nodes: Nodes, map: Map) -> Self {
+        Self { shared: Arc::new(Shared::new(config, nodes, map)), spreads_gets: false }
+    }
+
+    /// A clone that sends each get to any home of its key, instead of the first. That spreads the reads of a hot key.
+    /// With R = 1, such a get may miss this client's own last write.
+    #[must_use]
+    pub fn spreading_gets(&self) -> Self {
+        Self { shared: self.shared.clone(), spreads_gets: true }
     }
 
     /// The ring that the client has read last.
@@ -82,7 +94,8 @@ impl Client {
     async fn get_until(&self, bucket: &str, key: Bytes, r: Option<u32>, until: Instant) -> Result<Found, Error> {
         check_quorum('R', r)?;
         let request = Request::Get(GetRequest { bucket: bucket.to_owned(), key: key.clone(), r: r.unwrap_or(0) });
-        match self.shared.ask(&key, request, until).await? {
+        let home = if self.spreads_gets { chance() as usize % self.shared.map().ring.homes() } else { 0 };
+        match self.shared.ask_from(home, &key, request, until).await? {
             Response::Get(get) => Ok(Found { values: get.values, context: get.context }),
             other => unreachable!("a session tells {other:?} from the answer to a get"),
         }
@@ -208,7 +221,7 @@ fn not_connected(endpoints: &[String], mut errors: Vec<Error>) -> Error {
     }
 }
 
-fn check_quorum(letter: char, asked: Option<u32>) -> Result<(), Error> {
+pub(crate) fn check_quorum(letter: char, asked: Option<u32>) -> Result<(), Error> {
     match asked {
         Some(0) => Err(Error::new(
             Code::InvalidArgument,

@@ -22,7 +22,7 @@ use crate::{
 /// larger message than it accepts ends the session, with all requests in it.
 pub(crate) const LARGE: usize = 64 << 10;
 /// The largest answer to a get that a node sends.
-const ANSWER_BYTES: usize = 256 << 20;
+pub(crate) const ANSWER_BYTES: usize = 256 << 20;
 /// No node can be configured to accept more than this: a value of 64 MiB, with key and context.
 const REQUEST_BYTES: usize = 80 << 20;
 

@@ -6,7 +6,7 @@
 //! - [`Records`]: lists, scans and stores many keys
 //! - `ask`: sends a request to one node after the other, until one answers
 //! - `attempt`: decides whether a request may go to another node
-//! - `admin`: buckets, status and ring changes
+//! - `admin`: buckets, status, ring changes, hot keys and timelines
 //! - `session` and `pending`: one connection per node for all requests to it
 //! - `large`: requests that are too large for that
 //! - `connect` and `channel`: connections and credentials
@@ -37,7 +37,7 @@ mod requests;
 mod session;
 mod tables;
 
-pub use admin::ring::RingChanges;
+pub use admin::{insight::Explained, ring::RingChanges};
 pub use client::Client;
 pub use config::{Config, Routing};
 pub use dynamo_tls::CallerFiles;

@@ -1,4 +1,7 @@
-//! Checks AWS Signature Version 4 in the `Authorization` header. Signatures in the query string are not supported.
+//! Checks and makes AWS Signature Version 4 in the `Authorization` header. Signatures in the query string are not
+//! supported.
+
+use std::time::Duration;
 
 use aws_lc_rs::{constant_time, digest, hmac};
 use http::request::Parts;
@@ -26,6 +29,39 @@ impl Secret {
     /// The secret in plain text.
     pub fn expose(&self) -> &str {
         &self.text
+    }
+
+    /// The headers of a call to the path `/`, signed with the key `key_id`. `target` is its `X-Amz-Target`.
+    pub fn sign(
+        &self,
+        key_id: &str,
+        host: &str,
+        target: &str,
+        body: &[u8],
+        since_1970: Duration,
+    ) -> [(&'static str, String); 5] {
+        const JSON: &str = "application/x-amz-json-1.0";
+        const NAMES: &str = "content-type;host;x-amz-date;x-amz-target";
+        let date = basic_format(OffsetDateTime::UNIX_EPOCH + since_1970);
+        let scope = format!("{}/us-east-1/dynamodb/aws4_request", &date[..8]);
+        let head = format!(
+            "POST\n/\n\ncontent-type:{JSON}\nhost:{host}\nx-amz-date:{date}\nx-amz-target:{target}\n\n{NAMES}\n"
+        );
+        let digest = sha256(&[head.as_bytes(), &sha256(body)].concat());
+        let text = [ALGORITHM.as_bytes(), date.as_bytes(), scope.as_bytes(), &digest].join(&b'\n');
+        let mut last = self.last.write();
+        last.take_if(|(known, _)| *known != scope);
+        let (_, key) = last.get_or_insert_with(|| (scope.clone(), self.signing_key(&scope)));
+        let signature = hex(hmac::sign(key, &text).as_ref());
+        let signature = String::from_utf8_lossy(&signature);
+        let proof = format!("{ALGORITHM} Credential={key_id}/{scope}, SignedHeaders={NAMES}, Signature={signature}");
+        [
+            ("content-type", JSON.into()),
+            ("host", host.into()),
+            ("x-amz-date", date),
+            ("x-amz-target", target.into()),
+            ("authorization", proof),
+        ]
     }
 
     /// `scope` is `day/region/service/aws4_request`.
@@ -224,9 +260,12 @@ fn canonical_query(query: &str) -> String {
 
 /// Turns `Fri, 25 Dec 2026 06:00:00 GMT` into `20261225T060000Z`, which is the form that clients sign.
 fn from_rfc_2822(date: &str) -> Option<String> {
-    let date = OffsetDateTime::parse(date, &Rfc2822).ok()?.checked_to_offset(UtcOffset::UTC)?;
+    OffsetDateTime::parse(date, &Rfc2822).ok()?.checked_to_offset(UtcOffset::UTC).map(basic_format)
+}
+
+fn basic_format(date: OffsetDateTime) -> String {
     let ((year, month, day), (hour, minute, second)) = (date.to_calendar_date(), date.to_hms());
-    Some(format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month)))
+    format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month))
 }
 
 /// Reads `20261225T060000Z`.

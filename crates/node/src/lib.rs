@@ -13,6 +13,7 @@
 //! | `cluster` | drives gossip and the turns to compact, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
+//! | `insight` | hot keys, timelines, and the log of slow requests |
 //! | `telemetry` | log and metrics |
 //!
 //! No protocol is decided here. That is done in `crates/protocol`, which knows no clock and no socket.
@@ -26,6 +27,7 @@ mod cluster;
 pub mod config;
 mod dynamodb;
 mod handoff;
+mod insight;
 mod lifecycle;
 mod local_node;
 mod losses;

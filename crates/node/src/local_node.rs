@@ -10,6 +10,7 @@ use crate::{
     cluster::{Cluster, buckets::Buckets},
     config::LimitsConfig,
     handoff::HandoffQueue,
+    insight::{Sampler, slow_log::SlowLog},
     losses::NodeLosses,
     maintenance::MaintenanceQueue,
     records::Throttle,
@@ -44,6 +45,10 @@ pub struct LocalNode {
     pub losses: NodeLosses,
     /// Makes scans yield to requests.
     pub scans: Throttle,
+    /// Counts keys while a user asks for the hot ones.
+    pub sampler: Sampler,
+    /// Logs slow requests.
+    pub slow_log: SlowLog,
     /// Limits for clients.
     pub limits: LimitsConfig,
     /// The node's clock.

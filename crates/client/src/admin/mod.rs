@@ -3,6 +3,7 @@
 
 mod bucket_deletion;
 mod buckets;
+pub(crate) mod insight;
 pub(crate) mod ring;
 
 use dynamo_wire::v1::{

@@ -25,6 +25,12 @@ impl Records {
 }
 
 impl Listing {
+    /// Goes on behind the page with this cursor, which an earlier listing of the same keys has returned.
+    #[must_use]
+    pub fn behind(self, cursor: Bytes) -> Self {
+        Self { request: ListKeysRequest { cursor, ..self.request }, stream: None, ended: false, ..self }
+    }
+
     /// The next page, which may have no keys. `None` after the last one.
     ///
     /// # Errors

@@ -22,6 +22,16 @@ async fn every_request_goes_to_the_first_home_of_its_key() {
 }
 
 #[tokio::test]
+async fn spread_gets_go_to_all_homes_and_to_no_other_node() {
+    let cluster = Cluster::start(5).await;
+    let client = cluster.client().await.spreading_gets();
+    for _ in 0..100 {
+        get(&client, "k").await.unwrap();
+    }
+    assert_eq!(Vec::from_iter(cluster.walk("k").iter().map(|node| node.asked() > 0)), [true, true, true, false, false]);
+}
+
+#[tokio::test]
 async fn a_new_client_does_not_begin_with_a_node_that_is_said_to_be_down() {
     let cluster = Cluster::start(5).await;
     let [first, second] = [0, 1].map(|place| cluster.walk("k")[place].address.clone());

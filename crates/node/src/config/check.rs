@@ -113,6 +113,7 @@ impl Config {
             ("timeouts.connect_ms", timeouts.connect_ms, 1..=MS),
             ("timeouts.hedge_ms", timeouts.hedge_ms, 0..=MS),
             ("timeouts.drain_ms", timeouts.drain_ms, 0..=MS),
+            ("log.slow_request_ms", self.log.slow_request_ms, 0..=MS),
             ("gossip.interval_ms", gossip.interval_ms, 10..=MS),
             ("gossip.down_after_ms", gossip.down_after_ms, 0..=MS),
             ("handoff.bytes_per_s", handoff.bytes_per_s, 1024..=1 << 40),

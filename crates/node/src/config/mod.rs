@@ -293,6 +293,8 @@ pub struct LogConfig {
     pub format: LogFormat,
     /// error, warn, info, debug, trace; or a filter as `tracing` takes it.
     pub level: String,
+    /// A request that takes this long is logged. 0 logs none.
+    pub slow_request_ms: u64,
 }
 
 /// How logs look.
@@ -416,7 +418,7 @@ impl Default for TombstonesConfig {
 
 impl Default for LogConfig {
     fn default() -> Self {
-        Self { format: LogFormat::Text, level: "info".into() }
+        Self { format: LogFormat::Text, level: "info".into(), slow_request_ms: 250 }
     }
 }
 

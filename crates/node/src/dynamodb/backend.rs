@@ -34,7 +34,7 @@ const SAMPLE: Duration = Duration::from_secs(2);
 
 /// The API of this node, without HTTP.
 pub struct NodeApi {
-    node: Arc<LocalNode>,
+    pub(super) node: Arc<LocalNode>,
     membership: Arc<Membership>,
     stream_limits: StreamLimits,
     reserve_bytes: u64,

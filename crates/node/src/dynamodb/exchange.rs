@@ -1,6 +1,6 @@
 //! Answers one HTTP request: checks its caller, reserves its memory, and runs its call.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_dynamodb::{ApiError, Call, Operation, Outcome, Rights, signature::Signed};
@@ -14,9 +14,14 @@ use hyper::body::Incoming;
 use tokio::time::Instant;
 
 use super::{body::Body, budget::Reservation, compression::Compression, origins, port::Port};
-use crate::system::clock::Clock;
+use crate::{
+    insight::slow_log::{self, SlowRequest, trace_id},
+    system::clock::Clock,
+    tables::Trip,
+};
 
 const JSON: &str = "application/x-amz-json-1.0";
+const REQUEST_ID: &str = "x-amzn-requestid";
 const TEXT: &str = "text/plain; charset=utf-8";
 
 type Answer = Response<Full<Bytes>>;
@@ -77,15 +82,31 @@ impl Port {
         self.note_call(began);
         let operation = Operation::from_target(header(head, "x-amz-target"));
         let name = operation.as_ref().ok().map(|operation| operation.name());
-        let (outcome, reservation) = match self.admit(head, operation, body).await {
-            Ok(admitted) => self.run(admitted, header(head, "host")).await,
-            Err(error) => (Outcome { result: Err(error), tables: Vec::new() }, Reservation::default()),
+        let ((outcome, reservation), trip) = match self.admit(head, operation, body).await {
+            Ok(admitted) => Trip::slowest_of(pin!(self.run(admitted, header(head, "host")))).await,
+            Err(error) => ((Outcome { result: Err(error), tables: Vec::new() }, Reservation::default()), None),
         };
-        self.api.metrics.answered(name, &outcome, began.elapsed());
-        match outcome.result {
+        let (took, node) = (began.elapsed(), &self.api.node);
+        self.api.metrics.answered(name, &outcome, took);
+        let answer = match outcome.result {
             Ok(json) => answer(200, JSON, reservation.attach(json)),
             Err(error) => answer(error.status(), JSON, reservation.attach(error.to_json())),
+        };
+        let took_us = took.as_micros() as u64;
+        if took_us >= node.requests.settings.slow_us
+            && let Some(line) = slow_log::admit(node)
+        {
+            line(&SlowRequest {
+                operation: name.unwrap_or_default(),
+                dataset: &outcome.tables.join(","),
+                partition: trip.map(|trip| trip.partition),
+                took_us,
+                late: trip.filter(|trip| trip.took_us >= took_us / 4).and_then(|trip| trip.late()).as_slice(),
+                request_id: answer.headers().get(REQUEST_ID).and_then(|id| id.to_str().ok()),
+                trace_id: trace_id(&head.headers),
+            });
         }
+        answer
     }
 
     async fn admit(
@@ -133,7 +154,7 @@ fn answer(status: u16, content_type: &'static str, body: Bytes) -> Answer {
     Response::builder()
         .status(status)
         .header(CONTENT_TYPE, HeaderValue::from_static(content_type))
-        .header(const { HeaderName::from_static("x-amzn-requestid") }, &request_id()[..])
+        .header(const { HeaderName::from_static(REQUEST_ID) }, &request_id()[..])
         .header(const { HeaderName::from_static("x-amz-crc32") }, crc32fast::hash(&body))
         .body(Full::new(body))
         .expect("the status and the headers are valid")

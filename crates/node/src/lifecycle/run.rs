@@ -31,6 +31,7 @@ use crate::{
     config::{Config, EngineKind, MemberConfig},
     dynamodb::{self, DynamoDbAdminService, NodeApi},
     handoff::{self, HandoffInbox},
+    insight::{InsightService, Sampler, slow_log::SlowLog},
     lifecycle::{
         drain::Drain,
         identity::{self, Identity},
@@ -40,6 +41,7 @@ use crate::{
     losses::{self, NodeLosses},
     maintenance::{self, MaintenanceTask},
     net::{
+        calls::PeerCalls,
         graceful_close::GracefulClose,
         link::{LinkEvents, StreamIdentity},
         listen::listen,
@@ -240,6 +242,8 @@ impl Assembly {
             losses: NodeLosses::new(&config.node.data_dir),
             limits: config.limits.clone(),
             scans: Throttle::new(&config.background),
+            sampler: Sampler::default(),
+            slow_log: SlowLog::new(),
             requests: Requests::new(request_settings(config)),
             tables: NodeTables::new(Tables::new(
                 table_settings(config, id, &start),
@@ -324,6 +328,8 @@ impl Assembly {
         tasks.spawn(api.clone().run_tasks(end.clone()));
         tasks.spawn(losses::save_given_up(node.clone(), api.clone(), end.clone()));
         let records = NodeRecords::new(node.clone(), membership.clone(), api.clone(), network.identity(), config);
+        let peers = PeerCalls::new(network.identity(), membership.clone());
+        let insight = Arc::new(InsightService { node: node.clone(), peers });
         let files = FilesOpen::here().without(listeners.dynamodb.as_ref().map_or(0, |port| port.connections));
         let dynamodb =
             listeners.dynamodb.map(|port| port.serve(config, api.clone(), tls.as_ref(), &mut tasks, end.clone()));
@@ -341,6 +347,7 @@ impl Assembly {
             tasks: TasksService { node: node.clone(), api, maintenance: ring_admin.maintenance_status() },
             ring: ring_admin,
             records: records.clone(),
+            insight: insight.clone(),
             sessions: sessions.clone(),
             tls: tls.clone().map(|tls| (tls, metrics.clone())),
         };
@@ -350,6 +357,7 @@ impl Assembly {
             node.clone(),
             membership.clone(),
             records,
+            insight,
             links.clone(),
             tls.as_ref().map(NodeTls::for_peers),
         ));

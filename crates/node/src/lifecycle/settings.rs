@@ -20,6 +20,7 @@ pub fn request_settings(config: &Config) -> dynamo_request::Settings {
         deadline_us: timeouts.request_ms * 1000,
         replica_us: timeouts.replica_ms * 1000,
         hedge_us: (timeouts.hedge_ms > 0).then_some(timeouts.hedge_ms * 1000),
+        slow_us: Some(config.log.slow_request_ms * 1000).filter(|us| *us > 0).unwrap_or(u64::MAX),
         durability: durability(config),
     }
 }

@@ -1,5 +1,6 @@
 //! Connections: listening, accepting, the links to peers, and how each of them ends.
 
+pub mod calls;
 pub mod connection_error;
 pub mod connections;
 pub mod graceful_close;

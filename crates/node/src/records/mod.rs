@@ -41,7 +41,7 @@ use crate::{
     config::Config,
     dynamodb::NodeApi,
     local_node::LocalNode,
-    net::link::StreamIdentity,
+    net::{calls::PeerCalls, link::StreamIdentity},
 };
 
 /// How many pages a node coordinates at once. Further ones wait. Each takes a few MiB.
@@ -72,7 +72,7 @@ impl NodeRecords {
     ) -> Arc<Self> {
         Arc::new(Self {
             node,
-            peers: Peers::new(identity, membership.clone()),
+            peers: Peers(PeerCalls::new(identity, membership.clone())),
             membership,
             dynamodb,
             surveys: Mutex::default(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dynamo_gossip::Message;
 use dynamo_item::codec::Codec;
-use dynamo_request::{Host, Notice, Phase, Surroundings};
+use dynamo_request::{Host, Notice};
 use dynamo_scan::{Answer, Question, Served, serve};
 use dynamo_storage::{Outcome, Read, StoreError};
 use dynamo_wire::v1::{
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::NodeRecords;
-use crate::{cluster::gossip_wire, requests::NodeHost, service::replica::check_peer, store::Done, tls::Speaker};
+use crate::{cluster::gossip_wire, net::calls::admit_peer, requests::NodeHost, store::Done};
 
 /// The largest question names all keys of a range of a few MiB.
 const QUESTION_BYTES: usize = 16 << 20;
@@ -47,29 +47,18 @@ impl NodeRecords {
         }
         result.await.unwrap_or(Err(StoreError::Closed))
     }
-
-    /// Checks the caller as for a replica stream.
-    fn admit_peer<T>(&self, request: Request<T>) -> Result<T, Status> {
-        let (headers, extensions, message) = request.into_parts();
-        let (from, _) = check_peer(&self.node.cluster, &headers.into_headers())?;
-        extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(&self.node.cluster.name, from))?;
-        match NodeHost::new(&self.node).phase() {
-            Phase::Serving => Ok(message),
-            Phase::Starting | Phase::Stopping => Err(Status::unavailable("the node is starting or stopping")),
-        }
-    }
 }
 
 #[tonic::async_trait]
 impl ScanPeer for NodeRecords {
     async fn ask(&self, request: Request<ScanMessage>) -> Result<Response<ScanMessage>, Status> {
-        let question = Question::decode(self.admit_peer(request)?.body);
+        let question = Question::decode(admit_peer(&self.node, request)?.body);
         let question = question.ok_or_else(|| Status::invalid_argument("the question can't be read"))?;
         Ok(Response::new(ScanMessage { body: self.answer(question).await.encode() }))
     }
 
     async fn known_buckets(&self, request: Request<KnownBucketsRequest>) -> Result<Response<GossipMessage>, Status> {
-        self.admit_peer(request)?;
+        admit_peer(&self.node, request)?;
         if !self.node.buckets.are_complete() {
             return Err(Status::unavailable("the node has not heard yet which buckets there are"));
         }

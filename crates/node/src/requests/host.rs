@@ -14,7 +14,7 @@ use dynamo_request::{
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_storage::{Op, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent};
 use tokio::sync::mpsc::OwnedPermit;
 
 use super::{observe::observe, reply::ReplyTo};
@@ -133,10 +133,18 @@ impl Host for NodeHost<'_> {
     }
 
     fn answer(&mut self, caller: ReplyTo, answer: Answer) {
+        self.explain(caller, answer, Vec::new());
+    }
+
+    fn wants_timeline(caller: &ReplyTo) -> bool {
+        matches!(caller, ReplyTo::Explained(_))
+    }
+
+    fn explain(&mut self, caller: ReplyTo, answer: Answer, timeline: Vec<TimelineEvent>) {
         if let Err(refused) = &answer {
             self.node.metrics.refused(refused.code);
         }
-        caller.give(answer);
+        caller.give(answer, || timeline);
     }
 
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {
@@ -196,6 +204,6 @@ impl Host for NodeHost<'_> {
     }
 
     fn observe(&mut self, observation: Observation<'_>) {
-        observe(observation, &self.node.metrics);
+        observe(observation, self.node);
     }
 }

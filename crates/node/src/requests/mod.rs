@@ -27,7 +27,7 @@ pub use self::{
     items::{begin_write, refusal as table_refusal},
 };
 use self::{reply::ReplyTo, table::Table};
-use crate::local_node::LocalNode;
+use crate::{insight::Usage, local_node::LocalNode};
 
 /// How often the ticker visits the requests.
 const TICK: Duration = Duration::from_millis(1);
@@ -81,8 +81,21 @@ impl Requests {
 pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
     match node.buckets.get(request.bucket()) {
         Ok(bucket) if bucket.table => items::begin_plain(node, &bucket, request, reply),
-        Ok(bucket) => coordinator::begin(request, reply, &mut NodeHost::with_bucket(node, Some(bucket))),
+        Ok(bucket) => {
+            if node.sampler.is_on() && node.requests.settings.check_key(request.key()).is_ok() {
+                node.sampler.count_in_bucket(&bucket, request.key(), usage(&request));
+            }
+            coordinator::begin(request, reply, &mut NodeHost::with_bucket(node, Some(bucket)));
+        }
         Err(unknown) => refuse(node, coordinator::admit(&NodeHost::new(node)).err().unwrap_or(unknown), reply),
+    }
+}
+
+fn usage(request: &ClientRequest) -> Usage {
+    match request {
+        ClientRequest::Get(_) => Usage::Read,
+        ClientRequest::Put(put) => Usage::Write(put.value.len()),
+        ClientRequest::Delete(_) | ClientRequest::Forwarded(_) => Usage::Write(0),
     }
 }
 

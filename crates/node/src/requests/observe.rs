@@ -1,13 +1,36 @@
 //! Turns what the request path reports into metrics and log lines.
 
 use dynamo_request::Observation;
+use dynamo_wire::DEFAULT_BUCKET;
 
-use crate::telemetry::metrics::NodeMetrics;
+use crate::{
+    insight::{
+        Usage,
+        slow_log::{self, SlowRequest},
+    },
+    local_node::LocalNode,
+};
 
-pub fn observe(observation: Observation<'_>, metrics: &NodeMetrics) {
+pub fn observe(observation: Observation<'_>, node: &LocalNode) {
+    let metrics = &node.metrics;
     match observation {
-        Observation::Got { took_us, .. } => metrics.got(took_us),
-        Observation::Found { set, values, context_bytes } => {
+        Observation::Got { took_us, diverged } => {
+            metrics.got(took_us);
+            if diverged {
+                metrics.diverged.increment(1);
+            }
+        }
+        Observation::Slow { operation, bucket, partition, took_us, late } => {
+            let (dataset, partition) = (if bucket.is_empty() { DEFAULT_BUCKET } else { bucket }, Some(partition));
+            if let Some(line) = slow_log::admit(node) {
+                line(&SlowRequest { operation, dataset, partition, took_us, late, ..Default::default() });
+            }
+        }
+        Observation::Found { bucket, key, set, values, context_bytes } => {
+            if node.sampler.is_on() {
+                let bytes = set.values().iter().map(|value| value.len()).sum();
+                node.sampler.count_in_bucket(bucket, key, Usage::Found(bytes));
+            }
             metrics.version(context_bytes, set.siblings().len());
             if values > 1 {
                 metrics.siblings_read.increment(1);

@@ -2,7 +2,8 @@
 
 use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
-    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, WriteResponse, session_response,
+    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, WriteResponse,
+    session_response,
 };
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
@@ -11,6 +12,8 @@ use tonic::{Code, Status};
 pub enum ReplyTo {
     /// To a unary call, which waits for it.
     Call(oneshot::Sender<Answer>),
+    /// The same with the request's timeline.
+    Explained(oneshot::Sender<(Answer, Vec<TimelineEvent>)>),
     /// To a client's session.
     Session(Place),
     /// To the peer that forwarded the request.
@@ -67,8 +70,10 @@ impl Drop for Place {
 
 impl ReplyTo {
     /// Gives the answer. It is dropped if the caller has closed its connection.
-    pub fn give(self, answer: Answer) {
+    /// The timeline is made only if the caller wants it.
+    pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) {
         match self {
+            Self::Explained(caller) => drop(caller.send((answer, timeline()))),
             Self::Call(caller) => {
                 let _ = caller.send(answer);
             }

@@ -6,8 +6,9 @@ use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
     compaction_turns_server::CompactionTurnsServer, dynamo_db_admin_server::DynamoDbAdminServer,
-    gossip_server::GossipServer, kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer,
-    tables_server::TablesServer, tasks_server::TasksServer,
+    gossip_server::GossipServer, insight_peer_server::InsightPeerServer, insight_server::InsightServer,
+    kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer, tables_server::TablesServer,
+    tasks_server::TasksServer,
 };
 use tokio::net::TcpListener;
 use tonic::transport::Server;
@@ -17,6 +18,7 @@ use crate::{
     cluster::membership::Membership,
     config::LimitsConfig,
     dynamodb::DynamoDbAdminService,
+    insight::InsightService,
     local_node::LocalNode,
     losses::LossesService,
     net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
@@ -53,6 +55,8 @@ pub struct Clients {
     pub dynamodb: DynamoDbAdminService,
     /// Scans and stores.
     pub records: Arc<NodeRecords>,
+    /// Finds hot keys, and explains requests.
+    pub insight: Arc<InsightService>,
     /// Their open sessions.
     pub sessions: GracefulClose,
     /// With TLS: what checks callers, and the metrics, which are then served on this port.
@@ -65,7 +69,7 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, files, node, membership, ring, tasks, dynamodb, records, sessions, tls } = clients;
+    let Clients { limits, files, node, membership, ring, tasks, dynamodb, records, insight, sessions, tls } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -81,6 +85,7 @@ pub async fn serve_clients(
         .add_service(reflection)
         .add_service(kv)
         .add_service(tables)
+        .add_service(InsightServer::from_arc(insight).max_decoding_message_size(limits.message_bytes))
         .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
         .add_service(LossesServer::new(LossesService(node.clone())))
@@ -105,6 +110,7 @@ pub async fn serve_peers(
     node: Arc<LocalNode>,
     membership: Arc<Membership>,
     records: Arc<NodeRecords>,
+    insight: Arc<InsightService>,
     links: GracefulClose,
     tls: Option<Acceptor>,
 ) -> Result<(), tonic::transport::Error> {
@@ -114,6 +120,7 @@ pub async fn serve_peers(
         .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
         .add_service(CompactionTurnsServer::new(CompactionService(node)))
         .add_service(records::peer_service(records))
+        .add_service(InsightPeerServer::from_arc(insight))
         .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames))
         .await
 }

@@ -28,7 +28,7 @@ use crate::{
     },
     requests,
     requests::reply::{Place, ReplyTo},
-    tls::{Grant, NodeTls, Speaker, allowed},
+    tls::{Grant, NodeTls, Right, Speaker, allowed},
 };
 
 const READS_ONLY: &str = "your credentials are not enough for this: nothing was written; give a token or a certificate \
@@ -111,7 +111,7 @@ impl Incoming for Requests {
         }
         let Some(answers) = self.answers.clone() else { return };
         let place = answers.try_reserve_owned().expect("`poll_ready` has seen one");
-        begin(&self.node, request, place, self.grant.as_ref().is_none_or(Grant::may_write));
+        begin(&self.node, request, place, self.grant.as_ref().is_none_or(|grant| grant.has(Right::Write)));
     }
 
     fn ended(&mut self) -> Result<(), Status> {

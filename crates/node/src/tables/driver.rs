@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use dynamo_item::{Error, Response, log::Logged};
+use bytes::Bytes;
+use dynamo_item::{Error, Response, TableId, log::Logged};
 use dynamo_storage::{Busy, Op, Outcome, Read, StoreError, tables::TableOutcome};
-use dynamo_table::{Effect, Tables, message::Answer};
+use dynamo_table::{Attempts, Effect, Tables, message::Answer};
 use dynamo_wire::v1::ReplicaReply;
 use slab::Slab;
 use smallvec::SmallVec;
 use tokio::sync::mpsc::OwnedPermit;
 
+use super::Trip;
 use crate::{local_node::LocalNode, store::Done};
 
 /// The machine, and where its answers go.
@@ -20,18 +22,22 @@ pub(super) struct Driver {
     pub places: Slab<(u64, OwnedPermit<ReplicaReply>)>,
 }
 
-pub(super) type Reply = Box<dyn FnOnce(Result<Response, Error>) + Send>;
+pub(super) type Reply = Box<dyn FnOnce(Result<Response, Error>, Trip) + Send>;
 
 pub(super) struct Caller {
     pub reply: Reply,
     pub write: bool,
-    /// `None` if the request does not count in the latencies.
-    pub began_us: Option<u64>,
+    pub partition: u16,
+    pub began_us: u64,
+    /// Whether the request counts in the latencies.
+    pub measured: bool,
+    /// The key of a read, while hot keys are counted.
+    pub sampled: Option<(TableId, Bytes)>,
 }
 
 /// What is done after the lock is released, because it may take long and its order does not matter.
 enum Later {
-    Reply(Caller, Result<Response, Error>),
+    Reply(Caller, Result<Response, Error>, Option<Attempts>),
     Answer((u64, OwnedPermit<ReplicaReply>), Answer),
     Logged(Logged),
 }
@@ -51,13 +57,17 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
     drop(driver);
     for later in later {
         match later {
-            Later::Reply(Caller { reply, write, began_us }, result) => {
-                match (&result, began_us) {
-                    (Ok(Response::Counts(_)) | Err(_), _) | (_, None) => {}
-                    (Ok(_), Some(began_us)) if write => node.metrics.put(now - began_us),
-                    (Ok(_), Some(began_us)) => node.metrics.got(now - began_us),
+            Later::Reply(Caller { reply, write, partition, began_us, measured, sampled }, result, attempts) => {
+                let took_us = now - began_us;
+                match (&result, measured) {
+                    (Ok(Response::Counts(_)) | Err(_), _) | (_, false) => {}
+                    (Ok(_), true) if write => node.metrics.put(took_us),
+                    (Ok(_), true) => node.metrics.got(took_us),
                 }
-                reply(result);
+                if let (Some(key), Ok(response)) = (&sampled, &result) {
+                    node.sampler.count_response(key, response);
+                }
+                reply(result, Trip { partition, took_us, attempts });
             }
             Later::Answer((call, place), answer) => drop(place.send(answer.to_wire(call))),
             Later::Logged(logged) => node.tables.api.on_logged(logged, now / 1000),
@@ -107,8 +117,8 @@ impl Driver {
                     None => self.check_taken(ticket, node.store.read(read, Done::Table(node.clone(), ticket)), now),
                 }
             }
-            Effect::Reply { caller, result } => {
-                return Some(Later::Reply(self.callers.try_remove(caller as usize)?, result));
+            Effect::Reply { caller, result, attempts } => {
+                return Some(Later::Reply(self.callers.try_remove(caller as usize)?, result, attempts));
             }
             Effect::Logged(logged) => return Some(Later::Logged(logged)),
             Effect::Observe(partition, event) => node.tables.metrics.observe(partition, event),

@@ -6,6 +6,7 @@
 mod activation;
 mod driver;
 mod observe;
+mod trip;
 
 use std::{
     sync::{
@@ -34,6 +35,7 @@ use tokio::{
 pub use self::{
     activation::{activate, are_active},
     driver::on_stored,
+    trip::Trip,
 };
 use self::{
     driver::{Caller, Driver, Reply, drive},
@@ -114,7 +116,11 @@ impl NodeTables {
 }
 
 /// Begins a client's request. `reply` gets the result on any thread, and must not block.
-pub fn begin(node: &Arc<LocalNode>, request: Request, reply: impl FnOnce(Result<Response, Error>) + Send + 'static) {
+pub fn begin(
+    node: &Arc<LocalNode>,
+    request: Request,
+    reply: impl FnOnce(Result<Response, Error>, Trip) + Send + 'static,
+) {
     start(node, request, Sender::Client, Box::new(reply));
 }
 
@@ -142,15 +148,18 @@ enum Sender {
 async fn result_of(node: &Arc<LocalNode>, request: Request, sender: Sender) -> Result<Response, Error> {
     let lost = if request.is_write() { Error::MayBeWritten } else { Error::NotReady };
     let (reply, result) = oneshot::channel();
-    start(node, request, sender, Box::new(|result| drop(reply.send(result))));
-    result.await.unwrap_or(Err(lost))
+    start(node, request, sender, Box::new(|result, trip| drop(reply.send((result, trip)))));
+    let (result, trip) = result.await.map_err(|_| lost)?;
+    trip.report();
+    result
 }
 
 fn start(node: &Arc<LocalNode>, request: Request, sender: Sender, reply: Reply) {
-    let write = request.is_write();
+    let (write, partition) = (request.is_write(), request.partition);
     let (measured, leader) = if let Sender::Task(leader) = sender { (false, leader) } else { (true, None) };
+    let sampled = (measured && node.sampler.is_on()).then(|| node.sampler.count_request(&request)).flatten();
     drive(node, |driver, now| {
-        let caller = driver.callers.insert(Caller { reply, write, began_us: measured.then_some(now) });
+        let caller = driver.callers.insert(Caller { reply, write, partition, began_us: now, measured, sampled });
         driver.machine.begin_as(caller as u64, request, leader, now);
     });
 }

@@ -9,6 +9,7 @@ pub(super) struct TableMetrics {
     leaderless: Gauge,
     elections: Counter,
     copied: Counter,
+    follower_reads: Counter,
 }
 
 impl TableMetrics {
@@ -18,12 +19,14 @@ impl TableMetrics {
         describe_gauge!("dynamo_table_partitions_leaderless", "Partitions for whose tables this home knows no leader");
         describe_counter!("dynamo_table_elections_total", "Elections that this node has won");
         describe_counter!("dynamo_table_items_copied_total", "Items that this node has changed to catch up");
+        describe_counter!("dynamo_table_follower_reads_total", "Reads that this home has answered without leading");
         Self {
             led: gauge!("dynamo_table_partitions_led"),
             behind: gauge!("dynamo_table_partitions_behind"),
             leaderless: gauge!("dynamo_table_partitions_leaderless"),
             elections: counter!("dynamo_table_elections_total"),
             copied: counter!("dynamo_table_items_copied_total"),
+            follower_reads: counter!("dynamo_table_follower_reads_total"),
         }
     }
 
@@ -38,6 +41,7 @@ impl TableMetrics {
         match event {
             Event::Elected(_) => self.elections.increment(1),
             Event::Copied(items) => self.copied.increment(items as u64),
+            Event::ReadAsFollower => self.follower_reads.increment(1),
             Event::Damaged => tracing::warn!(
                 target: "dynamo_node::tables",
                 partition,

@@ -26,6 +26,8 @@ pub struct NodeMetrics {
     refused: Vec<Counter>,
     /// Reads that asked one more replica because the first ones were slow.
     pub hedged: Counter,
+    /// Reads whose R replicas had different versions.
+    pub diverged: Counter,
     /// Stale replicas that a read has repaired.
     pub repairs: Counter,
     /// Reads that returned more than one value.
@@ -145,6 +147,7 @@ impl CompactionMetrics {
 const COUNTERS: &[(&str, &str)] = &[
     ("dynamo_requests_refused_total", "Requests answered with an error, by its code"),
     ("dynamo_reads_hedged_total", "Reads that asked one replica more because the first were slow"),
+    ("dynamo_reads_diverged_total", "Reads whose R replicas had different versions"),
     ("dynamo_read_repairs_total", "Stale replicas that a read brought up to date"),
     ("dynamo_reads_with_siblings_total", "Reads answered with more than one value"),
     ("dynamo_hints_sent_total", "Writes that went to a fallback with a hint"),
@@ -267,6 +270,7 @@ impl NodeMetrics {
                 .map(|code| counter!("dynamo_requests_refused_total", "code" => code.as_str_name()))
                 .collect(),
             hedged: counter!("dynamo_reads_hedged_total"),
+            diverged: counter!("dynamo_reads_diverged_total"),
             repairs: counter!("dynamo_read_repairs_total"),
             siblings_read: counter!("dynamo_reads_with_siblings_total"),
             hinted: counter!("dynamo_hints_sent_total"),

@@ -16,7 +16,10 @@ use dynamo_wire::v1::ErrorCode;
 use metrics::{counter, describe_counter};
 use tonic::{Code, Status, service::Routes};
 
-use super::{Grant, NodeTls, Right, Speaker, rights::Rights};
+use super::{
+    Grant, NodeTls, Right, Speaker,
+    rights::{HOT_KEYS, Rights},
+};
 use crate::requests::reply::named;
 
 const METRICS: &str = "/metrics";
@@ -35,7 +38,7 @@ async fn check(State(tls): State<Arc<NodeTls>>, mut request: Request, next: Next
     match allowed(&tls, path, speaker, request.headers()) {
         Ok(grant) => {
             // A listing is a stream, which checks its credentials again for each page.
-            if grant.needed == Right::List {
+            if grant.needed == Right::List || path == HOT_KEYS {
                 request.extensions_mut().insert(grant);
             }
             next.run(request).await

@@ -7,6 +7,9 @@ use dynamo_tls::{Name, Role, Token};
 use super::NodeTls;
 use crate::config::ClientAuth;
 
+/// What this call shows depends on the further rights of its caller.
+pub(super) const HOT_KEYS: &str = "/dynamo.v1.Insight/HotKeys";
+
 /// What a call needs, and what a token or a certificate gives. A right [includes](Right::with_included) others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Right {
@@ -89,6 +92,8 @@ impl Right {
             | "/dynamo.v1.RingAdmin/Progress"
             | "/dynamo.v1.RingAdmin/Receipt"
             | "/dynamo.v1.RingAdmin/View" => Self::Read,
+            HOT_KEYS | "/dynamo.v1.Insight/Load" | "/dynamo.v1.Insight/ExplainGet" => Self::Read,
+            "/dynamo.v1.Insight/ExplainPut" => Self::Write,
             "/dynamo.v1.Records/ListKeys" => Self::List,
             "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" | "/dynamo.v1.Records/ReadStream" => {
                 Self::Backup
@@ -152,9 +157,9 @@ impl Grant {
         held.have(self.needed)
     }
 
-    /// Whether they also allow writes.
-    pub fn may_write(&self) -> bool {
-        self.held.have(Right::Write)
+    /// Whether they also give this right.
+    pub fn has(&self, right: Right) -> bool {
+        self.held.have(right)
     }
 }
 
@@ -221,12 +226,17 @@ mod tests {
             "/dynamo.v1.DynamoDbAdmin/Call",
             "/dynamo.v1.DynamoDbAdmin/ListAccessKeys",
         ];
-        let writing =
-            ["/dynamo.v1.Kv/Put", "/dynamo.v1.Kv/Delete", "/dynamo.v1.Kv/BatchPut", "/dynamo.v1.Tables/Write"];
+        let writing = [
+            "/dynamo.v1.Kv/Put",
+            "/dynamo.v1.Kv/Delete",
+            "/dynamo.v1.Kv/BatchPut",
+            "/dynamo.v1.Tables/Write",
+            "/dynamo.v1.Insight/ExplainPut",
+        ];
         let is_served = |path: &&str| served.iter().any(|served| served == path);
         assert!(served.len() > 10 && changing.iter().chain(&writing).all(is_served));
         for path in &served {
-            let services = [".Gossip/", ".BucketSync/", ".ScanPeer/", ".CompactionTurns/"];
+            let services = [".Gossip/", ".BucketSync/", ".ScanPeer/", ".CompactionTurns/", ".InsightPeer/"];
             let of_peers = services.iter().any(|service| path.contains(service));
             let expected = match path.as_str() {
                 path if of_peers || changing.contains(&path) => Right::Admin,

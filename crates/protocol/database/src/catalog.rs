@@ -87,7 +87,7 @@ impl<S: TableSchema> Catalog<S> {
     }
 
     /// Picks from all cached tables that are not being deleted, however old their definitions are.
-    pub(crate) fn pick(&self, is_wanted: impl Fn(&Table<S>) -> bool) -> Vec<Arc<Table<S>>> {
+    pub fn pick(&self, is_wanted: impl Fn(&Table<S>) -> bool) -> Vec<Arc<Table<S>>> {
         let cache = self.cache.read();
         let tables = cache.values().map(|cached| &cached.table);
         tables.filter(|table| !table.definition.deleting && is_wanted(table)).cloned().collect()

@@ -85,6 +85,11 @@ impl TableId {
         Self::of_kind(Self::INDEX, random >> 8)
     }
 
+    /// Whether this is a global index.
+    pub fn is_index(self) -> bool {
+        self.kind() == Self::INDEX
+    }
+
     /// The id of a new [stream](crate::stream).
     pub fn of_stream(random: u64) -> TableId {
         Self::of_kind(Self::STREAM, random >> 8)

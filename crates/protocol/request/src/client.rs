@@ -28,6 +28,16 @@ impl ClientRequest {
             Self::Forwarded(put) => &put.bucket,
         }
     }
+
+    /// The key, which is not checked yet.
+    pub fn key(&self) -> &[u8] {
+        match self {
+            Self::Get(get) => &get.key,
+            Self::Put(put) => &put.key,
+            Self::Delete(delete) => &delete.key,
+            Self::Forwarded(put) => &put.key,
+        }
+    }
 }
 
 /// The answer to a request.

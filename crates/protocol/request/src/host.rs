@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 use dynamo_storage::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent};
 
 use crate::{
     Answer, Class, News, Observation, PeerStatus, Refused, Request, RequestId, Settings, Waiter,
@@ -67,6 +67,14 @@ pub trait Host: Surroundings {
     fn step(&mut self, id: RequestId, news: News<'_>);
     /// Answers a client. Each request is answered once.
     fn answer(&mut self, caller: Self::Caller, answer: Answer);
+    /// Whether the caller wants its request's timeline.
+    fn wants_timeline(_: &Self::Caller) -> bool {
+        false
+    }
+    /// Answers such a caller, when its request has ended.
+    fn explain(&mut self, caller: Self::Caller, answer: Answer, _timeline: Vec<TimelineEvent>) {
+        self.answer(caller, answer);
+    }
 
     /// Queues a request for a peer. Its reply comes later, or else the end of the stream.
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent>;

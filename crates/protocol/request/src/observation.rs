@@ -5,7 +5,7 @@ use dynamo_ring::NodeId;
 use dynamo_storage::{RecordKey, StoreError};
 use dynamo_version::SiblingSet;
 
-use crate::replica::Rejection;
+use crate::{buckets::BucketSettings, replica::Rejection};
 
 /// Something that happened. No safety rule depends on what the host does with it.
 #[derive(Debug, Clone, Copy)]
@@ -14,7 +14,7 @@ pub enum Observation<'a> {
     /// A get has its R answers. They have `diverged` if they differ.
     Got { took_us: u64, diverged: bool },
     /// A get answers with these versions.
-    Found { set: &'a SiblingSet, values: usize, context_bytes: usize },
+    Found { bucket: &'a BucketSettings, key: &'a [u8], set: &'a SiblingSet, values: usize, context_bytes: usize },
     /// A get asks one more replica, because the others are slow.
     Hedged,
     /// A get sends the merged state to a stale home.
@@ -45,6 +45,8 @@ pub enum Observation<'a> {
     /// A write has failed.
     WriteFailed(&'a NotEnough),
 
+    /// A request was answered late. The `late` nodes have sent the last reply, or none so far.
+    Slow { operation: &'static str, bucket: &'a str, partition: u16, took_us: u64, late: &'a [NodeId] },
     /// Too few nodes are up, so a request may also ask one that is believed to be down.
     AsksDownNode,
     /// A request waits for another attempt. A partition was `sealed`, or else a stream is being opened.

@@ -25,6 +25,8 @@ pub struct Settings {
     pub replica_us: u64,
     /// The time for the first replicas of a read, before one more is asked. `None`: the observed 95th percentile.
     pub hedge_us: Option<u64>,
+    /// A request that takes this long is reported as slow.
+    pub slow_us: u64,
     /// What an acknowledgement promises (§6.1).
     pub durability: Durability,
 }
@@ -38,6 +40,7 @@ impl Default for Settings {
             deadline_us: 5_000_000,
             replica_us: 500_000,
             hedge_us: None,
+            slow_us: 250_000,
             durability: Durability::AllDurable,
         }
     }

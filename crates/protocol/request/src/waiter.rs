@@ -71,10 +71,7 @@ impl<P> Waiter<P> {
                 }
                 attempt.tell(Event::NotStored(error), host);
             }
-            Self::Read(attempt) => match own_state(result, host) {
-                Ok(state) => attempt.tell(Event::State { from, state }, host),
-                Err(refusal) => attempt.tell(Event::Refused { from, refusal }, host),
-            },
+            Self::Read(attempt) => attempt.tell(Event::of_read(from, own_state(result, host)), host),
             Self::Peer(place, id, written) => {
                 hint_stored(written.hint_for, host);
                 if let Err(error) = &result {

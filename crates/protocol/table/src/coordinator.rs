@@ -8,12 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_item::{Ballot, Error, Request, Response, Stamp};
+use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp};
 use dynamo_ring::{NodeId, Partition, Ring};
 
 use crate::{
-    Effect,
-    message::{Question, Served},
+    Attempts, Effect,
+    message::{Health, Question, Served},
     node::{Asked, Node, Origin},
     replica::Replica,
 };
@@ -37,6 +37,7 @@ struct Pending {
     /// [`Route::seen`] when it began.
     seen: Stamp,
     attempts: u32,
+    asked: Option<Attempts>,
     window_us: u64,
     /// Set while an attempt may have written: from when on it can't begin any more.
     unknown_after: Option<u64>,
@@ -72,8 +73,9 @@ impl Coordinator {
     pub fn begin(&mut self, caller: u64, request: Request, as_leader: Option<Ballot>, node: &mut Node) {
         let (id, began, why) = (node.fresh(), node.now, Error::NoMajority);
         let seen = self.routes.get(&request.partition).map(|route| route.seen).unwrap_or_default();
-        let (attempts, window_us, unknown_after) = (0, WINDOW_US, None);
-        let pending = Pending { caller, request, as_leader, began, seen, attempts, window_us, unknown_after, why };
+        let (attempts, asked, window_us, unknown_after) = (0, None, WINDOW_US, None);
+        let pending =
+            Pending { caller, request, as_leader, began, seen, attempts, asked, window_us, unknown_after, why };
         self.pending.insert(id, pending);
         self.waiting.insert((began, id));
     }
@@ -121,19 +123,31 @@ impl Coordinator {
         let replica = replicas.get_mut(&partition);
         let here = replica.as_ref().filter(|replica| pending.attempts == 0 && replica.is_up_to_date());
         let here = here.filter(|_| request.is_eventual()).map(|_| node.me());
+        let spreads = pending.attempts == 0
+            && request.is_eventual()
+            && matches!(request.action, Action::Get(_) | Action::Query(_));
+        let is_ready = |home: &NodeId| homes.contains(home) && node.health(*home) == Health::Ready;
+        let assigned =
+            spreads.then(|| home_for_reads(ring, Partition(partition), node.me())).flatten().filter(is_ready);
         // Two nodes may name each other as the leader, so each third attempt asks the next home instead.
         let leader = replica.as_ref().and_then(|replica| replica.leader(node)).or(route.leader);
         let leader = leader.filter(|leader| homes.contains(leader) && pending.attempts % 3 != 2);
         let next_home = homes.iter().copied().cycle().nth(pending.attempts as usize / 3);
         pending.attempts += 1;
+        let to = here.or(assigned).or(leader).or(next_home);
+        if let Some(last) = to {
+            let first = pending.asked.map_or(last, |asked| asked.first);
+            pending.asked = Some(Attempts { first, last, last_after_us: age, count: pending.attempts });
+        }
 
-        match (here.or(leader).or(next_home), replica) {
+        match (to, replica) {
             (Some(to), replica) if to != node.me() => {
                 let promised = replica.and_then(|replica| replica.promise_as_voter(node));
                 let window_us = pending.window_us.min(node.settings.deadline_us - age);
                 let before = node.peers.clock_after(to, node.now, window_us).filter(|_| request.is_write());
                 // Without a time the leader refuses the write, and tells its clock.
                 pending.unknown_after = before.map(|_| node.now + window_us);
+                let before = before.or(assigned.map(|_| node.clock()));
                 node.call(
                     to,
                     partition,
@@ -164,7 +178,8 @@ impl Coordinator {
                 return self.reply(id, result, node);
             }
             Served::Retry { leader, why } => {
-                route.leader = leader;
+                // A home that is behind may know no leader, while this node does.
+                route.leader = leader.or(route.leader.filter(|known| *known != from && pending.request.is_eventual()));
                 // The other reasons say more.
                 pending.why = if why == Error::NoMajority { pending.why } else { why };
             }
@@ -204,10 +219,19 @@ impl Coordinator {
     }
 
     fn reply(&mut self, id: u64, result: Result<Response, Error>, node: &mut Node) {
-        if let Some(Pending { caller, .. }) = self.pending.remove(&id) {
-            node.effects.push_back(Effect::Reply { caller, result });
+        if let Some(Pending { caller, asked: attempts, .. }) = self.pending.remove(&id) {
+            node.effects.push_back(Effect::Reply { caller, result, attempts });
         }
     }
+}
+
+/// The home that a member asks first for eventually consistent reads, unless it is a home itself. The other members
+/// take the homes in turn. The first home comes last, because it usually leads.
+fn home_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
+    let homes = &ring.walk_ids(partition)[..ring.homes()];
+    let own = ring.members().binary_search_by_key(&me, |member| member.id).ok()? as u16;
+    let rank = usize::from(own) - homes.iter().filter(|home| **home < own).count();
+    (!homes.contains(&own)).then(|| ring.members()[usize::from(homes[(rank + 1) % homes.len()])].id)
 }
 
 impl Pending {
@@ -221,6 +245,32 @@ impl Pending {
             _ if self.unknown_after.is_some() => Error::MayBeWritten,
             Error::NoMajority if self.reaches_majority(ring, node) => Error::TimedOut,
             why => why,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dynamo_ring::{Member, PartitionCount};
+
+    use super::*;
+
+    #[test]
+    fn no_home_gets_the_reads_of_more_than_half_of_the_nodes() {
+        for nodes in 3..=20 {
+            let member =
+                |id: u128| Member { id: NodeId(id), name: id.to_string(), zone: format!("z{}", id % 3), weight: 1 };
+            let ring =
+                Ring::bootstrap(3, PartitionCount::try_from(64).unwrap(), (1..=nodes).map(member).collect()).unwrap();
+            for partition in ring.partitions().iter() {
+                let mut readers = BTreeMap::<NodeId, u128>::new();
+                for me in (1..=nodes).map(NodeId) {
+                    *readers.entry(home_for_reads(&ring, partition, me).unwrap_or(me)).or_default() += 1;
+                }
+                assert!(
+                    readers.iter().all(|(home, count)| ring.is_home(partition, *home) && *count <= nodes.div_ceil(3))
+                );
+            }
         }
     }
 }

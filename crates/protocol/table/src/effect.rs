@@ -52,11 +52,26 @@ pub enum Effect {
         caller: u64,
         /// The result.
         result: Result<Response, Error>,
+        /// `None` if the request went to no home, or is that of a leader's task.
+        attempts: Option<Attempts>,
     },
     /// Wake the sender of a log.
     Logged(Logged),
     /// Something has happened in a partition. It is only for logs, metrics and traces.
     Observe(u16, Event),
+}
+
+/// Which homes a request went to. It is only for logs and timelines.
+#[derive(Debug, Clone, Copy)]
+pub struct Attempts {
+    /// The first one.
+    pub first: NodeId,
+    /// The last one.
+    pub last: NodeId,
+    /// The request's age at the last attempt.
+    pub last_after_us: u64,
+    /// The number of attempts.
+    pub count: u32,
 }
 
 /// What has happened at this node.

@@ -31,6 +31,6 @@ mod peers;
 mod replica;
 mod router;
 
-pub use effect::{Effect, Event};
+pub use effect::{Attempts, Effect, Event};
 pub use node::{Fitness, Settings};
 pub use router::{Summary, Tables};

@@ -19,7 +19,8 @@ pub enum Question {
         request: Request,
         /// An eventually consistent read must see the writes up to here.
         at_least: Stamp,
-        /// A write may begin only before this time on the receiver's clock.
+        /// A write may begin only before this time on the receiver's clock. With a read, any time means that only
+        /// a home that is up to date should answer. Release 0.2.0 answers anyway.
         before: Option<Moment>,
         /// The sender's promise, if it is a voter. For a consistent read, it counts like the answer to a probe.
         promised: Option<Ballot>,

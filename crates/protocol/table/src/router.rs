@@ -159,7 +159,7 @@ impl Tables {
             Some(_) if self.in_flight() >= self.node.settings.in_flight => Error::Overloaded,
             Some(_) => return self.coordinator.begin(caller, request, leader, &mut self.node),
         };
-        self.node.effects.push_back(Effect::Reply { caller, result: Err(error) });
+        self.node.effects.push_back(Effect::Reply { caller, result: Err(error), attempts: None });
     }
 
     /// A peer's question. [`Effect::Answer`] returns `place`.
@@ -182,6 +182,9 @@ impl Tables {
                     Some(_) if request.is_write() && !in_time => {
                         node.observe(request.partition, Event::RefusedLate);
                         Served::Late(node.clock())
+                    }
+                    Some(replica) if request.is_eventual() && before.is_some() && !replica.is_in_touch(node) => {
+                        Served::retry(replica.leader(node))
                     }
                     Some(replica) => return replica.serve(request, at_least, witness, Origin::Peer(place), node),
                 })

@@ -21,7 +21,11 @@ use dynamo_wire::v1::{
 
 use self::version::Contexts;
 use super::{NodeHost, reply::ReplyTo};
-use crate::{local_node::LocalNode, tables};
+use crate::{
+    insight::slow_log::{self, SlowRequest},
+    local_node::LocalNode,
+    tables::{self, Trip},
+};
 
 /// A checked request, and the contexts of its key.
 type Checked = Result<(Request, Contexts), Refused>;
@@ -29,7 +33,10 @@ type Checked = Result<(Request, Contexts), Refused>;
 /// Begins a plain get, put or delete of a table.
 pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, request: ClientRequest, reply: ReplyTo) {
     let checked = check_plain(bucket, request, &NodeHost::new(node));
-    run(node, checked, plain_answer, |answer| reply.give(answer));
+    run(node, checked, plain_answer, |answer, trip, node| {
+        let has_succeeded = answer.is_ok();
+        reply.give(answer, || trip.map(|trip| trip.timeline(has_succeeded, node)).unwrap_or_default());
+    });
 }
 
 /// Begins a conditional write or an add. `reply` gets the answer on any thread, and must not block.
@@ -40,27 +47,40 @@ pub fn begin_write(
 ) {
     let answer = if matches!(request.change, Some(Change::Add(_))) { add_answer } else { write_answer };
     let checked = check_write(request, &NodeHost::new(node));
-    run(node, checked, answer, reply);
+    run(node, checked, answer, |answer, _, _| reply(answer));
 }
 
 fn run<T: 'static>(
     node: &Arc<LocalNode>,
     checked: Checked,
     answer: fn(Response, Contexts) -> Result<T, Refused>,
-    reply: impl FnOnce(Result<T, Refused>) + Send + 'static,
+    reply: impl FnOnce(Result<T, Refused>, Option<Trip>, &LocalNode) + Send + 'static,
 ) {
-    // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
-    let shared = node.clone();
-    let count = move |refused: &Refused| shared.metrics.refused(refused.code);
-    match checked {
-        Ok((request, contexts)) => tables::begin(node, request, move |result| {
-            reply(result.map_err(refusal).inspect_err(count).and_then(|response| answer(response, contexts)));
-        }),
+    let (request, contexts) = match checked {
+        Ok(checked) => checked,
         Err(refused) => {
-            count(&refused);
-            reply(Err(refused));
+            node.metrics.refused(refused.code);
+            return reply(Err(refused), None, node);
         }
-    }
+    };
+    let (shared, table, operation) = (node.clone(), request.table, if request.is_write() { "put" } else { "get" });
+    tables::begin(node, request, move |result, trip| {
+        if trip.took_us >= shared.requests.settings.slow_us {
+            log_slow(&shared, operation, table, trip);
+        }
+        // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
+        let response = result.map_err(refusal).inspect_err(|refused| shared.metrics.refused(refused.code));
+        reply(response.and_then(|response| answer(response, contexts)), Some(trip), &shared);
+    });
+}
+
+#[cold]
+fn log_slow(node: &LocalNode, operation: &str, table: TableId, trip: Trip) {
+    let Some(line) = slow_log::admit(node) else { return };
+    let bucket = node.buckets.all().into_iter().find(|its| TableId::of_bucket(its.stored_name()) == table);
+    let (dataset, late) = (bucket.as_ref().map_or("", |its| &its.name), trip.late());
+    let (partition, took_us, late) = (Some(trip.partition), trip.took_us, late.as_slice());
+    line(&SlowRequest { operation, dataset, partition, took_us, late, ..Default::default() });
 }
 
 /// A valid key of a table.

@@ -145,6 +145,11 @@ pub struct Get {
 }
 
 impl Get {
+    /// The nodes that were asked, and have not replied.
+    pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|peer| peer.phase == Phase::Waiting).map(|peer| peer.node)
+    }
+
     /// Prepares a read by coordinator `me` over the ring's walk. If `me` is a home it is asked first. It need not be in
     /// the walk. `now` is when the request's time begins to run.
     ///

@@ -126,6 +126,11 @@ pub struct Put {
 }
 
 impl Put {
+    /// The nodes that were asked, and have not replied.
+    pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.replicas.iter().filter(|replica| replica.phase == Phase::InFlight).map(|replica| replica.node)
+    }
+
     /// Prepares a write by coordinator `me` over the ring's walk. With `local` the driver writes the coordinator's own
     /// copy before [`Put::start`], because that mints the version. [`Put::local_hint`] and [`Put::local_sync`] say how.
     /// The driver reports the result by `on_ack(me, ..)` or `on_refusal(me, ..)`, as for any other node. The

@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 use super::{
     Event, Progress,
     request::Call,
+    timeline::Deed,
     write::{Next, WriteRequest},
 };
 use crate::{Host, Observation, Refused, client::forwarded_answer, preference_list::LAST_RESORT_US};
@@ -42,8 +43,13 @@ impl Forward {
         Self { homes: homes(false).chain(homes(true)).collect(), full: SmallVec::new(), deadline_us }
     }
 
+    /// The home that has the write, until it has replied.
+    pub fn awaited(&self) -> Option<NodeId> {
+        self.homes.first().copied()
+    }
+
     /// Sends the write to the first home that can be reached. If none can, this node coordinates as a fallback (§4.6).
-    pub fn send<H: Host>(&mut self, write: &WriteRequest, call: &Call<H::Caller>, host: &mut H) -> Next {
+    pub fn send<H: Host>(&mut self, write: &WriteRequest, call: &mut Call<H::Caller>, host: &mut H) -> Next {
         while let Some(&home) = self.homes.first() {
             let put = ForwardedPut {
                 bucket: write.bucket.clone(),
@@ -53,6 +59,7 @@ impl Forward {
                 context: write.context.clone(),
                 w: write.w,
             };
+            call.did(Deed::Forward(home), host);
             if call.send(home, host.ring().epoch(), Request::Put(put), host).is_ok() {
                 return Next::Stay(Progress::Pending);
             }
@@ -69,6 +76,7 @@ impl Forward {
         host: &mut H,
     ) -> Next {
         let home = self.homes[0];
+        let is_silent = matches!(event, Event::Time);
         let answer = match event {
             Event::Coordinated { from, result } if from == home => match forwarded_answer(result) {
                 Err(Refused { code: ErrorCode::NotReady, .. }) => return self.try_next(write, call, host),
@@ -83,12 +91,13 @@ impl Forward {
             Event::Time => Err(home_lost()),
             _ => return Next::Stay(Progress::Pending),
         };
+        self.homes.truncate(is_silent.into());
         call.answer(answer, host);
         Next::Stay(Progress::Ended)
     }
 
     /// The home has written nothing, and another one may be able to.
-    fn try_next<H: Host>(&mut self, write: &WriteRequest, call: &Call<H::Caller>, host: &mut H) -> Next {
+    fn try_next<H: Host>(&mut self, write: &WriteRequest, call: &mut Call<H::Caller>, host: &mut H) -> Next {
         host.observe(Observation::ForwardRefused);
         self.homes.remove(0);
         self.send(write, call, host)

@@ -12,6 +12,7 @@ use super::{
     request::Call,
     retry,
     target::{Target, quorum},
+    timeline::{Deed, name},
 };
 use crate::{
     Answer, ClientResponse, Host, Notice, Observation, Refused, Surroundings, Waiter, errors::not_enough,
@@ -19,7 +20,7 @@ use crate::{
 };
 
 pub(super) struct Get {
-    request: GetRequest,
+    pub request: GetRequest,
     state: State,
 }
 
@@ -48,6 +49,13 @@ impl Get {
         match &self.state {
             State::Waiting { due_us } => Some(*due_us),
             State::Asking(asking) => asking.quorum.next_time(),
+        }
+    }
+
+    pub fn awaited(&self) -> Vec<NodeId> {
+        match &self.state {
+            State::Waiting { .. } => Vec::new(),
+            State::Asking(asking) => asking.quorum.awaited().collect(),
         }
     }
 
@@ -90,6 +98,7 @@ impl Get {
                 asking.quorum.on_time(now, &mut effects);
                 if effects.iter().any(|effect| matches!(effect, GetEffect::Ask { .. })) {
                     host.observe(Observation::Hedged);
+                    call.did(Deed::Hedge, host);
                 }
             }
             (State::Asking(asking), Event::State { from, state }) => {
@@ -113,6 +122,9 @@ impl Get {
             match std::mem::replace(effect, GetEffect::Finished) {
                 GetEffect::Ask { to, digest } => {
                     if let Some(answer) = asking.ask(to, digest, call, host) {
+                        if call.has_timeline() && to == host.me() {
+                            call.heard(&Event::of_read(to, answer.clone()), host);
+                        }
                         asking.take(to, answer, host.now_us(), effects);
                     }
                 }
@@ -128,7 +140,10 @@ impl Get {
                         call.answer(Err(asking.refusal(&error, host)), host);
                     }
                 }
-                GetEffect::Repair { to, state } => read_repair::send(&asking.target, to, state, asking.epoch, host),
+                GetEffect::Repair { to, state } => {
+                    call.did(Deed::Repair(to), host);
+                    read_repair::send(&asking.target, to, state, asking.epoch, host);
+                }
                 GetEffect::Finished => progress = Progress::Ended,
             }
         }
@@ -144,10 +159,11 @@ impl Asking {
         &self,
         to: NodeId,
         digest: bool,
-        call: &Call<H::Caller>,
+        call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Option<Result<ReplicaState, Refusal>> {
         let Target { bucket, key, record } = &self.target;
+        call.did(Deed::Read { to, digest }, host);
         if to != host.me() {
             let read = ReplicaRead {
                 bucket: bucket.stored_name().to_owned(),
@@ -195,14 +211,13 @@ impl Asking {
         let Target { bucket, key, .. } = &self.target;
         let context = host.contexts().seal(bucket.stored_name(), key, set.causality(), set.max_timestamp());
         let values: Vec<Bytes> = set.values().into_iter().cloned().collect();
-        host.observe(Observation::Found { set: &set, values: values.len(), context_bytes: context.len() });
+        host.observe(Observation::Found { bucket, key, set: &set, values: values.len(), context_bytes: context.len() });
         Ok(ClientResponse::Get(GetResponse { values, context: context.into() }))
     }
 
     /// The message names the homes that are being filled, because they seem to be up everywhere else.
     fn refusal(&self, error: &NotEnough, node: &impl Surroundings) -> Refused {
-        let name = |id: &NodeId| node.ring().member(*id).map_or_else(|| id.to_string(), |member| member.name.clone());
-        let names: Vec<String> = self.filling.iter().map(name).collect();
+        let names: Vec<String> = self.filling.iter().map(|id| name(*id, node)).collect();
         let mut refused = not_enough(error);
         if !names.is_empty() {
             refused.message += &format!(

@@ -16,6 +16,7 @@ mod replicate;
 mod request;
 mod retry;
 mod target;
+mod timeline;
 mod write;
 
 use std::cmp::Ordering;
@@ -32,7 +33,7 @@ use crate::{ClientRequest, Host, Notice, Phase, Refused, Surroundings, errors::r
 /// Begins a request. The answer goes to `caller`, at once or later.
 pub fn begin<H: Host>(request: ClientRequest, caller: H::Caller, host: &mut H) {
     match admit(host) {
-        Ok(()) => host.start(Request::new(request, caller)),
+        Ok(()) => host.start(Request::new(request, H::wants_timeline(&caller), caller)),
         Err(refused) => host.answer(caller, Err(refused)),
     }
 }

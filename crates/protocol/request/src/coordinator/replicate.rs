@@ -19,6 +19,7 @@ use super::{
     request::Call,
     retry,
     target::{Target, quorum},
+    timeline::Deed,
     write::Next,
 };
 use crate::{
@@ -79,7 +80,7 @@ impl Replication {
         candidates: &[Candidate],
         payload: Payload,
         (seen, latest): (Causality, Timestamp),
-        call: &Call<H::Caller>,
+        call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Self {
         let (hint_for, sync) = (quorum.local_hint(), quorum.local_sync());
@@ -90,9 +91,14 @@ impl Replication {
         let (epoch, wall_ms, began_us) = (host.ring().epoch(), host.wall_ms(), host.now_us());
         let deletes = matches!(payload, Payload::Tombstone);
         let op = Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync };
+        call.did(Deed::Mint { hint_for }, host);
         host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
         let (version, stage) = (Version::default(), Stage::Minting { seen, latest });
         Self { target, quorum, epoch, homes: homes(candidates), began_us, deletes, version, stage }
+    }
+
+    pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.quorum.awaited()
     }
 
     pub fn next_time(&self) -> Option<u64> {
@@ -157,7 +163,7 @@ impl Replication {
                         self.quorum.on_refusal(to, refusal, host.now_us(), effects);
                     }
                 }
-                PutEffect::KeepHint { hint_for } => self.keep_hint(hint_for, host),
+                PutEffect::KeepHint { hint_for } => self.keep_hint(hint_for, call, host),
                 PutEffect::Acknowledge { acks, hinted } => {
                     host.observe(Observation::Acknowledged { took_us: host.now_us() - self.began_us, acks, hinted });
                     let (context, siblings) = (std::mem::take(&mut self.version.context), self.version.siblings);
@@ -187,10 +193,11 @@ impl Replication {
         to: NodeId,
         hint_for: Option<NodeId>,
         sync: bool,
-        call: &Call<H::Caller>,
+        call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Result<(), Refusal> {
         host.observe(Observation::WriteSent { to, hint_for, sync });
+        call.did(Deed::Write { to, hint_for }, host);
         if to != host.me() {
             return call.send(to, self.epoch, self.target.merge_there(self.version.state(), hint_for, sync), host);
         }
@@ -203,12 +210,13 @@ impl Replication {
     /// refers to it is enough. A coordinator that is no home has no such record, only its hint for another home, so it
     /// keeps a copy. A repeated write keeps a copy too: by now the partition may have moved to other nodes. A node
     /// never keeps a hint for itself.
-    fn keep_hint(&self, home: NodeId, host: &mut impl Host) {
+    fn keep_hint<H: Host>(&self, home: NodeId, call: &mut Call<H::Caller>, host: &mut H) {
         if home == host.me() {
             return;
         }
         let copy = self.quorum.local_hint().is_some() || matches!(self.stage, Stage::Sending { again: true });
         host.observe(Observation::KeepsHint { home, copy });
+        call.did(Deed::KeepHint(home), host);
         let op = match copy {
             true => self.target.merge_here(self.version.state(), Some(home), false, self.epoch),
             false => Op::KeepHint { target: home, key: self.target.record.clone() },

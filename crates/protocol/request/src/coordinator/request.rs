@@ -2,12 +2,16 @@
 
 use bytes::Bytes;
 use dynamo_quorum::Refusal;
-use dynamo_ring::NodeId;
+use dynamo_ring::{NodeId, Position};
 use dynamo_storage::{Applied, StoreError};
 use dynamo_wire::v1::{ForwardedResult, ReplicaRequest, replica_request};
 
-use super::{get::Get, write::Write};
-use crate::{Answer, Class, ClientRequest, Host, Lost, Refused};
+use super::{
+    get::Get,
+    timeline::{Deed, Timeline},
+    write::Write,
+};
+use crate::{Answer, Class, ClientRequest, Host, Lost, Observation, Refused};
 
 /// The host's number for a request, below 2^[`RequestId::BITS`]. The host does not use it again while a reply to the
 /// earlier request can still arrive.
@@ -89,6 +93,25 @@ pub(crate) enum Event<'a> {
     },
 }
 
+impl Event<'_> {
+    /// A replica's reply to a read.
+    pub fn of_read(from: NodeId, reply: Result<ReplicaState, Refusal>) -> Self {
+        reply.map_or_else(|refusal| Self::Refused { from, refusal }, |state| Self::State { from, state })
+    }
+
+    /// The node that the event comes from.
+    pub(super) fn sender(&self, me: NodeId) -> Option<NodeId> {
+        match *self {
+            Self::Time => None,
+            Self::Minted(_) | Self::NotStored(_) => Some(me),
+            Self::Acked { from, .. }
+            | Self::State { from, .. }
+            | Self::Refused { from, .. }
+            | Self::Coordinated { from, .. } => Some(from),
+        }
+    }
+}
+
 /// Whether the host still has to keep a request. A request may go on after its answer, to repair and to keep hints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
@@ -112,36 +135,90 @@ enum Kind {
 }
 
 impl<C> Request<C> {
-    pub(super) fn new(request: ClientRequest, caller: C) -> Self {
+    pub(super) fn new(request: ClientRequest, wants_timeline: bool, caller: C) -> Self {
         let kind = match request {
             ClientRequest::Get(get) => Kind::Get(Get::new(get)),
             ClientRequest::Put(put) => Kind::Write(Write::new(put.into())),
             ClientRequest::Delete(delete) => Kind::Write(Write::new(delete.into())),
             ClientRequest::Forwarded(put) => Kind::Write(Write::new(put.into())),
         };
-        Self { call: Call { id: RequestId(0), attempts: 0, deadline_us: 0, caller: Some(caller) }, kind }
+        let (caller, timeline) = (Some(caller), wants_timeline.then(Box::default));
+        Self { call: Call { id: RequestId(0), attempts: 0, began_us: 0, deadline_us: 0, caller, timeline }, kind }
     }
 
     /// Makes the first attempt. The host calls this before any step.
     pub fn start(&mut self, id: RequestId, host: &mut impl Host<Caller = C>) -> Progress {
         assert!(id.0 >> RequestId::BITS == 0, "the id of a request is too large");
         self.call.id = id;
-        self.call.deadline_us = host.now_us() + host.settings().deadline_us;
-        match &mut self.kind {
+        self.call.began_us = host.now_us();
+        self.call.deadline_us = self.call.began_us + host.settings().deadline_us;
+        let progress = match &mut self.kind {
             Kind::Get(get) => get.attempt(&mut self.call, host),
             Kind::Write(write) => write.attempt(&[], &mut self.call, host),
+        };
+        if self.call.has_timeline() && progress == Progress::Ended {
+            self.explain(host);
         }
+        progress
     }
 
     /// Takes news. News of an earlier attempt changes nothing, nor does [`News::time`] before its time.
     pub fn step(&mut self, news: News<'_>, host: &mut impl Host<Caller = C>) -> Progress {
         let late = news.attempt.is_some_and(|attempt| attempt != self.call.attempt());
         let early = matches!(news.event, Event::Time) && host.now_us() < self.next_time();
-        match &mut self.kind {
-            _ if late || early => Progress::Pending,
+        if late || early {
+            return Progress::Pending;
+        }
+        // The end of a stream is told to all requests, also to those that do not use it.
+        let (sender, was_open) = (news.event.sender(host.me()), self.call.caller.is_some());
+        if self.call.has_timeline() && (news.attempt.is_some() || sender.is_some_and(|id| self.awaited().contains(&id)))
+        {
+            self.call.heard(&news.event, host);
+        }
+        let progress = match &mut self.kind {
             Kind::Get(get) => get.step(news.event, &mut self.call, host),
             Kind::Write(write) => write.step(news.event, &mut self.call, host),
+        };
+        if was_open && self.call.caller.is_none() && host.now_us() - self.call.began_us >= host.settings().slow_us {
+            self.report_slow(sender, host);
         }
+        if self.call.has_timeline() && progress == Progress::Ended {
+            self.explain(host);
+        }
+        progress
+    }
+
+    /// The nodes whose replies are missing.
+    fn awaited(&self) -> Vec<NodeId> {
+        match &self.kind {
+            Kind::Get(get) => get.awaited(),
+            Kind::Write(write) => write.awaited(),
+        }
+    }
+
+    #[cold]
+    fn report_slow(&self, last_sender: Option<NodeId>, host: &mut impl Host) {
+        let (operation, bucket, key) = match &self.kind {
+            Kind::Get(Get { request, .. }) => ("get", &request.bucket, &request.key),
+            Kind::Write(Write { request, .. }) => ("put", &request.bucket, &request.key),
+        };
+        // A node that stood in for a silent one has replied last, and is not to blame.
+        let late = &Some(self.awaited()).filter(|silent| !silent.is_empty()).unwrap_or(Vec::from_iter(last_sender));
+        let partition = host.ring().partitions().partition_of(Position::of(key)).0;
+        host.observe(Observation::Slow {
+            operation,
+            bucket,
+            partition,
+            took_us: host.now_us() - self.call.began_us,
+            late,
+        });
+    }
+
+    #[cold]
+    fn explain(&mut self, host: &mut impl Host<Caller = C>) {
+        let Some((mut timeline, caller)) = self.call.timeline.take().zip(self.call.caller.take()) else { return };
+        timeline.gave_up(&self.awaited(), host);
+        host.explain(caller, timeline.answer.expect("a request has an answer when it ends"), timeline.events);
     }
 
     /// When the request next needs [`News::time`].
@@ -158,9 +235,11 @@ impl<C> Request<C> {
 pub(super) struct Call<C> {
     id: RequestId,
     attempts: u8,
+    began_us: u64,
     /// No attempt is scheduled after this time.
     pub deadline_us: u64,
     caller: Option<C>,
+    timeline: Option<Box<Timeline>>,
 }
 
 impl<C> Call<C> {
@@ -178,20 +257,45 @@ impl<C> Call<C> {
         self.attempts <= u8::MAX - 2
     }
 
+    pub fn has_timeline(&self) -> bool {
+        self.timeline.is_some()
+    }
+
+    /// Adds to the timeline, if there is one.
+    #[inline]
+    pub fn did(&mut self, deed: Deed, host: &impl Host) {
+        if let Some(timeline) = &mut self.timeline {
+            timeline.did(deed, host);
+        }
+    }
+
+    /// The same for a reply.
+    #[inline]
+    pub fn heard(&mut self, event: &Event<'_>, host: &impl Host) {
+        if let Some(timeline) = &mut self.timeline {
+            timeline.heard(event, host);
+        }
+    }
+
     /// Sends a message of the present attempt to a peer.
     pub fn send(
-        &self,
+        &mut self,
         to: NodeId,
         epoch: u64,
         request: replica_request::Request,
         host: &mut impl Host,
     ) -> Result<(), Refusal> {
         let request = ReplicaRequest { id: self.attempt().0, epoch, request: Some(request) };
-        host.send(to, Class::Foreground, request).map_err(|_| Refusal::Unreachable)
+        host.send(to, Class::Foreground, request).map_err(|_| {
+            self.heard(&Event::Refused { from: to, refusal: Refusal::Unreachable }, host);
+            Refusal::Unreachable
+        })
     }
 
     pub fn answer(&mut self, answer: Answer, host: &mut impl Host<Caller = C>) {
-        if let Some(caller) = self.caller.take() {
+        if let Some(timeline) = &mut self.timeline {
+            timeline.answered(answer, host);
+        } else if let Some(caller) = self.caller.take() {
             host.answer(caller, answer);
         }
     }

@@ -6,7 +6,7 @@
 
 use dynamo_quorum::{NotEnough, Refusal};
 
-use super::request::Call;
+use super::{request::Call, timeline::Deed};
 use crate::{Class, Host, Observation, Standing, Surroundings};
 
 /// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
@@ -15,23 +15,24 @@ const PAUSE_US: u64 = 10_000;
 const REOPEN_US: u64 = 1_000_000;
 
 /// When to try again after a missed quorum. `None` if the obstacle will last, or the time is up.
-pub(super) fn after_failure<H: Host>(error: &NotEnough, call: &Call<H::Caller>, host: &mut H) -> Option<u64> {
+pub(super) fn after_failure<H: Host>(error: &NotEnough, call: &mut Call<H::Caller>, host: &mut H) -> Option<u64> {
     let sealed = error.refusals.count(Refusal::Sealed) > 0;
     let passing = sealed || (error.refusals.count(Refusal::Unreachable) > 0 && is_reconnecting(host));
     if passing { schedule(sealed, call, host) } else { None }
 }
 
 /// When to try again after an epoch switch. `None` if the time is up.
-pub(super) fn after_seal<H: Host>(call: &Call<H::Caller>, host: &mut H) -> Option<u64> {
+pub(super) fn after_seal<H: Host>(call: &mut Call<H::Caller>, host: &mut H) -> Option<u64> {
     schedule(true, call, host)
 }
 
-fn schedule<H: Host>(sealed: bool, call: &Call<H::Caller>, host: &mut H) -> Option<u64> {
+fn schedule<H: Host>(sealed: bool, call: &mut Call<H::Caller>, host: &mut H) -> Option<u64> {
     let now = host.now_us();
     if now + PAUSE_US >= call.deadline_us || !call.has_attempts_left() {
         return None;
     }
     host.observe(Observation::Retry { sealed });
+    call.did(Deed::Retry { sealed }, host);
     let passed = now.saturating_sub(call.deadline_us - host.settings().deadline_us);
     Some((now + PAUSE_US.max(passed / 4)).min(call.deadline_us - PAUSE_US))
 }

@@ -34,7 +34,7 @@ pub(super) struct WriteRequest {
 }
 
 pub(super) struct Write {
-    request: WriteRequest,
+    pub request: WriteRequest,
     state: State,
 }
 
@@ -68,6 +68,14 @@ impl Write {
             State::Waiting { due_us } => Some(*due_us),
             State::Forwarding(forward) => Some(forward.deadline_us),
             State::Replicating(replication) => replication.next_time(),
+        }
+    }
+
+    pub fn awaited(&self) -> Vec<NodeId> {
+        match &self.state {
+            State::Waiting { .. } => Vec::new(),
+            State::Forwarding(forward) => Vec::from_iter(forward.awaited()),
+            State::Replicating(replication) => replication.awaited().collect(),
         }
     }
 
@@ -108,7 +116,7 @@ impl Write {
         }
     }
 
-    fn route<H: Host>(&mut self, full: &[NodeId], call: &Call<H::Caller>, host: &mut H) -> Result<Next, Refused> {
+    fn route<H: Host>(&mut self, full: &[NodeId], call: &mut Call<H::Caller>, host: &mut H) -> Result<Next, Refused> {
         let (request, me) = (&self.request, host.me());
         let target = Target::new(&request.bucket, &request.key, host)?;
         let settings = put_settings(&target.bucket, request.w, host.settings().deadline_us, host)?;

@@ -15,7 +15,7 @@ use dynamo_storage::{
     Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
 };
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::{ReplicaReply, ReplicaRequest};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TimelineEvent};
 use prost::Message;
 
 /// All nodes, of which one runs at a time. A node is named by its index in the ring.
@@ -33,6 +33,10 @@ pub struct Cluster {
     /// The requests in flight, and their coordinators.
     pub requests: Vec<(RequestId, usize, Box<Request<Caller>>)>,
     pub answers: Vec<Answer>,
+    /// That of the last request that has asked for one.
+    pub timeline: Vec<TimelineEvent>,
+    /// The replicas that slow requests have waited for.
+    pub late: Vec<NodeId>,
     pub notices: Vec<(usize, Notice)>,
     buckets: BucketTable,
     contexts: ContextCodec,
@@ -56,6 +60,8 @@ pub enum Work {
 
 pub enum Caller {
     Client,
+    #[allow(dead_code, reason = "other crates include this file")]
+    Explained,
     Peer(usize, u64),
 }
 
@@ -82,6 +88,8 @@ impl Cluster {
             queue: VecDeque::new(),
             requests: Vec::new(),
             answers: Vec::new(),
+            timeline: Vec::new(),
+            late: Vec::new(),
             notices: Vec::new(),
             buckets,
             contexts: ContextCodec::new(b"a key for a test", "test"),
@@ -201,9 +209,16 @@ impl Host for Cluster {
     }
     fn answer(&mut self, caller: Caller, answer: Answer) {
         match caller {
-            Caller::Client => self.answers.push(answer),
+            Caller::Client | Caller::Explained => self.answers.push(answer),
             Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, answer)),
         }
+    }
+    fn wants_timeline(caller: &Caller) -> bool {
+        matches!(caller, Caller::Explained)
+    }
+    fn explain(&mut self, caller: Caller, answer: Answer, timeline: Vec<TimelineEvent>) {
+        self.timeline = timeline;
+        self.answer(caller, answer);
     }
     fn send(&mut self, to: NodeId, _: Class, request: ReplicaRequest) -> Result<(), Unsent> {
         let to = self.index(to);
@@ -243,5 +258,9 @@ impl Host for Cluster {
             self.notices.push((self.at, notice));
         }
     }
-    fn observe(&mut self, _: Observation<'_>) {}
+    fn observe(&mut self, observation: Observation<'_>) {
+        if let Observation::Slow { late, .. } = observation {
+            self.late.extend(late);
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 mod choosing;
 mod cluster;
+mod explaining;
 mod forwarding;
 mod reading;
 mod retrying;

@@ -163,6 +163,11 @@ impl Replica {
         self.caught_up && !matches!(self.role, Role::Idle)
     }
 
+    /// The same, and it has heard from its leader of late. A follower that is cut off does not know what it misses.
+    pub fn is_in_touch(&self, node: &Node) -> bool {
+        self.is_up_to_date() && !self.campaign.is_candidate() && self.leader(node).is_some()
+    }
+
     fn status(&self, node: &Node) -> Status {
         Status {
             promised: self.promised,

@@ -165,9 +165,14 @@ impl Node {
 impl Cluster {
     /// All homes have the item "x" with the value "old".
     pub fn new(n: usize) -> Cluster {
-        let members: Vec<Member> = (0..n).map(member).collect();
+        Self::with_members(n, n)
+    }
+
+    /// The same, where the one further node may be a member from the start.
+    pub fn with_members(n: usize, count: usize) -> Cluster {
+        let members: Vec<Member> = (0..count).map(member).collect();
         let ring = Ring::bootstrap(n as u8, PartitionCount::try_from(8).unwrap(), members.clone()).unwrap();
-        let ring = ring.next_epoch(members, |partition| id(usize::from(partition.0) % n)).unwrap();
+        let ring = ring.next_epoch(members, |partition| id(usize::from(partition.0) % count)).unwrap();
         assert!(ring.preference_list(Partition(0)).into_iter().eq((0..n).map(id)));
         let first = RingConfig::first(ring).with_tables().unwrap();
         let nodes = (0..=n).map(|node| Node::empty(node, &first, 0)).collect();
@@ -242,6 +247,14 @@ impl Cluster {
         Ok(item.value)
     }
 
+    pub fn get_eventually(&mut self, via: usize) -> Option<Bytes> {
+        self.counter += 1;
+        let (caller, table, action) = (self.counter, TableId::of_bucket("table"), Action::Get(key("x")));
+        self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent: false, action }, self.now);
+        self.run_until(|cluster| cluster.replies.contains_key(&caller));
+        if let Ok(Response::Item(item)) = self.replies.remove(&caller)? { Some(item?.value) } else { None }
+    }
+
     pub fn is_holding(&self) -> bool {
         self.network.iter().any(self.hold)
     }
@@ -306,7 +319,7 @@ impl Cluster {
             Effect::Read { ticket, partition, read } => {
                 node.reads.push((ticket, Read::Table(partition, Box::new(read))));
             }
-            Effect::Reply { caller, result } => drop(self.replies.insert(caller, result)),
+            Effect::Reply { caller, result, .. } => drop(self.replies.insert(caller, result)),
             Effect::Logged(_) => unreachable!("a bucket has no log"),
             Effect::Observe(0, event) => node.events.push(event),
         }

@@ -7,3 +7,4 @@ mod full_disks;
 mod messages;
 mod model;
 mod ring_changes;
+mod spread_reads;

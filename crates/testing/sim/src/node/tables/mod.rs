@@ -208,11 +208,13 @@ impl Node {
                 }
                 kernel.node_after(self.read_time(), self.me, self.life, NodeEvent::TableRead { ticket, read });
             }
-            Effect::Reply { caller, result } if caller & BACKUP_CALLER != 0 => {
+            Effect::Reply { caller, result, .. } if caller & BACKUP_CALLER != 0 => {
                 kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));
             }
-            Effect::Reply { caller, result } if caller & API_CALLER != 0 => self.api_replied(caller, result, kernel),
-            Effect::Reply { caller, result } => kernel.table_reply(caller, result),
+            Effect::Reply { caller, result, .. } if caller & API_CALLER != 0 => {
+                self.api_replied(caller, result, kernel)
+            }
+            Effect::Reply { caller, result, .. } => kernel.table_reply(caller, result),
             Effect::Logged(logged) => self.api_logged(logged, kernel),
             Effect::Observe(partition, event) => {
                 say!(kernel, "node-{} in p{partition}: {event:?}", self.me);

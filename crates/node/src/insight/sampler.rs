@@ -1,0 +1,164 @@
+//! Counts the requests of this node's own clients by key, while a user asks for hot keys. At other times a request
+//! only reads a flag.
+
+use std::{
+    collections::HashMap,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use dynamo_item::{Action, Mutation, Request, Response, TableId, partition_of, transaction::Step};
+use dynamo_request::{Refused, buckets::BucketSettings};
+use dynamo_wire::v1::{ErrorCode, HotKey, NodeSample};
+use parking_lot::Mutex;
+use slab::Slab;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::sketch::Sketch;
+use crate::local_node::LocalNode;
+
+pub(super) const MEASURES: [&str; 3] = ["reads", "writes", "bytes"];
+/// Each sample adds to the cost of every request.
+const SAMPLES_MAX: usize = 4;
+
+/// What a client does with a key.
+#[derive(Clone, Copy)]
+pub enum Usage {
+    /// It asks for a read.
+    Read,
+    /// Its read has found so many bytes.
+    Found(usize),
+    /// It writes so many bytes.
+    Write(usize),
+}
+
+/// The running samples.
+#[derive(Default)]
+pub struct Sampler {
+    is_on: AtomicBool,
+    samples: Mutex<Slab<[Sketch; MEASURES.len()]>>,
+}
+
+/// Ends its sample when it is dropped, also if the user has gone away.
+struct Running<'a>(&'a Sampler, usize);
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        let mut samples = self.0.samples.lock();
+        samples.remove(self.1);
+        self.0.is_on.store(!samples.is_empty(), Ordering::Relaxed);
+    }
+}
+
+impl Sampler {
+    /// Whether requests should be counted.
+    #[inline]
+    pub fn is_on(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+
+    fn begin(&self) -> Option<Running<'_>> {
+        let mut samples = self.samples.lock();
+        self.is_on.store(true, Ordering::Relaxed);
+        (samples.len() < SAMPLES_MAX).then(|| Running(self, samples.insert(Default::default())))
+    }
+
+    fn count(&self, dataset: TableId, key: &[u8], usage: Usage) {
+        if !dataset.is_bucket() && !dataset.is_dynamodb() && !dataset.is_index() {
+            return;
+        }
+        let amounts = match usage {
+            Usage::Read => [1, 0, 0],
+            Usage::Found(bytes) => [0, 0, bytes],
+            Usage::Write(bytes) => [0, 1, bytes],
+        };
+        let hash = xxh3_64_with_seed(key, dataset.0);
+        for (_, sketches) in self.samples.lock().iter_mut() {
+            for (sketch, amount) in sketches.iter_mut().zip(amounts).filter(|(_, amount)| *amount > 0) {
+                sketch.add(hash, dataset, key, amount as u64);
+            }
+        }
+    }
+
+    /// Counts for a bucket that is no table.
+    pub fn count_in_bucket(&self, bucket: &BucketSettings, key: &[u8], usage: Usage) {
+        self.count(TableId::of_bucket(bucket.stored_name()), key, usage);
+    }
+
+    /// Counts each item of a request to a table. For a read, returns the key for [`Sampler::count_response`].
+    pub fn count_request(&self, request: &Request) -> Option<(TableId, Bytes)> {
+        let usage = |mutation: Option<&Mutation>| mutation.map_or(Usage::Read, |its| Usage::Write(its.bytes()));
+        for (key, mutation) in request.action.mutations() {
+            self.count(request.table, &key.partition_key, usage(Some(mutation)));
+        }
+        if let Action::Transact(step) = &request.action
+            && let Step::Lock { intents, .. } = &**step
+        {
+            intents.iter().for_each(|its| self.count(its.table, &its.key.partition_key, usage(its.mutation.as_ref())));
+        }
+        let key = match request.action.without_wrapper() {
+            Action::Get(key) => &key.partition_key,
+            Action::Query(query) => &query.partition_key,
+            _ => return None,
+        };
+        if !matches!(request.action, Action::PastLocks(_)) {
+            self.count(request.table, key, Usage::Read);
+        }
+        Some((request.table, key.clone()))
+    }
+
+    /// Counts the bytes that a read of a table has found.
+    pub fn count_response(&self, (table, key): &(TableId, Bytes), response: &Response) {
+        let bytes = match response {
+            Response::Item(Some(item)) => item.value.len(),
+            Response::Page { items, .. } => items.iter().map(|(_, item)| item.value.len()).sum(),
+            _ => 0,
+        };
+        self.count(*table, key, Usage::Found(bytes));
+    }
+}
+
+/// Counts for a while.
+pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeSample, Refused> {
+    let busy = format!("{SAMPLES_MAX} other samples are running: nothing was counted; try again in a minute");
+    let running = node.sampler.begin().ok_or(Refused::new(ErrorCode::Overloaded, busy))?;
+    tokio::time::sleep(duration).await;
+    let sketches = std::mem::take(&mut node.sampler.samples.lock()[running.1]);
+    drop(running);
+
+    let buckets = node.buckets.all().into_iter().map(|bucket| (TableId::of_bucket(bucket.stored_name()), bucket));
+    let buckets: HashMap<_, _> = buckets.collect();
+    let tables: HashMap<_, _> = node.tables.api.key_spaces().into_iter().map(|space| (space.id, space)).collect();
+    let partitions = node.cluster.view().ring().partitions();
+    let describe = |id: TableId, stored: &[u8]| {
+        let table = tables.get(&id);
+        let dataset = table.map(|its| &*its.table).or(buckets.get(&id).map(|its| &*its.name));
+        HotKey {
+            dataset: dataset.unwrap_or("(deleted)").to_owned(),
+            dynamodb: !id.is_bucket(),
+            index: table.and_then(|its| its.index.clone()).unwrap_or_default(),
+            key: table.map_or_else(|| stored.to_vec(), |its| its.readable(stored)).into(),
+            partition: partition_of(partitions, stored).into(),
+            ..HotKey::default()
+        }
+    };
+    let rankings = sketches.into_iter().zip(MEASURES).map(|(sketch, measure)| sketch.ranking(measure, describe));
+    Ok(NodeSample { rankings: rankings.collect() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_samples_are_limited_and_counting_ends_with_the_last_one() {
+        let sampler = Sampler::default();
+        let mut running = Vec::from_iter(std::iter::from_fn(|| sampler.begin()));
+        assert_eq!(running.len(), SAMPLES_MAX);
+        running.truncate(1);
+        assert!(sampler.is_on());
+        running.clear();
+        assert!(!sampler.is_on());
+    }
+}

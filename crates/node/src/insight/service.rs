@@ -1,0 +1,181 @@
+//! Serves `dynamo.v1.Insight` to clients, and `dynamo.v1.InsightPeer` to the node that a client has asked.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use dynamo_item::partition_of;
+use dynamo_request::{ClientRequest, ClientResponse, Refused, Standing};
+use dynamo_ring::{NodeId, Partition, Ring};
+use dynamo_wire::v1::{
+    ErrorCode, Explanation, GetRequest, HotKeysRequest, HotKeysResponse, LoadRequest, LoadResponse, MissingNode,
+    NodeLoad, NodeSample, PutRequest, PutResponse, explanation, insight_peer_client::InsightPeerClient,
+    insight_peer_server::InsightPeer, insight_server::Insight,
+};
+use futures_util::future::join_all;
+use tokio::sync::oneshot;
+use tonic::{Code, Request, Response, Status, transport::Channel};
+
+use super::{
+    sampler::{MEASURES, sample},
+    sketch::{KEYS, merge},
+};
+use crate::{
+    local_node::LocalNode,
+    maintenance,
+    net::{
+        calls::{PeerCalls, admit_peer},
+        link::PEER_MESSAGE_BYTES,
+    },
+    requests::{
+        self,
+        reply::{ReplyTo, failure, status},
+    },
+    system::clock::Clock,
+    tls::{Grant, Right},
+};
+
+/// How long a peer may take to send what it has in memory.
+const GRACE: Duration = Duration::from_millis(1500);
+
+/// Serves both.
+pub struct InsightService {
+    /// The node.
+    pub node: Arc<LocalNode>,
+    /// Reaches the other nodes.
+    pub peers: PeerCalls,
+}
+
+impl InsightService {
+    fn name(&self, id: NodeId) -> String {
+        maintenance::name(&self.node.cluster.view().config, id)
+    }
+
+    /// The members, and those that join or leave, because clients may reach them too.
+    fn nodes(&self) -> Vec<(NodeId, Standing)> {
+        self.node.cluster.view().peers().iter().map(|peer| (peer.id, peer.standing())).collect()
+    }
+
+    fn peer(&self, id: NodeId) -> Result<InsightPeerClient<Channel>, Status> {
+        Ok(InsightPeerClient::new(self.peers.channel(id)?).max_decoding_message_size(PEER_MESSAGE_BYTES))
+    }
+
+    async fn sample_of(&self, id: NodeId, request: HotKeysRequest) -> Result<NodeSample, Status> {
+        let duration = checked_duration(request)?;
+        if id == self.node.cluster.me {
+            return sample(&self.node, duration).await.map_err(status);
+        }
+        let call = async { self.peer(id)?.sample(self.peers.request(id, request)?).await };
+        self.peers.wait(id, duration + GRACE, call).await
+    }
+
+    async fn load_of(&self, id: NodeId) -> Result<NodeLoad, Status> {
+        let node = &self.node;
+        if id == node.cluster.me {
+            let (requests, hints) = (node.metrics.requests(), node.store.counters().hints());
+            return Ok(NodeLoad { name: self.name(id), requests, clock_ms: node.clock.now_us() / 1000, hints });
+        }
+        let call = async { self.peer(id)?.own_load(self.peers.request(id, LoadRequest {})?).await };
+        self.peers.wait(id, GRACE, call).await
+    }
+
+    async fn explain(&self, request: ClientRequest) -> Response<Explanation> {
+        let view = Arc::clone(&self.node.cluster.view());
+        let partition = partition_of(view.ring().partitions(), request.key()).into();
+        let (caller, explained) = oneshot::channel();
+        requests::begin(&self.node, request, ReplyTo::Explained(caller));
+        let (answer, events) = explained.await.unwrap_or_else(|_| (Err(Refused::lost()), Vec::new()));
+        let result = Some(match answer {
+            Ok(ClientResponse::Get(found)) => explanation::Result::Get(found),
+            Ok(ClientResponse::Written { context, siblings }) => {
+                explanation::Result::Put(PutResponse { context, siblings })
+            }
+            Err(refused) => explanation::Result::Failure(failure(refused)),
+        });
+        let (node, homes) = (self.name(self.node.cluster.me), homes(view.ring(), partition));
+        Response::new(Explanation { result, node, partition, homes, events })
+    }
+}
+
+fn checked_duration(request: HotKeysRequest) -> Result<Duration, Status> {
+    if (100..=60_000).contains(&request.duration_ms) && (1..=KEYS).contains(&(request.top as usize)) {
+        return Ok(Duration::from_millis(request.duration_ms.into()));
+    }
+    let why = format!("a sample takes 0.1 to 60 seconds, and names 1 to {KEYS} keys: nothing was counted");
+    Err(status(Refused::new(ErrorCode::InvalidArgument, why)))
+}
+
+fn homes(ring: &Ring, partition: u32) -> Vec<String> {
+    let partition = u16::try_from(partition).ok().map(Partition).filter(|its| ring.partitions().contains(*its));
+    partition.into_iter().flat_map(|its| ring.walk(its)).take(ring.homes()).map(|home| home.name.clone()).collect()
+}
+
+fn why_missing(status: &Status) -> String {
+    match status.code() {
+        Code::Unimplemented => "its release can't count keys".to_owned(),
+        Code::ResourceExhausted => status.message().to_owned(),
+        _ => "it does not answer".to_owned(),
+    }
+}
+
+#[tonic::async_trait]
+impl Insight for InsightService {
+    async fn hot_keys(&self, request: Request<HotKeysRequest>) -> Result<Response<HotKeysResponse>, Status> {
+        let (_, extensions, request) = request.into_parts();
+        checked_duration(request)?;
+        let mut report =
+            HotKeysResponse { began_ms: Clock::wall_ms(), duration_ms: request.duration_ms, ..Default::default() };
+        let mut nodes = Vec::from_iter(self.nodes().into_iter().map(|(id, _)| (self.name(id), id)));
+        nodes.sort();
+        let (samples, mut rankings) =
+            (join_all(nodes.iter().map(|its| self.sample_of(its.1, request))).await, Vec::new());
+        for ((name, id), sample) in nodes.into_iter().zip(samples) {
+            match sample {
+                Ok(sample) => {
+                    rankings.extend(sample.rankings);
+                    report.counted.push(name);
+                }
+                Err(status) if id == self.node.cluster.me => return Err(status),
+                Err(_) if self.node.cluster.view().ring().member(id).is_none() => {}
+                Err(status) => report.missing.push(MissingNode { name, why: why_missing(&status) }),
+            }
+        }
+        let merged =
+            |measure| merge(measure, rankings.iter().filter(|its| its.measure == measure), request.top as usize);
+        report.rankings = MEASURES.map(merged).into();
+        // Without TLS there is no grant, and every caller may do everything.
+        let (view, grant) = (self.node.cluster.view(), extensions.get::<Grant>());
+        for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
+            key.homes = homes(view.ring(), key.partition);
+            if grant.is_some_and(|grant| !grant.has(if key.dynamodb { Right::Backup } else { Right::List })) {
+                key.key = Bytes::new();
+            }
+        }
+        Ok(Response::new(report))
+    }
+
+    async fn load(&self, _: Request<LoadRequest>) -> Result<Response<LoadResponse>, Status> {
+        let running = self.nodes().into_iter().filter(|(_, standing)| *standing != Standing::Down);
+        let loads = join_all(running.map(|(id, _)| self.load_of(id))).await;
+        Ok(Response::new(LoadResponse { nodes: loads.into_iter().flatten().collect() }))
+    }
+
+    async fn explain_get(&self, request: Request<GetRequest>) -> Result<Response<Explanation>, Status> {
+        Ok(self.explain(ClientRequest::Get(request.into_inner())).await)
+    }
+
+    async fn explain_put(&self, request: Request<PutRequest>) -> Result<Response<Explanation>, Status> {
+        Ok(self.explain(ClientRequest::Put(request.into_inner())).await)
+    }
+}
+
+#[tonic::async_trait]
+impl InsightPeer for InsightService {
+    async fn sample(&self, request: Request<HotKeysRequest>) -> Result<Response<NodeSample>, Status> {
+        self.sample_of(self.node.cluster.me, admit_peer(&self.node, request)?).await.map(Response::new)
+    }
+
+    async fn own_load(&self, request: Request<LoadRequest>) -> Result<Response<NodeLoad>, Status> {
+        admit_peer(&self.node, request)?;
+        self.load_of(self.node.cluster.me).await.map(Response::new)
+    }
+}

@@ -1,0 +1,58 @@
+//! Where a client's request to a table went, and how long it took: for its timeline, and for the log of slow requests.
+
+use std::cell::Cell;
+
+use dynamo_ring::NodeId;
+use dynamo_table::Attempts;
+use dynamo_wire::v1::TimelineEvent;
+
+use crate::{local_node::LocalNode, maintenance};
+
+tokio::task_local! {
+    static SLOWEST: Cell<Option<Trip>>;
+}
+
+/// A finished request.
+#[derive(Clone, Copy)]
+pub struct Trip {
+    /// Its partition.
+    pub partition: u16,
+    /// From its arrival to its answer.
+    pub took_us: u64,
+    pub(super) attempts: Option<Attempts>,
+}
+
+impl Trip {
+    /// Runs a call of the API. Also returns the slowest of its requests.
+    pub async fn slowest_of<T>(call: impl Future<Output = T>) -> (T, Option<Trip>) {
+        SLOWEST.scope(Cell::new(None), async { (call.await, SLOWEST.with(Cell::get)) }).await
+    }
+
+    /// Tells [`Trip::slowest_of`], if that runs the present task.
+    pub(super) fn report(self) {
+        let _ = SLOWEST
+            .try_with(|slowest| slowest.set(slowest.get().filter(|its| its.took_us > self.took_us).or(Some(self))));
+    }
+
+    /// The home that has taken most of the time. That may be a leader that has waited for its followers.
+    pub fn late(&self) -> Option<NodeId> {
+        self.attempts.map(|its| if its.last_after_us > self.took_us / 2 { its.first } else { its.last })
+    }
+
+    /// It shows only the hop to a home.
+    pub fn timeline(&self, has_succeeded: bool, node: &LocalNode) -> Vec<TimelineEvent> {
+        let mut events = Vec::new();
+        let mut add = |at_us, kind: &str, about: Option<NodeId>, note: &str| {
+            let node = about.map(|id| maintenance::name(&node.cluster.view().config, id)).unwrap_or_default();
+            events.push(TimelineEvent { at_us, kind: kind.to_owned(), node, note: note.to_owned() });
+        };
+        if let Some(Attempts { first, last, last_after_us, count }) = self.attempts {
+            add(0, "ask", Some(first), "is asked to serve the request");
+            if count > 1 {
+                add(last_after_us, "retry", Some(last), &format!("is asked in attempt {count}"));
+            }
+        }
+        add(self.took_us, "answer", None, if has_succeeded { "the answer is ready" } else { "the request fails" });
+        events
+    }
+}

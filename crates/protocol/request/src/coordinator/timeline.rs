@@ -1,0 +1,105 @@
+//! Records what a coordinator does for one request, if the client has asked for that. It decides nothing.
+
+use dynamo_quorum::Refusal;
+use dynamo_ring::NodeId;
+use dynamo_wire::v1::TimelineEvent;
+
+use super::Event;
+use crate::{Answer, Surroundings};
+
+/// A longer timeline keeps its beginning and its end.
+const EVENTS_MAX: usize = 64;
+
+/// What the coordinator does by itself. An [`Event`] is what it hears.
+#[derive(Clone, Copy)]
+pub(super) enum Deed {
+    Read { to: NodeId, digest: bool },
+    Hedge,
+    Repair(NodeId),
+    Forward(NodeId),
+    Mint { hint_for: Option<NodeId> },
+    Write { to: NodeId, hint_for: Option<NodeId> },
+    KeepHint(NodeId),
+    Retry { sealed: bool },
+}
+
+#[derive(Default)]
+pub(super) struct Timeline {
+    began_us: Option<u64>,
+    pub events: Vec<TimelineEvent>,
+    /// It waits for the request's end, so that the timeline has the late replies, too.
+    pub answer: Option<Answer>,
+    left_out: usize,
+}
+
+impl Timeline {
+    #[cold]
+    pub fn did(&mut self, deed: Deed, node: &dyn Surroundings) {
+        let as_hint = |home: Option<NodeId>| home.map(|home| format!(", as a hint for {}", name(home, node)));
+        let (kind, about, note) = match deed {
+            Deed::Read { to, digest: true } => ("ask", Some(to), "is asked for a digest".to_owned()),
+            Deed::Read { to, digest: false } => ("ask", Some(to), "is asked for the versions".to_owned()),
+            Deed::Hedge => ("hedge", None, "the replies are late, so the coordinator asks another node".to_owned()),
+            Deed::Repair(to) => ("repair", Some(to), "is stale, and is sent the merged versions".to_owned()),
+            Deed::Forward(to) => ("forward", Some(to), "is asked to coordinate the write".to_owned()),
+            Deed::Mint { hint_for } => {
+                ("ask", Some(node.me()), format!("creates the version{}", as_hint(hint_for).unwrap_or_default()))
+            }
+            Deed::Write { to, hint_for: None } => ("ask", Some(to), "is sent the write".to_owned()),
+            Deed::Write { to, hint_for } => {
+                ("hint", Some(to), format!("is sent the write{}", as_hint(hint_for).unwrap_or_default()))
+            }
+            Deed::KeepHint(home) => ("hint", Some(node.me()), format!("keeps a hint for {}", name(home, node))),
+            Deed::Retry { sealed: true } => ("retry", None, "the request waits for the next ring".to_owned()),
+            Deed::Retry { sealed: false } => ("retry", None, "the request waits for a connection".to_owned()),
+        };
+        self.push(kind, about, note, node);
+    }
+
+    #[cold]
+    pub fn heard(&mut self, event: &Event<'_>, node: &dyn Surroundings) {
+        let (kind, note) = match event {
+            Event::Time | Event::Minted(_) => return,
+            Event::NotStored(error) => ("refusal", format!("can't store it: {error}")),
+            Event::Acked { durable: true, .. } => ("reply", "has the write on disk".to_owned()),
+            Event::Acked { durable: false, .. } => ("reply", "has the write in memory".to_owned()),
+            Event::State { state: None, .. } => ("reply", "does not have the key".to_owned()),
+            Event::State { state: Some((_, digest)), .. } => ("reply", format!("has the state {:08x}", digest >> 32)),
+            Event::Refused { refusal: Refusal::Unreachable, .. } => ("refusal", "can't be reached".to_owned()),
+            Event::Refused { refusal, .. } => ("refusal", format!("refuses ({refusal:?})")),
+            Event::Coordinated { result, .. } if result.error == 0 => ("reply", "has coordinated it".to_owned()),
+            Event::Coordinated { result, .. } => ("refusal", result.message.clone()),
+        };
+        self.push(kind, event.sender(node.me()), note, node);
+    }
+
+    #[cold]
+    pub fn answered(&mut self, answer: Answer, node: &dyn Surroundings) {
+        if self.answer.is_none() {
+            let note = if answer.is_ok() { "the answer is ready" } else { "the request fails" };
+            self.push("answer", None, note.to_owned(), node);
+            self.answer = Some(answer);
+        }
+    }
+
+    #[cold]
+    pub fn gave_up(&mut self, silent: &[NodeId], node: &dyn Surroundings) {
+        silent.iter().for_each(|id| self.push("silence", Some(*id), "has not replied".to_owned(), node));
+    }
+
+    fn push(&mut self, kind: &str, about: Option<NodeId>, note: String, node: &dyn Surroundings) {
+        if self.events.len() == EVENTS_MAX {
+            self.left_out += 1;
+            let (at_us, note) =
+                (self.events.remove(EVENTS_MAX / 2).at_us, format!("{} more events", self.left_out + 1));
+            self.events[EVENTS_MAX / 2] = TimelineEvent { at_us, kind: "gap".to_owned(), node: String::new(), note };
+        }
+        let now_us = node.now_us();
+        let (at_us, node) = (now_us - *self.began_us.get_or_insert(now_us), about.map(|id| name(id, node)));
+        self.events.push(TimelineEvent { at_us, kind: kind.to_owned(), node: node.unwrap_or_default(), note });
+    }
+}
+
+pub(super) fn name(id: NodeId, node: &dyn Surroundings) -> String {
+    node.ring().member(id).map_or_else(|| id.to_string(), |member| member.name.clone())
+}

@@ -1,5 +1,11 @@
-// The usual rules, for programs that Node.js runs. `.ci/lint` copies this file to where the packages are installed.
+// The usual rules, for Node.js and the console. `.ci/lint` copies this file to where the packages are installed.
 import js from "@eslint/js";
 import globals from "globals";
 
-export default [js.configs.recommended, { languageOptions: { globals: globals.node } }];
+const pages = ["**/console/pages/*.js"];
+
+export default [
+  js.configs.recommended,
+  { ignores: pages, languageOptions: { globals: globals.node } },
+  { files: pages, languageOptions: { globals: globals.browser } },
+];

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # The Twitter example is declared in a folder. An index is added, the key is rotated, and the cluster hibernates.
 # subject: crates/operator/src/declared crates/operator-planner/src/hibernation.rs e2e/lib/declared_client.py
-# subject: docs/examples/twitter/kubernetes
+# subject: docs/examples/twitter/kubernetes crates/kubectl/src/console.rs
 example=$e2e/../docs/examples/twitter
 machine=$DYNAMO_E2E_CLUSTER-control-plane
 image=$("$e2e/images/boto3")
@@ -47,6 +47,16 @@ os.environ.update(pair.split('=') for pair in sys.argv[1:])
 print(boto3.client('dynamodb').$1)" "${@:2}"
 }
 
+console_lists_tables() (
+  # With job control, the plugin and its child have a process group of their own.
+  set -m
+  coproc kd console
+  trap 'kill -- "-$COPROC_PID"' EXIT
+  read -rt 30 _ _ _ _ url <&"${COPROC[0]}"
+  curl -sS --max-time 30 --noproxy '*' -H "Authorization: Bearer ${url#*=}" "${url%#*}api" \
+    -d '{"call": "dynamodb", "operation": "ListTables", "parameters": {}}'
+)
+
 variable() { k get secret twitter -o "jsonpath={.data.$1}" | base64 -d; }
 
 begins "the application comes first, and the cluster last"
@@ -76,6 +86,10 @@ k patch dynamotable twitter --type json -p '[
 ]' >/dev/null
 wait_for 180 "the index is filled" reports dynamotable Ready Active
 wait_for 30 "the plugin lists it" tells by-author kd tables
+
+begins "the console and the hot keys work through forwarded ports"
+wait_for 60 "the table is hot, and its key is hidden" tells "(hidden)" kd hot --duration 2s
+wait_for 60 "the console lists the table" tells '["twitter"]' console_lists_tables
 
 begins "the key is rotated under load"
 former=("AWS_ACCESS_KEY_ID=$(variable AWS_ACCESS_KEY_ID)" "AWS_SECRET_ACCESS_KEY=$(variable AWS_SECRET_ACCESS_KEY)")

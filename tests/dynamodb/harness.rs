@@ -30,7 +30,8 @@ pub fn repository(path: &str) -> PathBuf {
 /// A command for a client of this endpoint. It has dummy keys, and none of the user's AWS settings or proxies.
 pub fn client(program: impl AsRef<OsStr>, endpoint: &str) -> Command {
     let mut command = Command::new(program);
-    let kept = env::vars_os().filter(|(name, _)| ["PATH", "HOME", "TMPDIR"].iter().any(|kept| name == kept));
+    let kept = env::vars_os()
+        .filter(|(name, _)| ["PATH", "HOME", "TMPDIR", "DYNAMO_SCREENSHOTS"].iter().any(|kept| name == kept));
     command.stdin(Stdio::null()).env_clear().envs(kept).envs([
         ("AWS_ENDPOINT_URL", endpoint),
         ("AWS_ENDPOINT_URL_DYNAMODB", endpoint),
@@ -109,7 +110,18 @@ pub fn python_with(requirements: &str) -> Option<PathBuf> {
 /// Runs `module.function` of tests/dynamodb/sdk against a new cluster. The nodes and the function find `files` in the
 /// same folder, `$FILES` in the flags.
 pub fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
-    let Some(python) = python() else { return };
+    check_with(python(), function, nodes, flags, files);
+}
+
+/// The same with Playwright, for a function that needs `chromium`.
+pub fn check_in_browser(function: &str, nodes: usize, flags: &[&str]) {
+    let chromium = installed("chromium", "", |_| run(Command::new("chromium").arg("--version")).map(drop));
+    let python = chromium.and_then(|_| python_with(include_str!("browser-requirements.txt")));
+    check_with(python, function, nodes, flags, |_| ());
+}
+
+fn check_with(python: Option<PathBuf>, function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
+    let Some(python) = python else { return };
     let dir = tempfile::tempdir().unwrap();
     files(dir.path());
     let flags: Vec<_> = flags.iter().map(|flag| flag.replace("$FILES", dir.path().to_str().unwrap())).collect();

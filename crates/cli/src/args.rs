@@ -238,6 +238,11 @@ impl Endpoint {
         Ok(Config { tls: Tls::clone(&self.tls).or(profile, from).files()?, ..config })
     }
 
+    /// Whether the user has named a cluster.
+    pub fn is_given(&self) -> bool {
+        self.endpoint.is_some() || self.profile.is_some()
+    }
+
     fn profile(&self) -> Result<Profile, Failure> {
         let Some(path) = &self.profile else { return Ok(Profile::default()) };
         let cannot = |why: String| Failure::usage(format!("--profile {}: {why}", path.display()));

@@ -8,6 +8,7 @@ mod called;
 mod change;
 mod commands;
 mod confirm;
+mod console;
 mod exchange;
 mod failure;
 mod local;

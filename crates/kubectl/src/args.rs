@@ -194,6 +194,18 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Shows the cluster and its data in a browser (`dynamo console`)
+    #[command(disable_help_flag = true)]
+    Console {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Names the busiest keys (`dynamo hot`)
+    #[command(disable_help_flag = true)]
+    Hot {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Reads a key (`dynamo get`)
     #[command(disable_help_flag = true)]
     Get {
@@ -261,8 +273,22 @@ pub enum Command {
 const WITH_VALUE: [&str; 6] = ["-n", "--namespace", "-c", "--cluster", "--context", "--kubeconfig"];
 /// Commands that are passed on to `dynamo`. All words after them belong to `dynamo`, even if this program has a flag
 /// of the same name.
-const PASSED: [&str; 12] =
-    ["ring", "nodes", "tasks", "get", "put", "delete", "list", "export", "import", "bucket", "bench", "__complete"];
+const PASSED: [&str; 14] = [
+    "ring",
+    "nodes",
+    "tasks",
+    "console",
+    "hot",
+    "get",
+    "put",
+    "delete",
+    "list",
+    "export",
+    "import",
+    "bucket",
+    "bench",
+    "__complete",
+];
 
 impl Cli {
     /// Parses a command line.
@@ -278,6 +304,8 @@ impl Cli {
             Command::Ring { arguments }
             | Command::Nodes { arguments }
             | Command::Tasks { arguments }
+            | Command::Console { arguments }
+            | Command::Hot { arguments }
             | Command::Get { arguments }
             | Command::Put { arguments }
             | Command::Delete { arguments }

@@ -17,7 +17,7 @@ use tokio::{
 use crate::{failure::Failure, pass, target::Target};
 
 /// The nodes' port for clients.
-const CLIENT_PORT: u16 = 7400;
+pub const CLIENT_PORT: u16 = 7400;
 /// The nodes' port for health checks.
 const HTTP_PORT: u16 = 9400;
 /// How long a pod may be silent before the next one is tried as well.
@@ -38,8 +38,8 @@ impl Drop for Forwarded {
     }
 }
 
-/// Begins to forward a port.
-pub async fn begin(target: &Target, port: u16) -> Result<Forwarded, Failure> {
+/// Begins to forward `port` of this machine to the port `to` of the nodes.
+pub async fn begin(target: &Target, port: u16, to: u16) -> Result<Forwarded, Failure> {
     let (pods, cluster) = (target.pods(), target.name.clone());
     // If no pod is ready, say so at once.
     let found = ready(&pods, &cluster).await?;
@@ -57,7 +57,7 @@ pub async fn begin(target: &Target, port: u16) -> Result<Forwarded, Failure> {
         while let Ok((stream, _)) = listener.accept().await {
             let (pods, cluster) = (pods.clone(), cluster.clone());
             tokio::spawn(async move {
-                if let Err(error) = connection(&pods, &cluster, stream).await {
+                if let Err(error) = connection(&pods, &cluster, to, stream).await {
                     dynamo_output::errln!("note: a forwarded connection failed: {error}");
                 }
             });
@@ -68,7 +68,7 @@ pub async fn begin(target: &Target, port: u16) -> Result<Forwarded, Failure> {
 
 /// Forwards a port, prints how to use it, and ends with Ctrl-C.
 pub async fn until_interrupted(target: &Target, port: u16) -> Result<(), Failure> {
-    let forwarded = begin(target, port).await?;
+    let forwarded = begin(target, port, CLIENT_PORT).await?;
     let (variables, _files) = pass::variables(target, forwarded.port).await?;
     dynamo_output::outln!("# {} is at 127.0.0.1:{} until Ctrl-C; in another shell:", target.name, forwarded.port);
     for (name, value) in variables {
@@ -77,9 +77,9 @@ pub async fn until_interrupted(target: &Target, port: u16) -> Result<(), Failure
     Ok(tokio::signal::ctrl_c().await?)
 }
 
-async fn connection(pods: &Api<Pod>, cluster: &str, mut stream: TcpStream) -> anyhow::Result<()> {
+async fn connection(pods: &Api<Pod>, cluster: &str, to: u16, mut stream: TcpStream) -> anyhow::Result<()> {
     let found = ready(pods, cluster).await.map_err(|_| anyhow!("Kubernetes does not say which pods are ready"))?;
-    let mut upstream = first_to_answer(found, |pod| open(pods.clone(), pod)).await?;
+    let mut upstream = first_to_answer(found, |pod| open(pods.clone(), pod, to)).await?;
     // Either side may close the connection at any time.
     let _ = copy_bidirectional(&mut stream, &mut upstream).await;
     Ok(())
@@ -109,12 +109,11 @@ where
     }
 }
 
-/// Opens a node's port for clients, if the node says that it is ready. A forwarded port opens even if the process
+/// Opens a node's port, if the node says that it is ready. A forwarded port opens even if the process
 /// behind it is dead. The question goes to another port, so that nothing of the client's is ever sent twice.
-async fn open(pods: Api<Pod>, pod: String) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
-    let (stream, ()) = tokio::try_join!(port(&pods, &pod, CLIENT_PORT), async {
-        says_ready(port(&pods, &pod, HTTP_PORT).await?).await
-    })?;
+async fn open(pods: Api<Pod>, pod: String, to: u16) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+    let (stream, ()) =
+        tokio::try_join!(port(&pods, &pod, to), async { says_ready(port(&pods, &pod, HTTP_PORT).await?).await })?;
     Ok(stream)
 }
 

@@ -13,6 +13,7 @@
 //! - `declared`: tables and access keys.
 //! - `forward`: the forwarded port.
 //! - `pass`: commands that `dynamo` carries out.
+//! - `console`: what `dynamo console` needs for tables.
 //! - `complete`: completions for the shell.
 
 #![forbid(unsafe_code)]
@@ -21,6 +22,7 @@ mod args;
 mod ask;
 mod backup;
 mod complete;
+mod console;
 mod declared;
 mod failure;
 mod forward;
@@ -92,6 +94,8 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Bucket { arguments } => return pass::run(&target, "bucket", &arguments).await,
         Command::Nodes { arguments } => return pass::run(&target, "status", &arguments).await,
         Command::Tasks { arguments } => return pass::run(&target, "tasks", &arguments).await,
+        Command::Console { arguments } => return pass::run(&target, "console", &arguments).await,
+        Command::Hot { arguments } => return pass::run(&target, "hot", &arguments).await,
         Command::Bench { arguments } => return pass::run(&target, "bench", &arguments).await,
         Command::Completion { .. } | Command::Complete { .. } => {}
     }

@@ -9,7 +9,7 @@ use kube::Api;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::{failure::Failure, forward, target::Target};
+use crate::{console, failure::Failure, forward, target::Target};
 
 const BUNDLE: &str = "ca.crt";
 
@@ -21,10 +21,11 @@ pub async fn run(target: &Target, command: &str, arguments: &[OsString]) -> Resu
     child.arg(command).args(arguments).env("DYNAMO_CALLED_AS", &target.called).kill_on_drop(true);
     let mut kept = None;
     if !asks_for_help {
-        let forwarded = forward::begin(target, 0).await?;
+        let forwarded = forward::begin(target, 0, forward::CLIENT_PORT).await?;
         let (variables, files) = variables(target, forwarded.port).await?;
         child.envs(variables);
-        kept = Some((forwarded, files));
+        let dynamodb = if command == "console" { console::prepare(target, &mut child).await? } else { None };
+        kept = Some((forwarded, dynamodb, files));
     }
     let ended = child.status().await.map_err(|error| {
         Failure::Unavailable(format!(
@@ -38,7 +39,7 @@ pub async fn run(target: &Target, command: &str, arguments: &[OsString]) -> Resu
 }
 
 /// Whether an environment variable is set. An empty one counts as not set, as in `dynamo`.
-fn is_set(variable: &str) -> bool {
+pub fn is_set(variable: &str) -> bool {
     env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 
@@ -58,8 +59,7 @@ pub async fn variables(target: &Target, port: u16) -> Result<(Vec<(String, Strin
         variables.push(("DYNAMO_TLS_CA".to_owned(), file.display().to_string()));
     }
     if !is_set("DYNAMO_TLS_SERVER_NAME") {
-        let host = format!("{}.{}.svc", names::client_service(&target.name), target.namespace);
-        variables.push(("DYNAMO_TLS_SERVER_NAME".to_owned(), host));
+        variables.push(("DYNAMO_TLS_SERVER_NAME".to_owned(), target.service_host()));
     }
     Ok((variables, Some(folder)))
 }

@@ -34,6 +34,11 @@ impl Target {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
+    /// The name of the clients' Service, which the nodes' certificates have.
+    pub fn service_host(&self) -> String {
+        format!("{}.{}.svc", dynamo_crd::names::client_service(&self.name), self.namespace)
+    }
+
     pub fn pods(&self) -> Api<Pod> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }

@@ -6,7 +6,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 
 use crate::{
     cluster::{Cluster, ten_ports},
-    harness::check,
+    harness::{check, check_in_browser},
     minio,
 };
 
@@ -144,4 +144,43 @@ fn a_backup_restores_a_table_elsewhere_under_another_name_and_in_place() {
 #[test]
 fn an_export_of_aws_is_imported_only_if_it_is_whole() {
     check("copies.from_aws", 1, &[], no_files);
+}
+
+#[test]
+fn hot_keys_are_counted_once_at_whichever_node_they_arrive() {
+    check("insight.hot_keys", 4, &[], no_files);
+}
+
+#[test]
+fn a_hot_key_is_shown_only_to_a_role_that_could_list_it() {
+    check("insight.rights", 1, &["--tls", "--set=tls.client_auth=token", "--set=tls.tokens_dir=$FILES"], |dir| {
+        for role in ["read", "list", "backup"] {
+            fs::write(dir.join(role), format!("{role}-token-0123456789")).unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_request_explains_itself_and_a_slow_one_is_logged_without_its_key() {
+    check("insight.timelines", 4, &["--set=log.slow_request_ms=1"], no_files);
+}
+
+#[test]
+fn the_bench_counts_stale_reads_and_finds_none_in_overlapping_quorums() {
+    check_with_two_clusters("insight.staleness", 3, 1);
+}
+
+#[test]
+fn the_console_shows_a_node_die_its_hints_pile_up_and_the_ring_grow() {
+    check_in_browser("console.cluster", 4, &[]);
+}
+
+#[test]
+fn the_console_merges_siblings_pages_through_items_edits_them_exactly_and_runs_no_stored_script() {
+    check_in_browser("console.data", 3, &[]);
+}
+
+#[test]
+fn the_console_needs_its_token_and_its_origin_and_writes_only_if_asked() {
+    check_in_browser("console.guards", 1, &[KEYS, &["--tls"]].concat());
 }

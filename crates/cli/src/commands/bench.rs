@@ -3,7 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::{Args, ValueEnum};
-use dynamo_client::Routing;
+use dynamo_client::{Client, Config, Routing};
+use futures_util::future::join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
@@ -12,10 +13,12 @@ use crate::{
     bench::{
         report,
         run::Bench,
+        staleness::{self, Staleness},
         workload::{Chooser, Distribution, Values, key_size_min},
     },
     failure::Failure,
     output,
+    progress::spinner,
 };
 
 const EXAMPLES: &str = "\
@@ -23,11 +26,15 @@ Examples:
   dynamo bench
   dynamo bench --read-percent 95 --distribution zipfian --duration 1m
   dynamo bench --routing server --endpoint 127.0.0.1:7400 -o json
+  dynamo bench --staleness
 
 Closed loop: each of --concurrency workers sends its next request when the last is answered. With --rate, open loop:
 requests start at a fixed rate, and time spent waiting for a free worker counts as latency. Writes pass the newest \
 context that the bench has seen of the key. Keys are numbers in decimal; they are written once before (--no-preload \
-leaves that out), and stay after.";
+leaves that out), and stay after.
+
+With --staleness, each trial writes a key through one node, and reads it through another one after 0, 1, 10 or 100 \
+ms. It tries each R and W, unless you give -r or -w. Its keys begin with staleness/, and are deleted at the end.";
 
 /// Measures operations per second and latencies
 #[derive(Debug, Args)]
@@ -67,6 +74,13 @@ pub struct Command {
     /// Straight to a coordinator of the key, or through the endpoints given (§6.4)
     #[arg(long, value_enum, default_value = "coordinator")]
     routing: Route,
+    /// Send each get to any home of its key, instead of the first
+    #[arg(long)]
+    spread_gets: bool,
+    /// Measure how often each R and W reads stale data
+    #[arg(long, conflicts_with_all = ["keys", "key_size", "read_percent", "rate", "warmup", "distribution"])]
+    #[arg(conflicts_with_all = ["no_preload", "routing", "spread_gets"])]
+    staleness: bool,
     #[command(flatten)]
     bucket: args::Bucket,
     /// How many replicas have to answer a read [default: the bucket's R]
@@ -91,6 +105,9 @@ enum Route {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        if self.staleness {
+            return self.measure_staleness().await;
+        }
         let (keys, key_size) = (self.keys as usize, usize::from(self.key_size));
         if key_size < key_size_min(keys) {
             return Err(Failure::usage(format!(
@@ -103,6 +120,7 @@ impl Command {
             Route::Server => Routing::Server,
         };
         let client = self.endpoint.connect_with(routing).await?;
+        let client = if self.spread_gets { client.spreading_gets() } else { client };
         client.describe_bucket(&self.bucket.bucket).await?;
         let values = Values::new(self.value_size as usize);
         let chooser = Chooser::new(self.distribution, keys);
@@ -112,9 +130,7 @@ impl Command {
         bench.rate = self.rate;
         let bench = Arc::new(bench);
         self.preload(&bench).await?;
-        // Draws only on a terminal.
-        let bar = ProgressBar::new_spinner().with_message(format!("measuring for {:?}", self.warmup + self.duration));
-        bar.enable_steady_tick(Duration::from_millis(120));
+        let bar = spinner(format!("measuring for {:?}", self.warmup + self.duration));
         let (measured, elapsed) = bench.run(self.concurrency.into(), self.warmup, self.duration).await;
         bar.finish_and_clear();
         if self.output.json() {
@@ -126,6 +142,38 @@ impl Command {
             return Err(Failure::unavailable("no request succeeded"));
         }
         Ok(())
+    }
+
+    async fn measure_staleness(&self) -> Result<(), Failure> {
+        let (client, bucket) = (self.endpoint.connect().await?, self.bucket.bucket.clone());
+        // A table always writes to a majority, and reads from one home or consistently.
+        let (n, is_table) = (client.ring().homes() as u32, client.describe_bucket(&bucket).await?.is_table());
+        let (reads, writes) = if is_table { (1..=n.min(2), n / 2 + 1..=n / 2 + 1) } else { (1..=n, 1..=n) };
+        if self.r > Some(n) || self.w > Some(*writes.end()) {
+            return Err(Failure::usage(format!("this bucket allows an R up to {n}, and a W up to {}", writes.end())));
+        }
+        let (reads, writes) = (self.r.map_or(reads, |r| r..=r), self.w.map_or(writes, |w| w..=w));
+        let quorums = reads.flat_map(|r| writes.clone().map(move |w| (r, w))).collect();
+        let bench = Staleness {
+            clients: self.client_for_each_node(&client).await?,
+            bucket,
+            value_size: self.value_size as usize,
+        };
+        let bar = spinner(format!("measuring for {:?}", self.duration));
+        let tallies = bench.run(quorums, self.concurrency.into(), self.duration).await;
+        bar.finish_and_clear();
+        staleness::report(&tallies, self.output.json())
+    }
+
+    async fn client_for_each_node(&self, client: &Client) -> Result<Vec<Client>, Failure> {
+        let config = Config { routing: Routing::Server, ..self.endpoint.config()? };
+        let members = client.describe_ring().await?.members.into_iter().map(|member| member.client_address);
+        let addresses = if self.endpoint.via_endpoint { config.endpoints.clone() } else { members.collect() };
+        let connect = |address| Client::connect(Config { endpoints: vec![address], ..config.clone() });
+        let clients = Vec::from_iter(join_all(addresses.into_iter().map(connect)).await.into_iter().flatten());
+        let why = "--staleness needs to reach two nodes: nothing was written; run it where the nodes' own addresses \
+            work, or give two endpoints with --via-endpoint";
+        if clients.len() < 2 { Err(Failure::unavailable(why)) } else { Ok(clients) }
     }
 
     async fn preload(&self, bench: &Arc<Bench>) -> Result<(), Failure> {
@@ -152,6 +200,7 @@ impl Command {
             "warmup_s": self.warmup.as_secs_f64(),
             "distribution": self.distribution.name(),
             "routing": if self.routing == Route::Server { "server" } else { "coordinator" },
+            "spread_gets": self.spread_gets,
             "bucket": self.bucket.bucket,
             "r": self.r,
             "w": self.w,
@@ -160,7 +209,7 @@ impl Command {
 }
 
 /// Parses `30s`, `2m`, `1.5h` or `500ms`. A number without a unit means seconds.
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let seconds = match &text[digits.len()..] {
         "ms" => 0.001,

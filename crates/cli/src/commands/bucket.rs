@@ -131,7 +131,8 @@ fn mode(bucket: &v1::Bucket) -> &'static str {
 }
 
 /// An R or W of 0 stands for the majority of N. In JSON it is `null`.
-fn document(bucket: &v1::Bucket) -> Value {
+/// A bucket's settings, for programs.
+pub fn document(bucket: &v1::Bucket) -> Value {
     let chosen = |replicas: u32| if replicas == 0 { Value::Null } else { replicas.into() };
     json!({
         "name": bucket.name, "mode": mode(bucket), "r": chosen(bucket.r), "w": chosen(bucket.w), "strict": bucket.strict

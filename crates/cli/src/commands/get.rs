@@ -7,7 +7,7 @@ use clap::Args;
 use dynamo_version::text;
 use serde_json::{Value, json};
 
-use super::conditional::version_to_json;
+use super::{conditional::version_to_json, explain};
 use crate::{args, failure::Exit, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -36,6 +36,9 @@ pub struct Command {
     /// Print the value's bytes and nothing else, no newline after them
     #[arg(long, conflicts_with = "output")]
     raw: bool,
+    /// Also show which nodes were asked, and when they replied
+    #[arg(long)]
+    explain: bool,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -46,11 +49,17 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let key = self.key.bytes()?;
         let client = self.endpoint.connect().await?;
-        let found = client.get(&self.bucket.bucket, key.clone(), self.r).await?;
+        let (found, timeline) = match self.explain {
+            true => explain::report(client.explain_get(&self.bucket.bucket, key.clone(), self.r).await?, self.output)?,
+            false => (client.get(&self.bucket.bucket, key.clone(), self.r).await?, None),
+        };
         if self.output.json() {
             let mut document = document(&key, &self.bucket.bucket, &found.values, &found.context);
             if dynamo_wire::is_table_context(&found.context) {
                 document["version"] = version_to_json(found.version().as_ref());
+            }
+            if let Some(timeline) = timeline {
+                document["explain"] = timeline;
             }
             let printed = output::document(&document);
             // A missing key decides the exit code, even if the output could not be written.

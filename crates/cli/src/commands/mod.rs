@@ -8,10 +8,13 @@ mod bucket_delete;
 mod cart;
 mod completion;
 mod conditional;
+mod console;
 mod delete;
 mod delete_prefix;
+mod explain;
 mod export;
 mod get;
+mod hot;
 mod import;
 mod list;
 mod load;
@@ -24,6 +27,14 @@ mod status;
 mod tasks;
 mod verify;
 mod watch;
+
+/// The JSON of commands, which the console shows too.
+pub mod documents {
+    pub use super::{
+        bucket::document as bucket, hot::document as hot, ring::status::document as progress,
+        status::document as status,
+    };
+}
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -39,6 +50,7 @@ Examples:
   dynamo get greeting
   dynamo cart add alice book
   dynamo status
+  dynamo console                      # the cluster and its data in a browser
   dynamo backup create --to backups   # a folder, or s3://BUCKET/PATH
   dynamo local add-node               # and `dynamo ring status --watch` in another terminal
 
@@ -71,6 +83,8 @@ enum Command {
     Ring(ring::Command),
     Node(node::Command),
     Status(status::Command),
+    Console(console::Command),
+    Hot(hot::Command),
     Tasks(tasks::Command),
     AcceptLoss(accept_loss::Command),
     Load(load::Command),
@@ -131,6 +145,8 @@ impl Cli {
             Command::Ring(command) => command.run().await,
             Command::Node(command) => command.run().await,
             Command::Status(command) => command.run().await,
+            Command::Console(command) => command.run().await,
+            Command::Hot(command) => command.run().await,
             Command::Tasks(command) => command.run().await,
             Command::AcceptLoss(command) => command.run().await,
             Command::Load(command) => command.run().await,

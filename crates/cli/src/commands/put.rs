@@ -10,9 +10,9 @@ use bytes::Bytes;
 use clap::Args;
 use dynamo_client::{Put, Version, Written};
 use dynamo_version::text;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::conditional;
+use super::{conditional, explain};
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -57,6 +57,9 @@ pub struct Command {
     /// How many replicas have to hold the write [default: the bucket's W]
     #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]
     w: Option<u32>,
+    /// Also show which nodes were asked, and when they replied
+    #[arg(long, conflicts_with_all = ["if_absent", "if_version", "add"])]
+    explain: bool,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -81,7 +84,11 @@ impl Command {
             None if self.if_absent => client.put_if_absent(bucket, key.clone(), value).await?,
             None => {
                 let put = Put { bucket: bucket.clone(), key: key.clone(), value: value.into(), context, w: self.w };
-                return self.report(&key, &client.put(put).await?);
+                let (written, timeline) = match self.explain {
+                    true => explain::report(client.explain_put(put).await?, self.output)?,
+                    false => (client.put(put).await?, None),
+                };
+                return self.report(&key, &written, timeline);
             }
         };
         conditional::report(&result, bucket, &key, self.output)
@@ -99,7 +106,7 @@ impl Command {
         output::line(added.value.to_string())
     }
 
-    fn report(&self, key: &[u8], written: &Written) -> Result<(), Failure> {
+    fn report(&self, key: &[u8], written: &Written, timeline: Option<Value>) -> Result<(), Failure> {
         let bucket = &self.bucket.bucket;
         if written.siblings > 1 {
             dynamo_output::errln!(
@@ -117,6 +124,9 @@ impl Command {
                 json!({ "key": key, "bucket": bucket, "context": context, "siblings": written.siblings });
             if let Some(version) = written.version() {
                 document["version"] = version.to_string().into();
+            }
+            if let Some(timeline) = timeline {
+                document["explain"] = timeline;
             }
             return output::document(&document);
         }

@@ -150,7 +150,8 @@ fn compaction_document(compaction: &v1::Compaction) -> Value {
     })
 }
 
-fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
+/// The cluster, for programs.
+pub fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
     let nodes: Vec<Value> = status
         .nodes
         .iter()

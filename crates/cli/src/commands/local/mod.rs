@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use crate::{
     args, called,
     change::watch,
+    console::{self, Source},
     failure::Failure,
     local::{
         archiver,
@@ -69,6 +70,9 @@ pub struct Command {
     /// Port of the first node's DynamoDB API [default: 61400, or another one above 61000 with --port]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     dynamodb_port: Option<u16>,
+    /// Port of the web console [default: any that is free]
+    #[arg(long, value_name = "PORT")]
+    console_port: Option<u16>,
     /// Lets web pages of this origin, such as http://localhost:3000, call the DynamoDB API; may be given often
     #[arg(long = "allow-origin", value_name = "ORIGIN")]
     #[allow(rustdoc::bare_urls, reason = "this text is the flag's help")]
@@ -178,6 +182,7 @@ impl Command {
         };
         let is_new = !layout.settings_file().exists();
         let settings = Settings::open(&layout, &asked)?;
+        let (url, console) = console::listen(Source::Local(layout.clone()), self.console_port).await?;
         check_ports(&settings.present(&layout))?;
         settings.save(&layout)?;
         let flags = Flags {
@@ -199,11 +204,12 @@ impl Command {
                 if is_new {
                     founded(&supervisor, &layout).await;
                 }
-                show(&supervisor, &layout, port, replicas);
+                show(&supervisor, &layout, port, replicas, &url);
                 let archiver = archiver::run(&layout, supervisor.rows().into_iter().map(|row| row.endpoint).collect());
                 tokio::select! {
                     never = supervisor.supervise(&mut requests) => match never {},
                     never = archiver => match never {},
+                    never = console => match never {},
                 }
             } => ended,
             _ = stopping.told() => Ok(()),
@@ -227,7 +233,7 @@ async fn founded(supervisor: &Supervisor, layout: &Layout) {
 }
 
 /// Tells the user that the nodes are ready. The cluster continues if this message can't be written.
-fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8) {
+fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8, console: &str) {
     let nodes = supervisor.rows();
     let victim = nodes.get(1).or(nodes.first()).map(|row| row.id.clone()).unwrap_or_default();
     let first = nodes.first().map(|row| row.endpoint.clone()).unwrap_or_default();
@@ -249,6 +255,7 @@ fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8) {
     if let Some(endpoint) = supervisor.dynamodb() {
         dynamo_output::outln!("\n{}", endpoint.advice(layout));
     }
+    dynamo_output::outln!("\nThe console is at {console}");
     let endpoint = match port {
         _ if layout.caller().is_some() => format!(" --profile {}", called::word(layout.given().join("profile.json"))),
         args::LOCAL_PORT => String::new(),

@@ -4,7 +4,7 @@ mod apply;
 mod cancel;
 mod plan;
 mod show;
-mod status;
+pub(super) mod status;
 
 use clap::{Args, Subcommand};
 

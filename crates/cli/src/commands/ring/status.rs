@@ -133,7 +133,8 @@ fn under_way(progress: &ProgressResponse, change: &RingChange) -> Vec<String> {
     lines
 }
 
-fn document(progress: &ProgressResponse) -> Value {
+/// The progress, for programs.
+pub fn document(progress: &ProgressResponse) -> Value {
     let change = progress.change.as_ref().map(|change| {
         json!({
             "change": change.change, "what": change.what, "cancelled": change.cancelled,

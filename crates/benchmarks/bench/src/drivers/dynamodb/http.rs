@@ -5,9 +5,8 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use aws_lc_rs::{digest, hmac};
+use dynamo_dynamodb::signature::Secret;
 use parking_lot::Mutex;
-use time::OffsetDateTime;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
@@ -16,8 +15,6 @@ use tokio::{
 
 const KEY_ID: &str = "bench";
 const SECRET: &str = "only-for-nodes-on-loopback";
-const SCOPE: &str = "us-east-1/dynamodb/aws4_request";
-const SIGNED: &str = "content-type;host;x-amz-date;x-amz-target";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
 type Connection = BufReader<TcpStream>;
@@ -31,14 +28,13 @@ pub fn key_file() -> String {
 pub struct Endpoint {
     address: String,
     idle: Mutex<Vec<Connection>>,
-    /// The day of the last call, and its signing key.
-    day_key: Mutex<Option<(String, hmac::Key)>>,
+    secret: Secret,
 }
 
 impl Endpoint {
     /// Connects only when a call needs it.
     pub fn new(address: String) -> Self {
-        Self { address, idle: Mutex::default(), day_key: Mutex::default() }
+        Self { address, idle: Mutex::default(), secret: Secret::new(SECRET.to_owned()) }
     }
 
     /// Makes a call, and returns the body of its answer.
@@ -46,7 +42,7 @@ impl Endpoint {
     /// # Errors
     /// The node refuses, or does not answer in time.
     pub async fn call(&self, operation: &str, body: &str) -> Result<Vec<u8>> {
-        let request = self.signed(operation, body, &date()?);
+        let request = self.signed(operation, body)?;
         let answer = async { timeout(ANSWER_WITHIN, self.exchange(&request)).await? };
         answer.await.with_context(|| format!("{operation} failed at {}", self.address))
     }
@@ -67,26 +63,11 @@ impl Endpoint {
         Ok(body)
     }
 
-    fn signed(&self, operation: &str, body: &str, date: &str) -> String {
-        let (day, host, length) = (&date[..8], &self.address, body.len());
-        let headers = format!(
-            "content-type:application/x-amz-json-1.0\nhost:{host}\nx-amz-date:{date}\n\
-             x-amz-target:DynamoDB_20120810.{operation}\n"
-        );
-        let digest = sha256(&format!("POST\n/\n\n{headers}\n{SIGNED}\n{}", sha256(body)));
-        let signature = self.sign(day, &format!("AWS4-HMAC-SHA256\n{date}\n{day}/{SCOPE}\n{digest}"));
-        format!(
-            "POST / HTTP/1.1\r\n{}content-length:{length}\r\nauthorization:AWS4-HMAC-SHA256 \
-             Credential={KEY_ID}/{day}/{SCOPE}, SignedHeaders={SIGNED}, Signature={signature}\r\n\r\n{body}",
-            headers.replace('\n', "\r\n")
-        )
-    }
-
-    fn sign(&self, day: &str, text: &str) -> String {
-        let mut day_key = self.day_key.lock();
-        day_key.take_if(|(known, _)| known != day);
-        let (_, key) = day_key.get_or_insert_with(|| (day.to_owned(), signing_key(day)));
-        hex(hmac::sign(key, text.as_bytes()).as_ref())
+    fn signed(&self, operation: &str, body: &str) -> Result<String> {
+        let target = format!("DynamoDB_20120810.{operation}");
+        let headers = self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?);
+        let headers = String::from_iter(headers.iter().flat_map(|(name, value)| [name, ":", value, "\r\n"]));
+        Ok(format!("POST / HTTP/1.1\r\n{headers}content-length:{}\r\n\r\n{body}", body.len()))
     }
 }
 
@@ -102,26 +83,4 @@ async fn read_answer(connection: &mut Connection) -> Result<Vec<u8>> {
     let status = head.split(' ').nth(1).unwrap_or_default();
     ensure!(status == "200", "status {status}: {}", String::from_utf8_lossy(&body));
     Ok(body)
-}
-
-fn signing_key(day: &str) -> hmac::Key {
-    let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
-    let parts = [day].into_iter().chain(SCOPE.split('/'));
-    parts.fold(key(format!("AWS4{SECRET}").as_bytes()), |last, part| key(hmac::sign(&last, part.as_bytes()).as_ref()))
-}
-
-/// The present time, as in `20261225T060000Z`.
-fn date() -> Result<String> {
-    let now = OffsetDateTime::UNIX_EPOCH + UNIX_EPOCH.elapsed()?;
-    let ((year, month, day), (hour, minute, second)) = (now.to_calendar_date(), now.to_hms());
-    Ok(format!("{year}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month)))
-}
-
-fn sha256(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }

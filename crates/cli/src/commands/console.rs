@@ -1,0 +1,92 @@
+//! `dynamo console`: serves the web console on this machine.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use dynamo_client::{Client, Config, Routing};
+use dynamo_process::signals::Stop;
+use reqwest::Url;
+
+use crate::{
+    args,
+    console::{self, Source},
+    failure::Failure,
+    local::{control, layout::Layout},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo console                                   # the local cluster in this folder
+  dynamo console --profile shop.json --dynamodb-endpoint https://shop.example:8000
+  dynamo console --profile shop.json --write
+
+Open the printed URL in a browser on this machine. Its token gives your rights, so do not share it. The console only \
+reads, unless the cluster is local or you give --write.
+
+For DynamoDB tables it signs with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. It trusts the authorities in \
+AWS_CA_BUNDLE and --tls-ca, or without either those of the system.";
+
+/// Shows the cluster and its data in a browser
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// Allow changes of keys and items
+    #[arg(long)]
+    write: bool,
+    /// The port on 127.0.0.1 [default: any that is free]
+    #[arg(long)]
+    port: Option<u16>,
+    /// The URL of the DynamoDB API, for the pages of tables [default: that of a local cluster]
+    #[arg(long, env = "DYNAMO_DYNAMODB_ENDPOINT", value_name = "URL", hide_env_values = true, value_parser = url)]
+    dynamodb_endpoint: Option<Url>,
+    /// The files of a local cluster [default: .dynamo, unless an endpoint or a profile is given]
+    #[arg(long, value_parser = args::path())]
+    dir: Option<PathBuf>,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let source = self.source().await?;
+        Client::connect(source.config()?).await?;
+        let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
+        let may = if source.may_write() { "It can change data" } else { "It only reads, unless you add --write" };
+        let (url, serving) = console::listen(source, self.port).await?;
+        dynamo_output::outln!("The console is at {url}\n{may}. Ctrl-C ends it.");
+        tokio::select! {
+            never = serving => match never {},
+            _ = stopping.told() => Ok(()),
+        }
+    }
+
+    async fn source(&self) -> Result<Source, Failure> {
+        if let Some(dir) = &self.dir {
+            return local(dir).await;
+        }
+        if !self.endpoint.is_given()
+            && self.dynamodb_endpoint.is_none()
+            && let Ok(here) = local(args::LOCAL_DIR.as_ref()).await
+        {
+            return Ok(here);
+        }
+        let routing = if self.endpoint.via_endpoint { Routing::Server } else { Routing::Coordinator };
+        let config = Box::new(Config { routing, ..self.endpoint.config()? });
+        Ok(Source::Remote { config, dynamodb: self.dynamodb_endpoint.clone(), may_write: self.write })
+    }
+}
+
+/// Asks the supervisor. After a crash its files stay, and their ports may be forwarded to another cluster by now.
+async fn local(dir: &Path) -> Result<Source, Failure> {
+    let layout = Layout::existing(dir)?;
+    let any = control::running(&layout).unwrap_or_default().pop().map(|row| row.id);
+    control::ask(&layout, &control::Request::Find(any.unwrap_or_default())).await?;
+    Ok(Source::Local(layout))
+}
+
+fn url(text: &str) -> Result<Url, &'static str> {
+    let is_plain = |url: &Url| {
+        ["http", "https"].contains(&url.scheme()) && url.as_str() == url.origin().ascii_serialization() + "/"
+    };
+    Url::parse(text).ok().filter(is_plain).ok_or("expected http://HOST:PORT or https://HOST:PORT")
+}

@@ -1,0 +1,46 @@
+//! Prints the timeline of `get --explain` and `put --explain`.
+
+use dynamo_client::Explained;
+use dynamo_wire::v1::{Explanation, TimelineEvent};
+use serde_json::{Value, json};
+
+use crate::{args, failure::Failure, output};
+
+/// Returns the request's result, and for a JSON document the value of its key `explain`. As text, the timeline goes to
+/// standard error, so that the usual output stays as it is.
+pub fn report<T>(explained: Explained<T>, format: args::Output) -> Result<(T, Option<Value>), Failure> {
+    let Explained { result, explanation, .. } = explained;
+    let document = format.json().then(|| document(&explanation));
+    match (&document, &result) {
+        (Some(document), Err(error)) => drop(output::document(&json!({ "error": error.message, "explain": document }))),
+        (Some(_), Ok(_)) => {}
+        (None, _) if explanation.events.is_empty() => {}
+        (None, _) => dynamo_output::errln!("{}\n", text(&explanation)),
+    }
+    Ok((result?, document))
+}
+
+fn role(explanation: &Explanation, event: &TimelineEvent) -> Option<&'static str> {
+    (!event.node.is_empty()).then(|| if explanation.homes.contains(&event.node) { "home" } else { "fallback" })
+}
+
+fn text(explanation: &Explanation) -> String {
+    let row = |event: &TimelineEvent| {
+        let (ms, role) = (format!("{:.2}", event.at_us as f64 / 1000.0), role(explanation, event).unwrap_or_default());
+        vec![ms, event.node.clone(), role.to_owned(), event.note.clone()]
+    };
+    let Explanation { node, partition, homes, events, .. } = explanation;
+    let mut table = output::table(&["MS", "NODE", "AS", "EVENT"], &["MS"], events.iter().map(row).collect());
+    let (homes, table) = (homes.join(", "), output::trimmed(table.force_no_tty()));
+    format!("The request went to {node}. Partition {partition} has the homes {homes}.\n{table}")
+}
+
+fn document(explanation: &Explanation) -> Value {
+    let event = |event: &TimelineEvent| {
+        let (node, role) = (Some(&event.node).filter(|name| !name.is_empty()), role(explanation, event));
+        json!({ "at_us": event.at_us, "kind": event.kind, "node": node, "role": role, "note": event.note })
+    };
+    let Explanation { node, partition, homes, events, .. } = explanation;
+    let events: Value = events.iter().map(event).collect();
+    json!({ "node": node, "partition": partition, "homes": homes, "events": events })
+}

@@ -1,0 +1,149 @@
+//! `dynamo hot`: names the busiest keys of the whole cluster.
+
+use std::time::Duration;
+
+use clap::Args;
+use dynamo_wire::v1::{HotKey, HotKeysResponse, Ranking};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::{
+    args,
+    failure::Failure,
+    output,
+    progress::{counted, spinner},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo hot
+  dynamo hot --duration 30s --top 25
+  dynamo hot -o json | jq '.writes.keys[0]'
+
+The nodes count only while this runs. A key's true rate is at least the shown one, and at most ERROR more. For a \
+DynamoDB table or a global index, the key is the partition key.
+
+With TLS, the keys of buckets need the role `list`, and those of DynamoDB tables the role `backup`. Other readers see \
+only the dataset and the partition.";
+
+/// Names the keys with the most reads, writes and bytes
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// How long to count, up to a minute
+    #[arg(long, default_value = "8s", value_parser = super::bench::duration)]
+    duration: Duration,
+    /// How many keys to name in each ranking
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=256), value_name = "KEYS")]
+    top: u32,
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let client = self.endpoint.connect().await?;
+        let spinner = spinner(format!("counting for {:?}", self.duration));
+        let report = client.hot_keys(self.duration, self.top).await;
+        spinner.finish_and_clear();
+        if self.output.json() { output::document(&document(&report?)) } else { print(&report?) }
+    }
+}
+
+fn seconds(report: &HotKeysResponse) -> f64 {
+    f64::from(report.duration_ms) / 1000.0
+}
+
+fn began(report: &HotKeysResponse) -> Timestamp {
+    Timestamp::from_second((report.began_ms / 1000) as i64).unwrap_or_default()
+}
+
+/// Whether even the highest count is below its error, so that the order of the keys means nothing.
+fn is_even(ranking: &Ranking) -> bool {
+    ranking.keys.first().is_none_or(|first| first.count <= first.error)
+}
+
+fn print(report: &HotKeysResponse) -> Result<(), Failure> {
+    let (seconds, nodes) = (seconds(report), counted(report.counted.len() as u64, "node"));
+    output::line(format!("Counted for {seconds} s from {}, on {nodes}.", began(report)))?;
+    for node in &report.missing {
+        output::line(format!("The requests that reached {} are missing: {}.", node.name, node.why))?;
+    }
+    if report.rankings.iter().all(|ranking| ranking.total == 0) {
+        return output::line("No client has read or written a key. Count again while your application runs.");
+    }
+    for ranking @ Ranking { measure, total, keys, others_at_most } in &report.rankings {
+        let rate = |count: u64| match count as f64 / seconds {
+            rate if measure == "bytes" => output::bytes_for_people(rate as u64),
+            rate => format!("{rate:.1}"),
+        };
+        output::line(format!("\nAll {measure}: {} a second", rate(*total)))?;
+        if is_even(ranking) {
+            let most = keys.iter().map(|key| key.count + key.error).fold(*others_at_most, u64::max);
+            if most > 0 {
+                output::line(format!("No key stands out: none has more than {} a second.", rate(most)))?;
+            }
+            continue;
+        }
+        let row = |key: &HotKey| {
+            let share = format!("{:.1}%", 100.0 * key.count as f64 / *total as f64);
+            let name = if key.key.is_empty() { "(hidden)".into() } else { output::key_line(&key.key).into_owned() };
+            vec![
+                rate(key.count),
+                rate(key.error),
+                share,
+                dataset(key),
+                key.partition.to_string(),
+                key.homes.join(","),
+                name,
+            ]
+        };
+        let first = format!("{}/S", measure.to_uppercase());
+        let header = [&first, "ERROR", "SHARE", "DATASET", "PARTITION", "HOMES", "KEY"];
+        let numbers = [&first, "ERROR", "SHARE", "PARTITION"];
+        output::print_table(&output::table(&header, &numbers, keys.iter().map(row).collect()))?;
+    }
+    if report.rankings.iter().flat_map(|ranking| &ranking.keys).any(|key| key.key.is_empty()) {
+        output::line("\nThe keys of buckets need the role `list`, and those of DynamoDB tables the role `backup`.")?;
+    }
+    Ok(())
+}
+
+fn dataset(key: &HotKey) -> String {
+    match (key.dynamodb, key.index.as_str()) {
+        (false, _) => format!("bucket/{}", key.dataset),
+        (true, "") => format!("table/{}", key.dataset),
+        (true, index) => format!("table/{}/index/{index}", key.dataset),
+    }
+}
+
+/// The report for programs, and for the console.
+pub fn document(report: &HotKeysResponse) -> Value {
+    let rate = |count: u64| count as f64 / seconds(report);
+    let key = |key: &HotKey| {
+        json!({
+            "dataset": key.dataset,
+            "dynamodb": key.dynamodb,
+            "index": Some(&key.index).filter(|name| !name.is_empty()),
+            "key": (!key.key.is_empty()).then(|| output::bytes_to_json(&key.key)),
+            "partition": key.partition,
+            "homes": key.homes,
+            "per_s": rate(key.count),
+            "error_per_s": rate(key.error),
+        })
+    };
+    let missing: Value = report.missing.iter().map(|node| json!({ "id": node.name, "error": node.why })).collect();
+    let mut document =
+        json!({ "began": began(report), "seconds": seconds(report), "counted": report.counted, "missing": missing });
+    for ranking in &report.rankings {
+        document[&ranking.measure] = json!({
+            "per_s": rate(ranking.total),
+            "even": is_even(ranking),
+            "others_at_most_per_s": rate(ranking.others_at_most),
+            "keys": ranking.keys.iter().map(key).collect::<Value>(),
+        });
+    }
+    document
+}

@@ -1,0 +1,262 @@
+//! What the pages can ask. These calls are private to one build, and may change with any release.
+
+use std::{
+    collections::BTreeSet,
+    env,
+    process::Stdio,
+    time::{Duration, Instant},
+};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use dynamo_client::{Client, Delete, Put};
+use dynamo_ring::{Position, Ring};
+use dynamo_version::text;
+use dynamo_wire::v1::{Bucket, BucketMode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::{process::Command, sync::Mutex};
+
+use super::{
+    Source,
+    tables::{TableCall, Tables},
+};
+use crate::{
+    args,
+    commands::documents,
+    failure::Failure,
+    local::{
+        control::{self, Request},
+        layout::Layout,
+    },
+    output::bytes_to_json,
+};
+
+/// A listing pauses after this many keys, or after this time, until the user asks for more.
+const LISTED_KEYS: usize = 100;
+const LISTING_TIME: Duration = Duration::from_secs(3);
+const SAMPLE_BUCKET: &str = "console-sample";
+
+#[derive(Deserialize)]
+#[serde(tag = "call", rename_all = "kebab-case")]
+pub enum Call {
+    About,
+    /// The answer has the ring only if its epoch differs.
+    Cluster {
+        epoch: Option<u64>,
+    },
+    Buckets,
+    Keys {
+        bucket: String,
+        prefix: String,
+        cursor: Option<String>,
+    },
+    Get {
+        bucket: String,
+        key: Data,
+    },
+    Hot {
+        seconds: u64,
+        top: u32,
+    },
+    Dynamodb(TableCall),
+    Put {
+        bucket: String,
+        key: Data,
+        value: Data,
+        context: String,
+    },
+    Delete {
+        bucket: String,
+        key: Data,
+        context: String,
+    },
+    Kill {
+        node: String,
+    },
+    Restart {
+        node: String,
+    },
+    AddNode,
+    SampleTraffic,
+}
+
+/// As [`bytes_to_json`] writes it.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub enum Data {
+    Text(String),
+    Binary { base64: String },
+}
+
+impl Data {
+    fn bytes(self) -> Result<Bytes, Failure> {
+        let bad = |_| Failure::usage("this is not base64: nothing was read or written; correct it, or choose text");
+        match self {
+            Self::Text(text) => Ok(text.into()),
+            Self::Binary { base64 } => BASE64_STANDARD.decode(base64).map(Bytes::from).map_err(bad),
+        }
+    }
+}
+
+impl Call {
+    pub fn only_reads(&self) -> bool {
+        match self {
+            Self::About
+            | Self::Cluster { .. }
+            | Self::Buckets
+            | Self::Keys { .. }
+            | Self::Get { .. }
+            | Self::Hot { .. } => true,
+            Self::Dynamodb(call) => call.only_reads(),
+            _ => false,
+        }
+    }
+}
+
+/// It connects only when a page asks for something.
+pub struct Console {
+    source: Source,
+    /// With the endpoints that it was given.
+    client: Mutex<Option<(Vec<String>, Client)>>,
+    tables: Tables,
+}
+
+impl Console {
+    pub fn new(source: Source) -> Self {
+        Self { source, client: Mutex::default(), tables: Tables::default() }
+    }
+
+    pub async fn answer(&self, call: Call) -> Result<Value, Failure> {
+        let context_of = |printed: &str| args::context(Some(printed)).map(Bytes::from);
+        Ok(match call {
+            Call::About => json!({
+                "may_write": self.source.may_write(),
+                "local_nodes": Value::from_iter(self.source.local_nodes()?.into_iter().map(|row| row.id)),
+            }),
+            Call::Cluster { epoch } => cluster(&self.client().await?, epoch).await?,
+            Call::Buckets => self.client().await?.list_buckets().await?.iter().map(documents::bucket).collect(),
+            Call::Keys { bucket, prefix, cursor } => {
+                keys(&self.client().await?, &bucket, prefix, context_of(&cursor.unwrap_or_default())?).await?
+            }
+            Call::Get { bucket, key } => get(&self.client().await?, &bucket, key.bytes()?).await?,
+            Call::Hot { seconds, top } => {
+                documents::hot(&self.client().await?.hot_keys(Duration::from_secs(seconds), top).await?)
+            }
+            Call::Dynamodb(call) => self.tables.pass_on(call, &self.source).await?,
+            Call::Put { bucket, key, value, context } => {
+                let put = Put { context: context_of(&context)?, ..Put::new(bucket, key.bytes()?, value.bytes()?) };
+                json!({ "siblings": self.client().await?.put(put).await?.siblings })
+            }
+            Call::Delete { bucket, key, context } => {
+                let delete = Delete { bucket, key: key.bytes()?, context: context_of(&context)?, w: None };
+                self.client().await?.delete(delete).await.map(|_| Value::Null)?
+            }
+            Call::Kill { node } => json!(control::ask(self.layout()?, &Request::Kill(node)).await?),
+            Call::Restart { node } => json!(control::ask(self.layout()?, &Request::Restart(node)).await?),
+            Call::AddNode => add_node(self.layout()?).await.map(|()| Value::Null)?,
+            Call::SampleTraffic => {
+                self.layout()?;
+                sample_traffic(&self.client().await?).await?
+            }
+        })
+    }
+
+    async fn client(&self) -> Result<Client, Failure> {
+        let (config, mut known) = (self.source.config()?, self.client.lock().await);
+        match &*known {
+            Some((endpoints, client)) if *endpoints == config.endpoints => Ok(client.clone()),
+            _ => Ok(known.insert((config.endpoints.clone(), Client::connect(config).await?)).1.clone()),
+        }
+    }
+
+    fn layout(&self) -> Result<&Layout, Failure> {
+        match &self.source {
+            Source::Local(layout) => Ok(layout),
+            Source::Remote { .. } => {
+                Err(Failure::usage("only a cluster of `dynamo local` can do this: nothing was done"))
+            }
+        }
+    }
+}
+
+/// The client's own ring may be a minute old.
+async fn present_ring(client: &Client) -> Result<Ring, Failure> {
+    let unknown = |error| Failure::usage(format!("the ring can't be read ({error}): use a newer `dynamo`"));
+    Ring::decode(&client.describe_ring().await?.ring).map_err(unknown)
+}
+
+async fn cluster(client: &Client, epoch: Option<u64>) -> Result<Value, Failure> {
+    let changes = client.ring_changes();
+    let (status, progress, loads) = tokio::join!(client.status(), changes.progress(), client.load());
+    let status = status?;
+    let mut document = documents::status(&status, &BTreeSet::new());
+    document["progress"] = progress.as_ref().map(documents::progress).unwrap_or_default();
+    let loads = loads.unwrap_or_default().into_iter();
+    document["loads"] = loads
+        .map(|its| json!({ "id": its.name, "requests": its.requests, "clock_ms": its.clock_ms, "hints": its.hints }))
+        .collect();
+    if epoch != Some(status.ring_epoch) {
+        let ring = present_ring(client).await?;
+        let members = Value::from_iter(ring.members().iter().map(|its| json!({ "id": its.name, "zone": its.zone })));
+        let homes = Vec::from_iter(ring.partitions().iter().map(|partition| &ring.walk_ids(partition)[..ring.homes()]));
+        document["ring"] = json!({ "epoch": ring.epoch(), "members": members, "homes": homes });
+    }
+    Ok(document)
+}
+
+async fn keys(client: &Client, bucket: &str, prefix: String, cursor: Bytes) -> Result<Value, Failure> {
+    let mut listing = client.records().list_keys(bucket, prefix.into()).behind(cursor);
+    let (began, mut keys) = (Instant::now(), Vec::new());
+    loop {
+        let page = listing.next().await?.unwrap_or_default();
+        keys.extend(page.keys.iter().map(|key| bytes_to_json(key)));
+        if page.cursor.is_empty() || keys.len() >= LISTED_KEYS || began.elapsed() >= LISTING_TIME {
+            let (cursor, done) = (text::encode(&page.cursor), page.partitions_done);
+            return Ok(json!({ "keys": keys, "cursor": cursor, "done": done, "partitions": page.partitions }));
+        }
+    }
+}
+
+/// The homes are there even if the read fails, because they show why.
+async fn get(client: &Client, bucket: &str, key: Bytes) -> Result<Value, Failure> {
+    let (found, ring, status) =
+        tokio::join!(client.get(bucket, key.clone(), None), present_ring(client), client.status());
+    let (ring, nodes) = (ring?, status?.nodes);
+    let partition = ring.partitions().partition_of(Position::of(&key));
+    let homes = Value::from_iter(ring.walk(partition).take(ring.homes()).map(|home| {
+        let state = nodes.iter().find(|node| node.name == home.name).map_or("unknown", |node| &node.state);
+        json!({ "id": home.name, "zone": home.zone, "state": state })
+    }));
+    let problem = found.as_ref().err().map(ToString::to_string);
+    let found = found.unwrap_or_default();
+    let (values, context) =
+        (Value::from_iter(found.values.iter().map(|its| bytes_to_json(its))), text::encode(&found.context));
+    Ok(json!({ "partition": partition.0, "homes": homes, "values": values, "context": context, "problem": problem }))
+}
+
+/// The command has a process of its own, because it prints its progress.
+async fn add_node(layout: &Layout) -> Result<(), Failure> {
+    let cannot = |error| Failure::file("can't run `dynamo local add-node`", &error);
+    let mut command = Command::new(env::current_exe().map_err(cannot)?);
+    command.args(["local", "add-node", "--dir"]).arg(layout.dir()).stdin(Stdio::null()).kill_on_drop(true);
+    let ended = command.output().await.map_err(cannot)?;
+    let told = String::from_utf8_lossy(&ended.stderr);
+    let why = told.split_once("error: ").map_or(&*told, |(_, why)| why);
+    if ended.status.success() { Ok(()) } else { Err(Failure::unavailable(why.trim())) }
+}
+
+/// Writes some keys, so that a newcomer has hints to watch. It reads a few of them often, for the page of hot keys.
+async fn sample_traffic(client: &Client) -> Result<Value, Failure> {
+    let bucket = Bucket { name: SAMPLE_BUCKET.into(), mode: BucketMode::LastWriteWins.into(), ..Bucket::default() };
+    if client.describe_bucket(SAMPLE_BUCKET).await.is_err() {
+        client.create_bucket(bucket).await?;
+    }
+    let key = |number: f64| Bytes::from(format!("visitor-{}", number as u32));
+    let puts = [(); 12]
+        .map(|()| Put::new(SAMPLE_BUCKET, key(rand::random_range(1.0..5000.0)), jiff::Timestamp::now().to_string()));
+    let gets = [(); 12].map(|()| key(200f64.powf(rand::random())));
+    let (written, _) = tokio::join!(client.put_many(puts), client.get_many(SAMPLE_BUCKET, gets));
+    let failed = written.iter().filter(|result| result.is_err()).count();
+    Ok(json!({ "written": written.len() - failed, "failed": failed }))
+}

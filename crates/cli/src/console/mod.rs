@@ -1,0 +1,74 @@
+//! The web console: a server on loopback that has the user's credentials (docs/using/CONSOLE.md).
+//!
+//! | part | what it is for |
+//! | --- | --- |
+//! | `server` | decides which HTTP requests to answer, and serves the pages |
+//! | `calls` | what the pages can ask about the cluster and its buckets |
+//! | `tables` | signs the pages' calls of the DynamoDB API, and passes them on |
+//! | `pages/` | plain ES modules, which need no build |
+
+mod calls;
+mod server;
+mod tables;
+
+use dynamo_client::Config;
+use reqwest::Url;
+
+pub use self::server::listen;
+use crate::{
+    failure::Failure,
+    local::{
+        control::{self, Row},
+        layout::Layout,
+    },
+};
+
+/// The cluster that a console shows.
+pub enum Source {
+    /// One of `dynamo local`. The console may change its data, and kill and start its nodes.
+    Local(Layout),
+    /// Any other one.
+    Remote {
+        /// Reaches the clients' port.
+        config: Box<Config>,
+        /// The DynamoDB API.
+        dynamodb: Option<Url>,
+        /// Whether the console may change data.
+        may_write: bool,
+    },
+}
+
+impl Source {
+    /// Whether the console may change data.
+    pub fn may_write(&self) -> bool {
+        !matches!(self, Self::Remote { may_write: false, .. })
+    }
+
+    /// The client's settings. Those of a local cluster change with its nodes.
+    pub fn config(&self) -> Result<Config, Failure> {
+        Ok(match self {
+            Self::Local(layout) => {
+                let endpoints = self.local_nodes()?.into_iter().map(|row| row.endpoint).collect();
+                Config { tls: layout.caller(), ..Config::new(endpoints) }
+            }
+            Self::Remote { config, .. } => Config::clone(config),
+        })
+    }
+
+    fn dynamodb(&self) -> Result<Vec<Url>, Failure> {
+        Ok(match self {
+            Self::Local(_) => self.local_nodes()?.into_iter().filter_map(|row| row.dynamodb?.parse().ok()).collect(),
+            Self::Remote { dynamodb, .. } => dynamodb.iter().cloned().collect(),
+        })
+    }
+
+    /// Only those on this machine, because the folder may have been copied from elsewhere.
+    fn local_nodes(&self) -> Result<Vec<Row>, Failure> {
+        let Self::Local(layout) = self else { return Ok(Vec::new()) };
+        let dir = layout.to_copy();
+        let stopped =
+            |_| Failure::usage(format!("no cluster is running in {dir}. Start it with `dynamo local --dir {dir}`"));
+        let rows = control::running(layout).map_err(stopped)?;
+        Ok(rows.into_iter().filter(|row| row.endpoint.starts_with("127.0.0.1:")).collect())
+    }
+}

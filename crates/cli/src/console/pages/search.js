@@ -1,0 +1,168 @@
+// Query and Scan of one table, with filters and paging. The URL has the whole search, and the page's place in it.
+
+import { dynamodb, go, href } from "./api.js";
+import { card, empty, failure, field, fill, form, h, muted, row, select } from "./dom.js";
+import { counted, number } from "./format.js";
+import { grid, indexesOf, keyNames, pick, typeOf } from "./items.js";
+
+/**
+ * @typedef {import("./items.js").Table} Table
+ * @typedef {string[]} Condition An attribute, an operator, a type, and up to two values.
+ */
+
+const PAGE_ITEMS = 25;
+/** With a filter, a page ends after this many calls, so that one click does not read a whole large table. */
+const CALLS_MAX = 10;
+const FOR_KEYS = ["=", "<", "<=", ">", ">=", "between", "begins with"];
+const FOR_FILTERS = [...FOR_KEYS, "<>", "contains", "exists", "not exists"];
+
+/** @type {(table: Table, name: string | null) => Table | import("./items.js").Index} */
+const targetOf = (table, name) => indexesOf(table).find((index) => index.IndexName === name) ?? table;
+
+/** @type {(query: URLSearchParams, name: string) => Condition[]} */
+const conditionsIn = (query, name) => query.getAll(name).map((text) => JSON.parse(text));
+
+/** Turns conditions into expressions. Names and values go into placeholders, so they may be any text. */
+class Expressions {
+  /** @type {{ExpressionAttributeNames?: Record<string, string>, ExpressionAttributeValues?: Record<string, object>}} */
+  placeholders = {};
+  #count = 0;
+
+  /** @type {(type: string, text: string) => string} */
+  #value(type, text) {
+    if (type === "BOOL" && !["true", "false"].includes(text)) throw new Error("a boolean is true or false");
+    const placeholder = `:v${this.#count++}`;
+    const value = { [type]: type === "BOOL" ? text === "true" : text };
+    (this.placeholders.ExpressionAttributeValues ??= {})[placeholder] = value;
+    return placeholder;
+  }
+
+  /** @param {Condition[]} conditions */
+  all(conditions) {
+    const each = conditions.map(([attribute, operator, type, first, second]) => {
+      const [name, word] = [`#n${this.#count++}`, operator.replace(" ", "_")];
+      (this.placeholders.ExpressionAttributeNames ??= {})[name] = attribute;
+      if (operator.endsWith("exists")) return `attribute_${word}(${name})`;
+      const value = this.#value(type, first);
+      if (operator === "between") return `${name} BETWEEN ${value} AND ${this.#value(type, second)}`;
+      return /\w/.test(operator) ? `${word}(${name}, ${value})` : `${name} ${operator} ${value}`;
+    });
+    return each.join(" AND ") || undefined;
+  }
+}
+
+/**
+ * Reads one item more than it shows, so that the last page offers no next one.
+ * @type {(table: Table, query: URLSearchParams, signal: AbortSignal) => Promise<HTMLElement>}
+ */
+async function results(table, query, signal) {
+  const [target, expressions] = [targetOf(table, query.get("index")), new Expressions()];
+  const isQuery = query.get("run") === "Query";
+  const keys = keyNames(target, "HASH").map((name, at) => [name, "=", typeOf(table, name), query.getAll("key")[at]]);
+  const FilterExpression = expressions.all(conditionsIn(query, "filter"));
+  const parameters = {
+    TableName: table.TableName,
+    IndexName: query.get("index") || undefined,
+    KeyConditionExpression: isQuery ? expressions.all([...keys, ...conditionsIn(query, "sort")]) : undefined,
+    ScanIndexForward: isQuery ? query.get("order") !== "descending" : undefined,
+    FilterExpression,
+    Limit: FilterExpression ? 500 : PAGE_ITEMS + 1,
+    ...expressions.placeholders,
+  };
+  /** @type {import("./items.js").Item[]} */
+  const items = [];
+  let [next, read, calls] = [JSON.parse(query.get("after") ?? "null") ?? undefined, 0, 0];
+  do {
+    const page = await dynamodb(isQuery ? "Query" : "Scan", { ...parameters, ExclusiveStartKey: next }, signal);
+    items.push(...page.Items);
+    [next, read] = [page.LastEvaluatedKey, read + page.ScannedCount];
+  } while (next && items.length <= PAGE_ITEMS && ++calls < CALLS_MAX);
+  if (items.splice(PAGE_ITEMS).length) next = pick(items[PAGE_ITEMS - 1], [...keyNames(table), ...keyNames(target)]);
+
+  /** @type {(label: string, place: string[][]) => HTMLElement} */
+  const turn = (label, place) => {
+    const url = href(["tables", table.TableName], [...[...query].filter(([name]) => name !== "after"), ...place]);
+    return h("button", { onclick: () => go(url) }, label);
+  };
+  const count = counted(items.length, "item") + (FilterExpression ? ` of ${number(read)} read` : "");
+  const [first, further] = [turn("First page", []), turn("Next page", [["after", JSON.stringify(next)]])];
+  const pager = row(query.has("after") && first, next && further);
+  const none = next ? empty("No match so far", "The next page reads on.") : empty("No items", "Try a wider search.");
+  const top = h("div", "row apart", muted(count, !next && ". This is the last page."), pager);
+  return h("div", "stack", top, items.length ? grid(items, table) : none);
+}
+
+/**
+ * The fields for an operator and its values.
+ * @type {(labels: string[], operators: string[], given?: Condition) =>
+ *   {fields: HTMLElement[], read: (name: string, type: string) => Condition}}
+ */
+function comparison([forOperator, forValue], operators, [, chosen, , ...values] = []) {
+  const [operator, inputs] = [select(operators, chosen), [0, 1].map((at) => h("input", { value: values[at] ?? "" }))];
+  const fields = [field(forOperator, operator), field(forValue, inputs[0]), field("and", inputs[1])];
+  const adapt = () => {
+    [fields[1].hidden, fields[2].hidden] = [operator.value.endsWith("exists"), operator.value !== "between"];
+  };
+  operator.onchange = adapt;
+  adapt();
+  return { fields, read: (name, type) => [name, operator.value, type, ...inputs.map((input) => input.value)] };
+}
+
+/** @typedef {{element: HTMLElement, read: () => string[][]}} Fields `read` gives their part of the URL. */
+
+/** @type {(given?: Condition) => Fields} */
+function filterFields(given = []) {
+  const name = h("input", { value: given[0] ?? "", required: true });
+  const type = select(["S", "N", "B", "BOOL"], given[2], ["string", "number", "base64", "boolean"]);
+  const { fields, read } = comparison(["Condition", "Value"], FOR_FILTERS, given);
+  const element = row(field("Attribute", name), ...fields, field("Type", type));
+  element.append(h("button", { type: "button", onclick: () => element.remove() }, "Remove"));
+  const text = () => JSON.stringify(read(name.value, type.value));
+  return { element, read: () => (element.isConnected ? [["filter", text()]] : []) };
+}
+
+/** @type {(table: Table, query: URLSearchParams) => Fields} */
+function keyFields(table, query) {
+  const target = targetOf(table, query.get("index"));
+  const [names, [sort]] = [keyNames(target, "HASH"), keyNames(target, "RANGE")];
+  const inputs = names.map((_, at) => h("input", { value: query.getAll("key")[at] ?? "", required: true }));
+  const range = comparison(["Sort key", `${sort} (optional)`], FOR_KEYS, conditionsIn(query, "sort")[0]);
+  const order = select(["ascending", "descending"], query.get("order"));
+  const sorting = sort ? [...range.fields, field("Order", order)] : [];
+  const read = () => {
+    const condition = range.read(sort, typeOf(table, sort));
+    const pairs = [...inputs.map((input) => ["key", input.value]), ["order", order.value]];
+    return condition[3] ? [...pairs, ["sort", JSON.stringify(condition)]] : pairs;
+  };
+  return { element: row(...names.map((name, at) => field(name, inputs[at])), ...sorting), read };
+}
+
+/** @type {(table: Table, query: URLSearchParams, signal: AbortSignal) => Promise<HTMLElement>} */
+export async function searchCard(table, query, signal) {
+  const names = indexesOf(table).map((index) => index.IndexName);
+  const index = select(["", ...names], query.get("index"), ["the table", ...names]);
+  const kind = select(["Scan", "Query"], query.get("run"));
+  let keys = keyFields(table, query);
+  const filters = conditionsIn(query, "filter").map((given) => filterFields(given));
+  const [keySlot, filterSlot] = [row(), h("div", "stack", ...filters.map((filter) => filter.element))];
+  const adapt = () => fill(keySlot, kind.value === "Query" && keys.element);
+  kind.onchange = adapt;
+  index.onchange = () => {
+    keys = keyFields(table, new URLSearchParams({ index: index.value }));
+    adapt();
+  };
+  const addFilter = () => {
+    const filter = filterFields();
+    filters.push(filter);
+    filterSlot.appendChild(filter.element).querySelector("input")?.focus();
+  };
+  const run = () => {
+    const parts = [...(kind.value === "Query" ? [keys] : []), ...filters].flatMap((fields) => fields.read());
+    go(href(["tables", table.TableName], [["run", kind.value], ["index", index.value], ...parts]));
+  };
+  const adding = h("button", { type: "button", onclick: addFilter }, "Add a filter");
+  const buttons = row(h("button", "primary", "Run"), adding);
+  const controls = form(run, row(field("Read by", kind), field("From", index), adapt()), filterSlot, buttons);
+  const idle = muted("A scan reads all items, page by page. A query reads those of one partition key, in order.");
+  return card("Items", controls, query.has("run") ? await results(table, query, signal).catch(failure) : idle);
+}

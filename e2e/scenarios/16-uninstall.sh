@@ -11,8 +11,8 @@ nothing_left() {
   all=$(left; volumes_left)
   [ -z "$all" ] || { echo "there are still: $(tr '\n' ' ' <<<"$all")"; return 1; }
 }
-# The volumes, the record of the founding members, and the keys that belong to them.
-kept='^persistentvolumeclaim/|^configmap/shop-(founders|trust)$|^secret/shop-(ca|secret)$'
+# The volumes, the records of the founding, and the keys that belong to them.
+kept='^persistentvolumeclaim/|^configmap/shop-(founders|founded|trust)$|^secret/shop-(ca|secret)$'
 only_data_left() {
   local others
   others=$(left | grep -vE "$kept" | tr '\n' ' ' || true)

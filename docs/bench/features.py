@@ -215,11 +215,11 @@ class Bench:
 
 
 @contextlib.contextmanager
-def local_cluster(dynamo: str) -> Iterator[tuple[list[Json], Path]]:
-    """Three nodes, and a folder that goes with them."""
+def local_cluster(dynamo: str, nodes: int = 3) -> Iterator[tuple[list[Json], Path]]:
+    """The nodes, and a folder that goes with them."""
     with tempfile.TemporaryDirectory() as work:
         listing = Path(work, "cluster", "cluster.json")
-        start = [dynamo, "local", "--nodes", "3", "--dir", str(listing.parent), "--port", str(PORT)]
+        start = [dynamo, "local", "--nodes", str(nodes), "--dir", str(listing.parent), "--port", str(PORT)]
         local = subprocess.Popen(start, stdout=subprocess.DEVNULL)
         try:
             while not listing.exists():

@@ -408,11 +408,15 @@ spec:
                       description: |-
                         How concurrent writes to a key are resolved. `siblings` (the default) keeps all of them for the client to merge.
                         `last-write-wins` keeps the latest. `table` puts them into one order and allows conditional writes. A table
-                        always uses a majority of the replicas, whatever r, w and sloppy say.
+                        always uses a majority of the replicas, whatever r, w and sloppy say. `set`, `map` and `counter` merge them
+                        into one value.
                       enum:
                       - siblings
                       - last-write-wins
                       - table
+                      - set
+                      - map
+                      - counter
                       type: string
                     name:
                       description: 'Its name: 1 to 64 characters of a-z A-Z 0-9 _ . and -'

@@ -4,7 +4,7 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
     "dynamo/v1/tables.proto",
@@ -17,6 +17,7 @@ const FILES: [&str; 12] = [
     "dynamo/v1/compaction.proto",
     "dynamo/v1/dynamodb_admin.proto",
     "dynamo/v1/insight.proto",
+    "dynamo/v1/types.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -25,10 +26,18 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("dynamo_descriptor.bin"), descriptors.encode_to_vec())?;
     // `BucketMode` is a part of the client library's released API, and a new variant would break programs that match
-    // on it. So Rust has `Bucket::is_table` instead. Reflection and other languages see the value.
+    // on it. So Rust has `Bucket::is_table` and `Bucket::data_type`. Reflection and other languages see the values.
     for known in descriptors.file.iter_mut().flat_map(|file| &mut file.enum_type) {
-        known.value.retain(|value| value.name() != "BUCKET_MODE_TABLE");
+        known.value.retain(|value| !value.name().starts_with("BUCKET_MODE_") || value.number() <= 2);
     }
-    tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    // The boxes keep the messages of gets and puts small.
+    tonic_prost_build::configure()
+        .bytes(".")
+        .btree_map(".dynamo.v1.TypedValue")
+        .btree_map(".dynamo.v1.UpdateRequest")
+        .boxed(".dynamo.v1.SessionRequest.request.update")
+        .boxed(".dynamo.v1.SessionResponse.response.fetch")
+        .boxed(".dynamo.v1.ForwardedUpdate.update")
+        .compile_fds(descriptors)?;
     Ok(())
 }

@@ -120,6 +120,11 @@ pub fn check_in_browser(function: &str, nodes: usize, flags: &[&str]) {
     check_with(python, function, nodes, flags, |_| ());
 }
 
+/// The same with validators for OpenAPI, for a function that uses the HTTP API.
+pub fn check_over_http(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
+    check_with(python_with(include_str!("http-requirements.txt")), function, nodes, flags, files);
+}
+
 fn check_with(python: Option<PathBuf>, function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
     let Some(python) = python else { return };
     let dir = tempfile::tempdir().unwrap();

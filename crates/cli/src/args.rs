@@ -8,11 +8,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use base64::{
-    Engine,
-    alphabet::STANDARD,
-    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
-};
 use bytes::Bytes;
 use clap::{
     Args,
@@ -81,16 +76,7 @@ pub fn key_bytes(key: &OsStr, is_base64: bool) -> Result<Bytes, Failure> {
     if !is_base64 {
         return Ok(Bytes::copy_from_slice(key.as_bytes()));
     }
-    // Accepts base64 with and without padding, and also the URL-safe alphabet.
-    let padding = GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
-    let plain = |byte: &u8| match byte {
-        b'-' => b'+',
-        b'_' => b'/',
-        other => *other,
-    };
-    let given: Vec<u8> = key.as_bytes().trim_ascii().iter().map(plain).collect();
-    let decoded = GeneralPurpose::new(&STANDARD, padding).decode(given);
-    decoded.map(Bytes::from).map_err(|error| {
+    dynamo_json::from_base64(key.as_bytes()).map_err(|error| {
         Failure::usage(format!("the key {} is no base64: {error}. Nothing was asked for", Path::new(key).display()))
     })
 }

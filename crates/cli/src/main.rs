@@ -16,6 +16,7 @@ mod output;
 mod patience;
 mod progress;
 mod records;
+mod typed;
 
 use std::process::ExitCode;
 

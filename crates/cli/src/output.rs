@@ -6,11 +6,10 @@ use std::{
     io::{self, Write},
 };
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use clap::ValueEnum;
 use comfy_table::{Attribute, Cell, CellAlignment, ContentArrangement, Table, presets};
+pub use dynamo_json::bytes_to_json;
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::{called, failure::Failure};
 
@@ -80,14 +79,6 @@ pub fn trimmed(table: &Table) -> String {
     table.to_string().lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
 }
 
-/// Bytes as JSON: a string if they are UTF-8, otherwise `{"base64": "..."}`.
-pub fn bytes_to_json(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Value::from(text),
-        Err(_) => json!({ "base64": STANDARD.encode(bytes) }),
-    }
-}
-
 /// A key as one line. It is quoted for a shell if it is not printable text, or if it could be taken for a quoted key.
 pub fn key_line(key: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(key) {
@@ -113,6 +104,8 @@ pub fn bytes_for_people(bytes: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

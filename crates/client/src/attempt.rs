@@ -18,6 +18,8 @@ pub(crate) enum Kind {
     Delete,
     /// A conditional write, or an add.
     Write,
+    Fetch,
+    Update,
 }
 
 impl Kind {
@@ -27,12 +29,14 @@ impl Kind {
             Request::Put(_) => Self::Put,
             Request::Delete(_) => Self::Delete,
             Request::Write(_) => Self::Write,
+            Request::Fetch(_) => Self::Fetch,
+            Request::Update(_) => Self::Update,
         }
     }
 
     /// Whether the request changes nothing, so that it can be repeated freely.
     pub(crate) fn reads(self) -> bool {
-        self == Self::Get
+        matches!(self, Self::Get | Self::Fetch)
     }
 
     /// Whether the response fits the request. A refusal always does.
@@ -42,6 +46,8 @@ impl Kind {
             Response::Put(_) => self == Self::Put,
             Response::Delete(_) => self == Self::Delete,
             Response::Write(_) => self == Self::Write,
+            Response::Fetch(_) => self == Self::Fetch,
+            Response::Update(_) => self == Self::Update,
             Response::Failure(_) => true,
             Response::End(_) => false,
         }

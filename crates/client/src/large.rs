@@ -6,6 +6,7 @@ use dynamo_wire::v1::{
     session_request::Request,
     session_response::Response,
     tables_client::TablesClient,
+    types_client::TypesClient,
     write_request::{Change, Condition},
 };
 use tokio::time::timeout_at;
@@ -51,6 +52,8 @@ pub(crate) fn bytes_of(request: &Request) -> usize {
         Request::Get(get) => get.bucket.len() + get.key.len(),
         Request::Put(put) => put.bucket.len() + put.key.len() + put.value.len() + put.context.len(),
         Request::Delete(delete) => delete.bucket.len() + delete.key.len() + delete.context.len(),
+        Request::Fetch(fetch) => fetch.bucket.len() + fetch.key.len(),
+        Request::Update(update) => update.message_bytes(),
         Request::Write(write) => {
             let value = if let Some(Change::Put(value)) = &write.change { value.len() } else { 0 };
             let version = if let Some(Condition::IfVersion(version)) = &write.condition { version.len() } else { 0 };
@@ -63,11 +66,14 @@ async fn call(channel: &NodeChannel, request: Request) -> Result<Response, Statu
     let mut client = KvClient::new(channel.clone())
         .max_decoding_message_size(ANSWER_BYTES)
         .max_encoding_message_size(REQUEST_BYTES + 1024);
+    let types = || TypesClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES);
     Ok(match request {
         Request::Get(get) => Response::Get(client.get(get).await?.into_inner()),
         Request::Put(put) => Response::Put(client.put(put).await?.into_inner()),
         Request::Delete(delete) => Response::Delete(client.delete(delete).await?.into_inner()),
         Request::Write(write) => Response::Write(TablesClient::new(channel.clone()).write(write).await?.into_inner()),
+        Request::Fetch(fetch) => Response::Fetch(Box::new(types().fetch(fetch).await?.into_inner())),
+        Request::Update(update) => Response::Update(types().update(*update).await?.into_inner()),
     })
 }
 

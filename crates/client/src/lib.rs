@@ -3,6 +3,7 @@
 //!
 //! - [`Client`]: the requests
 //! - `tables`: conditional writes and counters
+//! - [`Update`]: sets, maps and counters that need no merge
 //! - [`Records`]: lists, scans and stores many keys
 //! - `ask`: sends a request to one node after the other, until one answers
 //! - `attempt`: decides whether a request may go to another node
@@ -36,13 +37,16 @@ mod records;
 mod requests;
 mod session;
 mod tables;
+mod types;
 
 pub use admin::{insight::Explained, ring::RingChanges};
 pub use client::Client;
 pub use config::{Config, Routing};
 pub use dynamo_tls::CallerFiles;
 pub use dynamo_version::text as context_text;
+pub use dynamo_wire::{DataType, Fetched, Typed};
 pub use error::{Code, Error};
 pub use records::{Listing, Records, Stored};
 pub use requests::{Delete, Found, Put, Written};
 pub use tables::{Added, Conditional, Version};
+pub use types::Update;

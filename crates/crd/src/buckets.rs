@@ -17,7 +17,8 @@ pub struct Bucket {
     pub name: String,
     /// How concurrent writes to a key are resolved. `siblings` (the default) keeps all of them for the client to merge.
     /// `last-write-wins` keeps the latest. `table` puts them into one order and allows conditional writes. A table
-    /// always uses a majority of the replicas, whatever r, w and sloppy say.
+    /// always uses a majority of the replicas, whatever r, w and sloppy say. `set`, `map` and `counter` merge them
+    /// into one value.
     #[serde(default)]
     pub mode: BucketMode,
     /// How many replicas a read waits for: 1 to replication.factor. Default: replication.r.
@@ -44,6 +45,12 @@ pub enum BucketMode {
     LastWriteWins,
     /// They happen one after the other.
     Table,
+    /// They are merged into a set.
+    Set,
+    /// They are merged into a map.
+    Map,
+    /// They are added up.
+    Counter,
 }
 
 /// The settings of a bucket, with all defaults filled in.

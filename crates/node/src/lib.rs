@@ -6,6 +6,7 @@
 //! | `lifecycle` | starts and stops a node ([`run`]) |
 //! | `local_node` | the state that all tasks share |
 //! | `service` | what clients, administrators and peers can call |
+//! | `http_api` | serves buckets over HTTP with JSON |
 //! | `dynamodb` | serves the DynamoDB API |
 //! | `requests`, `handoff` | drive the request path and hinted handoff |
 //! | `tables` | drives the replication of tables |
@@ -27,6 +28,7 @@ mod cluster;
 pub mod config;
 mod dynamodb;
 mod handoff;
+mod http_api;
 mod insight;
 mod lifecycle;
 mod local_node;

@@ -5,9 +5,12 @@
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 use dynamo_crd::{BucketMode, BucketSettings, DynamoCluster};
-use dynamo_wire::v1::{
-    self, CreateBucketRequest, CreateBucketResponse, CreateTableRequest, ListBucketsRequest, admin_client::AdminClient,
-    tables_client::TablesClient,
+use dynamo_wire::{
+    DataType,
+    v1::{
+        self, CreateBucketRequest, CreateBucketResponse, CreateTableRequest, ListBucketsRequest,
+        admin_client::AdminClient, tables_client::TablesClient, types_client::TypesClient,
+    },
 };
 
 use crate::{ring::Line, status::Trouble};
@@ -40,17 +43,18 @@ pub async fn keep(cluster: &DynamoCluster, nodes: &[Line]) -> Option<Kept> {
 
 async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> Kept {
     let mut kept = Kept::default();
-    // A refusal of the first table may take seconds. Waiting for one per table would hold up an upgrade or a repair.
-    let mut tables_refused = false;
+    // A refusal of a newer mode may take seconds. Waiting for one per bucket would hold up an upgrade or a repair.
+    let mut refused = BTreeSet::new();
     for bucket in &cluster.spec.buckets {
         let wanted = of(&bucket.name, cluster.spec.bucket_settings(bucket));
+        let feature = wanted.data_type().map(|_| "types").or(wanted.is_table().then_some("tables"));
         match found.iter().find(|other| other.name == bucket.name) {
             Some(other) if *other == wanted => drop(kept.there.insert(bucket.name.clone())),
             Some(other) => kept.troubles.push(conflict(&wanted, Some(other))),
-            None if wanted.is_table() && tables_refused => {}
+            None if feature.is_some_and(|feature| refused.contains(feature)) => {}
             None => {
                 let answer = tokio::time::timeout(PATIENCE, create_one(node, wanted.clone())).await;
-                tables_refused |= wanted.is_table() && !matches!(answer, Ok(Ok(_)));
+                refused.extend(feature.filter(|_| !matches!(answer, Ok(Ok(_)))));
                 match answer {
                     Ok(Ok(answer)) => {
                         kept.there.insert(bucket.name.clone());
@@ -61,7 +65,7 @@ async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> K
                     Ok(Err(status)) if status.code() == tonic::Code::AlreadyExists => {
                         kept.troubles.push(conflict(&wanted, None));
                     }
-                    // There may be no majority, or a node may not know tables yet. The next look tries again.
+                    // There may be no majority, or a node may not know the mode yet. The next look tries again.
                     Ok(Err(status)) => {
                         tracing::warn!(bucket = bucket.name, "a bucket was not created: {}", status.message())
                     }
@@ -77,23 +81,23 @@ async fn create_one(node: &Line, bucket: v1::Bucket) -> Result<tonic::Response<C
     if bucket.is_table() {
         return TablesClient::new(node.clone()).create(CreateTableRequest { name: bucket.name }).await;
     }
+    if bucket.data_type().is_some() {
+        return TypesClient::new(node.clone()).create(CreateBucketRequest { bucket: Some(bucket) }).await;
+    }
     AdminClient::new(node.clone()).create_bucket(CreateBucketRequest { bucket: Some(bucket) }).await
 }
 
 /// A bucket in the form that the nodes use.
 fn of(name: &str, settings: BucketSettings) -> v1::Bucket {
     let mode = match settings.mode {
-        BucketMode::Siblings => v1::BucketMode::Siblings,
-        BucketMode::LastWriteWins => v1::BucketMode::LastWriteWins,
+        BucketMode::Siblings => v1::BucketMode::Siblings as i32,
+        BucketMode::LastWriteWins => v1::BucketMode::LastWriteWins as i32,
+        BucketMode::Set => DataType::Set as i32,
+        BucketMode::Map => DataType::Map as i32,
+        BucketMode::Counter => DataType::Counter as i32,
         BucketMode::Table => return v1::Bucket::table(name),
     };
-    v1::Bucket {
-        name: name.to_owned(),
-        mode: mode.into(),
-        r: settings.r.into(),
-        w: settings.w.into(),
-        strict: settings.strict,
-    }
+    v1::Bucket { name: name.to_owned(), mode, r: settings.r.into(), w: settings.w.into(), strict: settings.strict }
 }
 
 /// Settings in words.
@@ -104,10 +108,7 @@ impl fmt::Display for Words<'_> {
         if self.0.is_table() {
             return f.write_str("table");
         }
-        let mode = match self.0.mode() {
-            v1::BucketMode::LastWriteWins => "last-write-wins",
-            _ => "siblings",
-        };
+        let mode = self.0.mode_name();
         let sloppy = if self.0.strict { "strict" } else { "sloppy" };
         write!(f, "{mode}, r {}, w {}, {sloppy}", self.0.r, self.0.w)
     }

@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_version::{Actor, Causality, Dot, Minter, Mode, Payload, SiblingSet, Timestamp, mint};
+use dynamo_version::{
+    Actor, Causality, Dot, Minter, Mode, Payload, SiblingSet, Size, Timestamp, Update, UpdateError, mint,
+};
 
 use crate::record::Record;
 
@@ -60,13 +62,15 @@ pub struct Next {
     pub was_deleted: bool,
 }
 
-/// A state that can't be used.
+/// Why a record has no next state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApplyError {
     /// The stored set passes its checksum, but can't be decoded.
     Stored(String),
     /// The received set does not match its digest, or can't be decoded.
     Received(String),
+    /// The update does not fit the key.
+    Update(UpdateError),
 }
 
 fn decode_stored(current: Option<&Record>) -> Result<SiblingSet, ApplyError> {
@@ -106,6 +110,27 @@ pub fn write(
     Ok(Next { superseded, values, timestamp, ..next(set, Some(own_epoch), Some(dot), was_deleted) })
 }
 
+/// Applies an update of a set, a map or a counter that this node coordinates. It takes one key epoch at most.
+pub fn update(
+    current: Option<&Record>,
+    update: &Update,
+    limit: Size,
+    wall_ms: u64,
+    minter: &Minter,
+    mut fresh: impl FnMut() -> u64,
+) -> Result<Next, ApplyError> {
+    let set = decode_stored(current)?;
+    let (was_deleted, timestamp) = (set.is_deleted(), set.stamp(wall_ms, update.seen_latest));
+    let (mut own_epoch, mut taken) = (current.and_then(|record| record.own_epoch), None);
+    let next_dot = |set: &SiblingSet| {
+        let (dot, epoch) = mint(set, &update.seen, minter, own_epoch, || *taken.get_or_insert_with(&mut fresh));
+        own_epoch = Some(epoch);
+        dot
+    };
+    let (set, dot) = set.updated(update, timestamp, limit, next_dot).map_err(ApplyError::Update)?;
+    Ok(Next { timestamp, ..next(set, own_epoch, Some(dot), was_deleted) })
+}
+
 /// Joins siblings that have the same value, or are all deletions: one new version replaces each such group. This makes
 /// a record smaller that has grown too large.
 ///
@@ -128,6 +153,7 @@ pub fn join_equal(
         let value = match &sibling.payload {
             Payload::Value(value) => Some(value.clone()),
             Payload::Tombstone => None,
+            Payload::Entry(_) | Payload::Share(_) | Payload::Removal(_) => continue,
         };
         equal.entry(value).or_default().push(sibling.dot);
     }
@@ -203,7 +229,7 @@ pub const ACTORS_MAX: usize = 16;
 /// each time.
 pub fn pruned(set: &SiblingSet, retired: &[(u128, u64)]) -> Option<SiblingSet> {
     let crowded = set.causality().entries().len() + set.causality().dots().len() > ACTORS_MAX;
-    if !crowded && retired.is_empty() {
+    if !crowded && retired.is_empty() && !set.has_pending_removals() {
         return None;
     }
     let mut pruned = set.clone();

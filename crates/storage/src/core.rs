@@ -196,7 +196,7 @@ impl Core {
     /// [`Core::reopen`].
     pub fn apply(&mut self, ops: Vec<Op>) -> Vec<Result<Outcome, StoreError>> {
         let count = ops.len();
-        let writes = ops.iter().filter(|op| matches!(op, Op::Write { .. })).count();
+        let writes = ops.iter().filter(|op| op.mints()).count();
         let mut results = Vec::with_capacity(count);
         let reserved = self.try_reserve(writes).map_err(Uncommitted::from);
         if let Err(failed) = reserved.and_then(|_| self.try_apply(ops, &mut results)) {

@@ -44,6 +44,9 @@ pub enum StoreError {
         /// The siblings that it may have.
         limit: usize,
     },
+    /// An update does not fit its set, map or counter. Nothing was changed.
+    #[error("{0}")]
+    Update(dynamo_version::UpdateError),
     /// The request has an older epoch than this node still accepts for the partition (§4.9). Nothing was changed.
     #[error(
         "the partition is sealed here for requests of epochs before {fence}: nothing was done; ask again under the \

@@ -6,14 +6,18 @@
 mod buckets;
 mod records;
 mod tables;
+mod types;
 
 pub use buckets::generation_name;
 pub use records::{KNOWN_MAX, fingerprint};
 pub use tables::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, is_table_context};
+pub use types::{DataType, Fetched, Typed};
 
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
-pub const PEER_PROTOCOL: u32 = 7;
+pub const PEER_PROTOCOL: u32 = 8;
+/// The first version that has sets, maps and counters.
+pub const PEER_PROTOCOL_TYPES: u32 = 8;
 /// The first version whose nodes can open a compressed store, and take turns to compact.
 pub const PEER_PROTOCOL_COMPRESSION: u32 = 7;
 /// The first version whose tables have logs, and so global indexes.

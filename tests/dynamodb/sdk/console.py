@@ -242,11 +242,33 @@ def extremes(tab):
     tab.page.unroute_all(behavior="ignoreErrors")
 
 
+def types(tab):
+    for mode, verb, fields, line in [
+        ("set", "Add", {"Member": HOSTILE}, HOSTILE),
+        ("counter", "Increment", {"Amount": "-9007199254740993"}, "-9007199254740993"),
+        ("map", "Put", {"Name": "__proto__", "Value": HOSTILE}, f"__proto__={HOSTILE}"),
+    ]:
+        dynamo("bucket", "create", mode, "--mode", mode)
+        tab.open(f"buckets/{mode}/key?key=alice")
+        for name, text in fields.items():
+            tab.field(name).fill(text)
+        tab.follow(name, "textbox")
+        tab.says(text)
+        assert dynamo("get", "alice", "--bucket", mode) == line + "\n"
+        tab.picture(mode)
+    dynamo("update", "alice", "--bucket=map", "--put=book=2")
+    tab.submit("Delete")
+    assert dynamo("get", "alice", "--bucket=map") == "book=2\n"
+    tab.submit("Remove book")
+    tab.says("This key is empty")
+
+
 def data():
     with opened(local_url()) as tab:
         buckets(tab)
         searches(tab, client())
         editor(tab, client())
+        types(tab)
         extremes(tab)
         assert tab.main.evaluate("(main) => { try { main.innerHTML = '<b>' } catch (error) { return error.name } }")
 

@@ -6,7 +6,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 
 use crate::{
     cluster::{Cluster, ten_ports},
-    harness::{check, check_in_browser},
+    harness::{check, check_in_browser, check_over_http},
     minio,
 };
 
@@ -183,4 +183,44 @@ fn the_console_merges_siblings_pages_through_items_edits_them_exactly_and_runs_n
 #[test]
 fn the_console_needs_its_token_and_its_origin_and_writes_only_if_asked() {
     check_in_browser("console.guards", 1, &[KEYS, &["--tls"]].concat());
+}
+
+#[test]
+fn http_serves_each_kind_of_bucket_as_its_openapi_file_says_and_refuses_bad_input() {
+    check_over_http("http_api.calls", 3, &[], no_files);
+}
+
+#[test]
+fn both_versions_of_http_have_the_tokens_certificates_and_roles_of_grpc() {
+    check_over_http(
+        "http_api.roles",
+        1,
+        &["--tls", "--set=tls.client_auth=token", "--set=tls.tokens_dir=$FILES"],
+        |dir| {
+            for role in ["read", "list", "client"] {
+                fs::write(dir.join(role), format!("{role}-token-0123456789")).unwrap();
+            }
+        },
+    );
+}
+
+#[test]
+fn a_slow_client_of_http_holds_memory_only_for_a_while_and_keeps_no_small_request_out() {
+    let flags = ["--set=limits.http_memory_mib=4", "--set=timeouts.http_transfer_ms=6000"];
+    check_over_http("http_api.slow_clients", 1, &flags, no_files);
+}
+
+#[test]
+fn the_examples_for_http_and_for_types_print_what_their_pages_say() {
+    check_over_http("http_api.pages", 1, &[], no_files);
+}
+
+#[test]
+fn sets_maps_counters_and_carts_work_from_the_command_line_and_at_any_node() {
+    check_over_http("typed.commands", 4, &[], no_files);
+}
+
+#[test]
+fn updates_that_never_met_are_merged_beyond_all_limits_and_survive_backups_and_exports() {
+    check_over_http("typed.apart", 2, &["--set=limits.entries_max=2", "--set=limits.value_bytes=100"], no_files);
 }

@@ -96,11 +96,11 @@ fn what_is_no_backup_or_a_newer_one_or_another_clusters_is_refused() {
     let user = User::new().at(&cluster);
     let commands = ["create --to", "list", "verify", "prune", "restore --from"];
     user.write("photos/cat.jpg", "not a backup");
-    user.write("newer/FORMAT", "dynamo-backup 2\n");
+    user.write("newer/FORMAT", "dynamo-backup 3\n");
     for command in commands {
         user.refused(&format!("backup {command} photos"), "no backups");
         user.refused(&format!("backup {command} photos/cat.jpg"), "is a file");
-        user.refused(&format!("backup {command} newer"), "format 2");
+        user.refused(&format!("backup {command} newer"), "format 3");
     }
     assert_eq!(user.path("photos").read_dir().unwrap().count(), 1);
     commands[1..].iter().for_each(|command| user.refused(&format!("backup {command} misspelt"), "does not exist"));

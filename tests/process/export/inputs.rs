@@ -59,7 +59,7 @@ fn bad_lines_are_named_and_a_damaged_file_writes_nothing() {
         (&numbered(2, 0).replace('\n', "\r"), "save the file with LF"),
         (r#"{"key":20000000000000000001,"value":"v"}"#, "in quotes"),
         (r#"{"key":"k","value":"cut \ud83d"}"#, "surrogate pair"),
-        (r#"{"export":{"format":2}}"#, "upgrade `dynamo`"),
+        (r#"{"export":{"format":3}}"#, "upgrade `dynamo`"),
     ] {
         shell.write("foreign", file);
         assert_eq!(shell.fails("dynamo import foreign", 2, why).lines().count(), 1);

@@ -95,6 +95,9 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     assert_eq!(api.try_call(0, "ExecuteStatement", &delete).unwrap(), json!({ "Items": [] }));
     let refusal = api.try_call(0, "ExecuteTransaction", &json!({ "TransactStatements": [delete] })).unwrap_err();
     assert!(refusal.contains("upgrade node-2, node-4 first"), "{refusal}");
+    let refused = nodes.run(&["bucket", "create", "maps", "--mode", "map"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("counters: nothing was created; upgrade"), "{refused:?}");
+    release.ok("cart add carol book");
     // Each node has run this build after these steps, but never all at once. So no disk is converted.
     take(&[("node-2", new), ("node-1", old), ("node-4", new)]);
     sample::check(&release, &api);
@@ -139,7 +142,22 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
         assert!(!output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stderr).contains("node-6 runs a release without global indexes")
     });
+    nodes.until("the first map is created", || build.run("bucket create maps --mode map").status.success());
+    let output = nodes.run(&["node", "join", "node-6", "--yes"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("node-6 runs a release without sets"), "{output:?}");
     nodes.kill("node-6");
+
+    // The release keeps its carts, and misreads no map.
+    build.ok("cart add carol pen");
+    assert_eq!(release.ok("cart show carol").trim(), "carol: book, pen");
+    build.ok("cart add carol lamp --bucket maps");
+    build.ok("backup create --to with-maps --bucket maps");
+    for (line, says) in
+        [("cart add carol pen --bucket maps", "the mode map"), ("backup verify --from with-maps", "format 2")]
+    {
+        let refused = release.run(line);
+        assert!(String::from_utf8_lossy(&refused.stderr).contains(says), "{refused:?}");
+    }
 
     // The release takes no copy of that table.
     build.ok("export --table Indexed indexed.jsonl");

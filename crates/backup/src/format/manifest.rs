@@ -12,12 +12,12 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Flaw, MAGIC, VERSION, first_line,
+    Flaw, MAGIC, VERSION, VERSION_WITH_TYPES, first_line,
     frame::{Frame, sha256},
     part::{Hashing, Part},
     require,
     segment::{Layer, POSITIONS, Point, Segment},
-    summary::Summary,
+    summary::{Settings, Summary},
 };
 
 #[derive(Clone)]
@@ -83,9 +83,11 @@ impl Header {
 
 impl Manifest {
     pub fn encode(self) -> Bytes {
+        let has_types = self.summary.datasets.iter().any(|its| matches!(its.settings, Settings::Typed { .. }));
+        let version = if has_types { VERSION_WITH_TYPES } else { VERSION };
         let (body, packed) = Frame::pack(&Body { groups: self.groups });
         let json = serde_json::to_string(&Header { backup: self.summary, body }).expect("a summary is JSON") + "\n";
-        let line = format!("{MAGIC} {VERSION} {} {}\n", json.len(), sha256(json.as_bytes()));
+        let line = format!("{MAGIC} {version} {} {}\n", json.len(), sha256(json.as_bytes()));
         [line.as_bytes(), json.as_bytes(), &packed].concat().into()
     }
 

@@ -12,6 +12,8 @@ pub mod summary;
 /// The first word of the marker and of each manifest. The version follows it.
 pub const MAGIC: &str = "dynamo-backup";
 pub const VERSION: u32 = 1;
+/// The version of a manifest with sets, maps or counters.
+pub const VERSION_WITH_TYPES: u32 = 2;
 
 /// Why an object can't be used. The text follows the object's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -24,7 +26,7 @@ pub enum Flaw {
     Checksum,
     #[error("is damaged (invalid content)")]
     Malformed,
-    #[error("has format {0}, which is newer than this program's format {VERSION}")]
+    #[error("has format {0}, which is newer than this program's format {VERSION_WITH_TYPES}")]
     Newer(u32),
 }
 
@@ -33,8 +35,8 @@ pub fn first_line(bytes: &[u8]) -> Result<(Vec<&str>, usize), Flaw> {
     let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let mut words = str::from_utf8(line).map_err(|_| Flaw::Malformed)?.trim_end_matches('\r').split(' ');
     match (words.next(), words.next().and_then(|version| version.parse().ok())) {
-        (Some(MAGIC), Some(VERSION)) => Ok((words.collect(), line.len() + 1)),
-        (Some(MAGIC), Some(version)) if version > VERSION => Err(Flaw::Newer(version)),
+        (Some(MAGIC), Some(VERSION..=VERSION_WITH_TYPES)) => Ok((words.collect(), line.len() + 1)),
+        (Some(MAGIC), Some(version)) if version > VERSION_WITH_TYPES => Err(Flaw::Newer(version)),
         _ => Err(Flaw::Malformed),
     }
 }

@@ -78,7 +78,7 @@ pub struct DatasetSummary {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub enum Settings {
-    /// A bucket that is no table.
+    /// A bucket of plain values.
     Bucket {
         /// If not, it keeps siblings.
         last_write_wins: bool,
@@ -87,6 +87,17 @@ pub enum Settings {
         /// The replicas that a write waits for.
         w: u32,
         /// Only home replicas count.
+        strict: bool,
+    },
+    /// A bucket of sets, maps or counters.
+    Typed {
+        /// Which of them.
+        mode: String,
+        /// As in `Bucket`.
+        r: u32,
+        /// As in `Bucket`.
+        w: u32,
+        /// As in `Bucket`.
         strict: bool,
     },
     /// A bucket that is a table.
@@ -105,6 +116,9 @@ impl DatasetSummary {
     pub(crate) fn of(dataset: &Dataset) -> Option<Self> {
         let settings = match dataset.kind.as_ref()? {
             Kind::Bucket(bucket) if bucket.is_table() => Settings::Table,
+            Kind::Bucket(bucket @ Bucket { r, w, strict, .. }) if bucket.data_type().is_some() => {
+                Settings::Typed { mode: bucket.mode_name().to_owned(), r: *r, w: *w, strict: *strict }
+            }
             Kind::Bucket(Bucket { mode, r, w, strict, .. }) => {
                 let last_write_wins = BucketMode::try_from(*mode).ok()? == BucketMode::LastWriteWins;
                 Settings::Bucket { last_write_wins, r: *r, w: *w, strict: *strict }
@@ -121,6 +135,10 @@ impl DatasetSummary {
                 let mode = if last_write_wins { BucketMode::LastWriteWins } else { BucketMode::Siblings };
                 Bucket { name, mode: mode.into(), r, w, strict }.into()
             }
+            Settings::Typed { mode, r, w, strict } => {
+                // A node refuses a number that it does not know.
+                Bucket { name, mode: Bucket::mode_named(&mode).unwrap_or(i32::MAX), r, w, strict }.into()
+            }
             Settings::Table => Bucket::table(name).into(),
             Settings::DynamoDb { id, definition } => DynamoDbTable { name, id, definition }.into(),
         }
@@ -134,7 +152,7 @@ impl DatasetSummary {
     /// The name of the group that holds its records.
     pub(crate) fn group(&self) -> String {
         match &self.settings {
-            Settings::Bucket { .. } => BUCKETS.to_owned(),
+            Settings::Bucket { .. } | Settings::Typed { .. } => BUCKETS.to_owned(),
             Settings::Table => format!("table/{}", self.name),
             Settings::DynamoDb { id, .. } => format!("dynamodb/{}/{id}", self.name),
         }

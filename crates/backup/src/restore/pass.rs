@@ -217,9 +217,12 @@ impl<'a> Pass<'a> {
                     differences.push(Difference { number, target, context: Bytes::new() });
                 }
             }
-            if self.targets[target].dataset.bucket().is_some() {
+            if let Some(bucket) = self.targets[target].dataset.bucket() {
                 needs.key_bytes = needs.key_bytes.max(key.key.len() as u64);
-                needs.value_bytes = needs.value_bytes.max(keys.largest_value_bytes[number].into());
+                // A merged set or map may be larger than the limit, and the nodes take it back.
+                if bucket.data_type().is_none() {
+                    needs.value_bytes = needs.value_bytes.max(keys.largest_value_bytes[number].into());
+                }
             }
         }
         (differences, all_keys, all_bytes)

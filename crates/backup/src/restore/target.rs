@@ -106,14 +106,10 @@ fn check_fit(wanted: &DatasetSummary, existing: &Dataset) -> Result<Option<Strin
 
 /// What a dataset has to share with the backup, in words.
 fn shape(dataset: &Dataset) -> String {
-    let mode = match (item_format(dataset), DatasetSummary::of(dataset).map(|dataset| dataset.settings)) {
-        (Some(format), _) => return format!("the key {}", format.show_schema()),
-        (_, Some(Settings::Bucket { last_write_wins: true, .. })) => "last-write-wins",
-        (_, Some(Settings::Bucket { .. })) => "siblings",
-        (_, Some(Settings::Table)) => "table",
-        _ => "of a newer release",
-    };
-    format!("the mode {mode}")
+    match item_format(dataset) {
+        Some(format) => format!("the key {}", format.show_schema()),
+        None => format!("the mode {}", dataset.bucket().map_or("of a newer release", |bucket| bucket.mode_name())),
+    }
 }
 
 /// What the cluster has to accept.

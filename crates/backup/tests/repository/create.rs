@@ -147,11 +147,11 @@ async fn a_newer_format_is_refused() {
     place.back_up(&cluster, "a").await;
     for object in ["FORMAT", &place.names("manifests").await[0]] {
         let place = place.copy();
-        place.edit(object, |content| content["dynamo-backup ".len()] = b'2').await;
+        place.edit(object, |content| content["dynamo-backup ".len()] = b'3').await;
         assert_refused(place.repository().create(&cluster, &named("b")).await, Refusal::NewerFormat, "upgrade");
         assert_refused(place.repository().verify(None, &drop).await, Refusal::NewerFormat, "upgrade");
         assert_refused(place.repository().prune(&keep_last(1)).await, Refusal::NewerFormat, "upgrade");
-        assert_refused(place.restore(&from("a")).await, Refusal::NewerFormat, "format 2");
+        assert_refused(place.restore(&from("a")).await, Refusal::NewerFormat, "format 3");
     }
 }
 

@@ -102,9 +102,24 @@ fn put((mut cluster, contexts): (Cluster, Vec<Bytes>)) -> Cluster {
     cluster
 }
 
+#[library_benchmark]
+#[bench::hundred(args = (1_000), setup = Cluster::with_maps)]
+fn map_update(mut cluster: Cluster) -> Cluster {
+    (0..REQUESTS).for_each(|number| cluster.update(parts::key(number), [number + 1]));
+    cluster
+}
+
 library_benchmark_group!(
     name = protocol,
-    benchmarks =
-        [ring_look_up, sibling_merge, context_sealed_and_opened, tree_update, record_encoded_and_decoded, get, put]
+    benchmarks = [
+        ring_look_up,
+        sibling_merge,
+        context_sealed_and_opened,
+        tree_update,
+        record_encoded_and_decoded,
+        get,
+        put,
+        map_update
+    ]
 );
 main!(library_benchmark_groups = protocol);

@@ -1,7 +1,8 @@
 //! `dynamo bucket`: creates, shows and deletes buckets.
 
 use clap::{Args, Subcommand, ValueEnum};
-use dynamo_wire::v1;
+use dynamo_json::bucket as document;
+use dynamo_wire::{DataType, v1};
 use serde_json::{Value, json};
 
 use super::bucket_delete;
@@ -12,6 +13,7 @@ Examples:
   dynamo bucket create sessions --mode last-write-wins
   dynamo bucket create ledger -r 2 -w 2 --strict
   dynamo bucket create accounts --mode table
+  dynamo bucket create carts --mode map
   dynamo bucket list
   dynamo bucket delete sessions
 
@@ -80,6 +82,12 @@ enum Mode {
     LastWriteWins,
     /// They happen one after the other, and can have conditions. Needs a majority of a key's replicas
     Table,
+    /// Each key is a set. An add wins over a concurrent removal
+    Set,
+    /// Each key is a map. The same holds for its names, and the latest put wins a name's value
+    Map,
+    /// Each key is a number. All increments count
+    Counter,
 }
 
 impl Command {
@@ -90,6 +98,9 @@ impl Command {
                     Mode::Siblings => v1::BucketMode::Siblings.into(),
                     Mode::LastWriteWins => v1::BucketMode::LastWriteWins.into(),
                     Mode::Table => v1::Bucket::table(&name).mode,
+                    Mode::Set => DataType::Set as i32,
+                    Mode::Map => DataType::Map as i32,
+                    Mode::Counter => DataType::Counter as i32,
                 };
                 let bucket = v1::Bucket { name, mode, r: r.unwrap_or(0), w: w.unwrap_or(0), strict };
                 let (bucket, created) = endpoint.connect().await?.create_bucket(bucket).await?;
@@ -122,23 +133,6 @@ impl Command {
     }
 }
 
-fn mode(bucket: &v1::Bucket) -> &'static str {
-    match bucket.mode() {
-        _ if bucket.is_table() => "table",
-        v1::BucketMode::LastWriteWins => "last-write-wins",
-        v1::BucketMode::Siblings | v1::BucketMode::Unspecified => "siblings",
-    }
-}
-
-/// An R or W of 0 stands for the majority of N. In JSON it is `null`.
-/// A bucket's settings, for programs.
-pub fn document(bucket: &v1::Bucket) -> Value {
-    let chosen = |replicas: u32| if replicas == 0 { Value::Null } else { replicas.into() };
-    json!({
-        "name": bucket.name, "mode": mode(bucket), "r": chosen(bucket.r), "w": chosen(bucket.w), "strict": bucket.strict
-    })
-}
-
 fn document_with_state(state: &v1::BucketState) -> Value {
     let mut document = document(&state.bucket.clone().unwrap_or_default());
     if state.deleting {
@@ -157,23 +151,8 @@ fn print(buckets: &[v1::BucketState]) -> Result<(), Failure> {
         let bucket = state.bucket.as_ref()?;
         let state = if state.deleting { "deleting" } else { "live" };
         let (r, w) = (chosen(bucket.r), chosen(bucket.w));
-        let cells = [bucket.name.clone(), mode(bucket).into(), r, w, quorum(bucket.strict), state.into()];
+        let cells = [bucket.name.clone(), bucket.mode_name().into(), r, w, quorum(bucket.strict), state.into()];
         Some(cells[..header.len()].to_vec())
     };
     output::print_table(&output::table(&header, &[], buckets.iter().filter_map(row).collect()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_document_says_what_was_chosen_and_null_for_what_was_not() {
-        let bucket =
-            v1::Bucket { name: "b".into(), mode: v1::BucketMode::LastWriteWins.into(), r: 0, w: 2, strict: true };
-        assert_eq!(
-            document(&bucket),
-            json!({"name": "b", "mode": "last-write-wins", "r": null, "w": 2, "strict": true})
-        );
-    }
 }

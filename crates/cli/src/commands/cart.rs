@@ -1,25 +1,33 @@
-//! `dynamo cart`: the paper's shopping cart. Siblings are merged by union, so no added item is ever lost (§4.4).
+//! `dynamo cart`: a shopping cart. In a bucket of maps it has quantities, and needs no merge. In a plain bucket it is
+//! the paper's cart, whose siblings are merged by union (§4.4).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use dynamo_client::{Client, Put};
+use dynamo_client::{Client, Fetched, Put, Typed, Update};
 use serde_json::json;
 
-use crate::{args, failure::Failure, output};
+use crate::{
+    args,
+    failure::Failure,
+    output,
+    typed::{self, Content},
+};
 
 const EXAMPLES: &str = "\
 Examples:
-  dynamo cart add alice book
-  dynamo cart add alice pen
-  dynamo cart show alice
+  dynamo bucket create carts --mode map
+  dynamo cart add alice book --quantity 2 --bucket carts
+  dynamo cart remove alice pen --bucket carts
+  dynamo cart show alice --bucket carts
+  dynamo cart add alice book          # the paper's cart, in the default bucket
 
-Carts that were changed concurrently become siblings, and are merged by union: an added item is never lost. The price, \
-as in the paper (§4.4): an item that was removed can come back when the cart was changed concurrently. \
-A cart is the key `cart:NAME`; its value is a JSON array of items.";
+A cart is the key `cart:NAME`, and an added item is never lost. In a bucket of maps, it maps items to quantities, and \
+a removed item stays away. In a plain bucket it is a JSON array of items, as in the paper (§4.4): concurrent changes \
+become siblings and are merged by union, so a removed item can come back.";
 
-/// A shopping cart, as in the paper
+/// A shopping cart, as a map or as in the paper
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -29,12 +37,18 @@ pub struct Command {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Adds an item
-    Add(Change),
-    /// Removes an item; it can come back if the cart was changed concurrently (§4.4)
+    /// Adds an item, or sets its quantity
+    Add {
+        #[command(flatten)]
+        change: Change,
+        /// In a bucket of maps: how many the cart has afterwards [default: as before, or 1]
+        #[arg(short, long, value_parser = clap::value_parser!(u64).range(1..))]
+        quantity: Option<u64>,
+    },
+    /// Removes an item
     #[command(after_help = EXAMPLES)]
     Remove(Change),
-    /// Shows the items, siblings merged
+    /// Shows the items
     Show(Cart),
 }
 
@@ -73,12 +87,14 @@ struct Common {
     output: args::Output,
 }
 
-/// The items of a cart. Each is there once.
+/// The items of the paper's cart. Each is there once.
 type Items = BTreeSet<String>;
 
 /// A cart that was read.
 struct Read {
-    items: Items,
+    /// With their quantities.
+    items: BTreeMap<String, u64>,
+    is_map: bool,
     /// The number of siblings. 0 for a cart that was never filled.
     versions: usize,
     context: Bytes,
@@ -87,14 +103,22 @@ struct Read {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         match self.action {
-            Action::Add(change) => {
+            Action::Add { change, quantity } => {
                 let (client, mut cart) = change.read().await?;
-                cart.items.insert(change.item.clone());
+                if !cart.is_map && quantity.is_some_and(|quantity| quantity > 1) {
+                    return Err(Failure::usage(format!(
+                        "only a cart in a bucket of maps has quantities: nothing was written; run `{}`, and add \
+                         --bucket carts",
+                        change.common.endpoint.command("bucket create carts --mode map")
+                    )));
+                }
+                let known = cart.items.entry(change.item.clone()).or_insert(1);
+                *known = quantity.unwrap_or(*known);
                 change.write(&client, cart).await
             }
             Action::Remove(change) => {
                 let (client, mut cart) = change.read().await?;
-                if !cart.items.remove(&change.item) {
+                if cart.items.remove(&change.item).is_none() {
                     return Err(Failure::not_found(format!("{} is not in {}'s cart", change.item, change.cart)));
                 }
                 change.write(&client, cart).await
@@ -102,9 +126,9 @@ impl Command {
             Action::Show(show) => {
                 let client = show.common.endpoint.connect().await?;
                 let cart = show.common.read(&client, &show.cart).await?;
-                if cart.versions == 0 {
+                if cart.versions == 0 && !cart.is_map {
                     if show.common.output.json() {
-                        show.common.print(&show.cart, &cart.items, 0)?;
+                        show.common.print(&show.cart, &cart, 0)?;
                     }
                     return Err(Failure::not_found(format!("there is no cart of {}", show.cart)));
                 }
@@ -114,7 +138,7 @@ impl Command {
                         cart.versions
                     );
                 }
-                show.common.print(&show.cart, &cart.items, cart.versions)
+                show.common.print(&show.cart, &cart, cart.versions)
             }
         }
     }
@@ -128,11 +152,20 @@ impl Change {
     }
 
     async fn write(&self, client: &Client, cart: Read) -> Result<(), Failure> {
+        if cart.is_map {
+            let update = Update::of(&self.common.bucket.bucket, key(&self.cart)).context(cart.context.clone());
+            let update = match cart.items.get(&self.item) {
+                Some(quantity) => update.put(&self.item, quantity.to_string()),
+                None => update.remove(self.item.clone()),
+            };
+            client.apply(update.quorums(None, self.w)).await?;
+            return self.common.print(&self.cart, &cart, 1);
+        }
         let put = Put {
             bucket: self.common.bucket.bucket.clone(),
             key: key(&self.cart),
-            value: serde_json::to_vec(&cart.items).expect("strings can be written").into(),
-            context: cart.context,
+            value: serde_json::to_vec(&Vec::from_iter(cart.items.keys())).expect("strings can be written").into(),
+            context: cart.context.clone(),
             w: self.w,
         };
         let written = client.put(put).await?;
@@ -142,26 +175,48 @@ impl Change {
         if written.siblings > 1 {
             dynamo_output::errln!("note: somebody changed the cart at the same time; the next look at it merges both");
         }
-        self.common.print(&self.cart, &cart.items, written.siblings as usize)
+        self.common.print(&self.cart, &cart, written.siblings as usize)
     }
 }
 
 impl Common {
     async fn read(&self, client: &Client, cart: &str) -> Result<Read, Failure> {
-        let found = client.get(&self.bucket.bucket, key(cart), self.r).await?;
-        let items = merge(&found.values).map_err(|problem| {
+        let no_cart = |problem: String| {
             Failure::usage(format!("cart:{cart} holds something that is no cart ({problem}). It was left as it is"))
-        })?;
-        Ok(Read { items, versions: found.values.len(), context: found.context })
+        };
+        match typed::read(client, &self.bucket.bucket, &key(cart), self.r).await? {
+            Content::Plain(found) => {
+                let items = merge(&found.values).map_err(|problem| no_cart(problem.to_string()))?;
+                let items = items.into_iter().map(|item| (item, 1)).collect();
+                Ok(Read { items, is_map: false, versions: found.values.len(), context: found.context })
+            }
+            Content::Typed(Fetched { value: Typed::Map(entries), context, exists }) => {
+                let counted = |(item, digits): (String, Bytes)| match String::from_utf8_lossy(&digits).parse() {
+                    Ok(quantity) => Ok((item, quantity)),
+                    Err(_) => Err(no_cart(format!("the value of {item:?} is no quantity"))),
+                };
+                let items = entries.into_iter().map(counted).collect::<Result<_, _>>()?;
+                Ok(Read { items, is_map: true, versions: exists.into(), context })
+            }
+            Content::Typed(other) => Err(no_cart(format!("a {}, and a cart needs a map", other.value.data_type()))),
+        }
     }
 
-    fn print(&self, cart: &str, items: &Items, siblings: usize) -> Result<(), Failure> {
+    fn print(&self, name: &str, Read { items, is_map, .. }: &Read, siblings: usize) -> Result<(), Failure> {
         if self.output.json() {
-            return output::document(&json!({ "cart": cart, "items": items, "siblings": siblings }));
+            let mut document = json!({ "cart": name, "items": Vec::from_iter(items.keys()), "siblings": siblings });
+            if *is_map {
+                document["quantities"] = json!(items);
+            }
+            return output::document(&document);
         }
+        let shown = |(item, quantity): (&String, &u64)| match quantity {
+            1 => item.clone(),
+            _ => format!("{quantity} x {item}"),
+        };
         match items.is_empty() {
-            true => output::line(format!("{cart}: empty")),
-            false => output::line(format!("{cart}: {}", items.iter().cloned().collect::<Vec<_>>().join(", "))),
+            true => output::line(format!("{name}: empty")),
+            false => output::line(format!("{name}: {}", Vec::from_iter(items.iter().map(shown)).join(", "))),
         }
     }
 }

@@ -4,12 +4,17 @@ use std::ffi::OsString;
 
 use bytes::Bytes;
 use clap::Args;
-use dynamo_client::{Delete, Version};
+use dynamo_client::{Delete, Update, Version};
 use dynamo_version::text;
 use serde_json::json;
 
 use super::{conditional, delete_prefix};
-use crate::{args, failure::Failure, output};
+use crate::{
+    args,
+    failure::Failure,
+    output,
+    typed::{self, Content},
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,22 +79,29 @@ impl Command {
             let result = client.delete_if_version(&bucket, key.clone(), version).await?;
             return conditional::report(&result, &bucket, &key, self.output);
         }
-        let context = match self.context {
-            Some(_) => Bytes::from(given),
-            None => {
-                let found = client.get(&bucket, key.clone(), self.r).await?;
-                if found.values.is_empty() {
+        let (context, is_typed) = match self.context {
+            Some(_) => (Bytes::from(given), false),
+            None => match typed::read(&client, &bucket, &key, self.r).await? {
+                Content::Typed(fetched) if fetched.exists => (fetched.context, true),
+                // In a table the context would be a condition, for which the user has not asked.
+                Content::Plain(found) if found.version().is_some() => (Bytes::new(), false),
+                Content::Plain(found) if !found.values.is_empty() => (found.context, false),
+                _ => {
                     let key = args::shown(&key);
                     return Err(Failure::not_found(format!("the key {key} is not there; nothing to delete")));
                 }
-                // In a table the context would be a condition, for which the user has not asked.
-                if found.version().is_some() { Bytes::new() } else { found.context }
-            }
+            },
         };
-        let delete = Delete { bucket: bucket.clone(), key: key.clone(), context, w: self.w };
-        let written = client.delete(delete).await?;
+        let delete = Delete { bucket: bucket.clone(), key: key.clone(), context: context.clone(), w: self.w };
+        let deleted = if is_typed { Ok(Bytes::new()) } else { client.delete(delete).await.map(|its| its.context) };
+        let context = if is_typed || typed::is_refused_as_typed(&deleted, &client, &bucket).await {
+            client.apply(Update::of(&bucket, key.clone()).clear().context(context).quorums(None, self.w)).await?;
+            Bytes::new()
+        } else {
+            deleted?
+        };
         if self.output.json() {
-            let context = text::encode(&written.context);
+            let context = text::encode(&context);
             return output::document(
                 &json!({ "key": output::bytes_to_json(&key), "bucket": bucket, "context": context }),
             );

@@ -1,4 +1,4 @@
-//! Prints the timeline of `get --explain` and `put --explain`.
+//! Prints the timeline of a get, a put or an update with `--explain`.
 
 use dynamo_client::Explained;
 use dynamo_wire::v1::{Explanation, TimelineEvent};

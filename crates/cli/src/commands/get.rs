@@ -4,11 +4,18 @@ use std::io::Write;
 
 use bytes::Bytes;
 use clap::Args;
+use dynamo_client::{Client, Found};
 use dynamo_version::text;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{conditional::version_to_json, explain};
-use crate::{args, failure::Exit, failure::Failure, output};
+use crate::{
+    args,
+    failure::Exit,
+    failure::Failure,
+    output,
+    typed::{self, Content},
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,6 +25,8 @@ Examples:
 
 Concurrent writes leave siblings: each is printed on a line that begins with [1], [2] and so on. With -o json, a value \
 that is no UTF-8 is {\"base64\": \"...\"}. Exit code 1 when there is no value.
+
+A set has a line for each member, and a map a line NAME=VALUE for each entry.
 
 For an item of a table, the version goes to standard error, or with -o json into \"version\". The read sees every \
 acknowledged write. With -r 1 it may see an older value, and needs no majority.";
@@ -49,25 +58,44 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let key = self.key.bytes()?;
         let client = self.endpoint.connect().await?;
-        let (found, timeline) = match self.explain {
-            true => explain::report(client.explain_get(&self.bucket.bucket, key.clone(), self.r).await?, self.output)?,
-            false => (client.get(&self.bucket.bucket, key.clone(), self.r).await?, None),
+        let bucket = &self.bucket.bucket;
+        let (content, timeline) = match self.explain {
+            true => self.explained(&client, &key).await?,
+            false => (typed::read(&client, bucket, &key, self.r).await?, None),
+        };
+        let (mut document, exists) = match &content {
+            Content::Plain(found) => (document(&key, bucket, found), !found.values.is_empty()),
+            Content::Typed(fetched) => (dynamo_json::fetched(&key, bucket, fetched), fetched.exists),
         };
         if self.output.json() {
-            let mut document = document(&key, &self.bucket.bucket, &found.values, &found.context);
-            if dynamo_wire::is_table_context(&found.context) {
-                document["version"] = version_to_json(found.version().as_ref());
-            }
             if let Some(timeline) = timeline {
                 document["explain"] = timeline;
             }
-            let printed = output::document(&document);
             // A missing key decides the exit code, even if the output could not be written.
-            printed.or_else(|failure| if found.values.is_empty() { Ok(()) } else { Err(failure) })?;
+            output::document(&document).or_else(|failure| if exists { Err(failure) } else { Ok(()) })?;
         }
-        match &found.values[..] {
-            [] => Err(Failure::not_found(format!("the key {} is not there", args::shown(&key)))),
+        match content {
+            _ if !exists => Err(Failure::not_found(format!("the key {} is not there", args::shown(&key)))),
             _ if self.output.json() => Ok(()),
+            Content::Plain(found) => self.print(&key, &found),
+            Content::Typed(fetched) if self.raw => output::raw(typed::lines(&fetched.value).as_bytes()),
+            Content::Typed(fetched) => output::line(typed::lines(&fetched.value)),
+        }
+    }
+
+    async fn explained(&self, client: &Client, key: &Bytes) -> Result<(Content, Option<Value>), Failure> {
+        let bucket = &self.bucket.bucket;
+        let plain = client.explain_get(bucket, key.clone(), self.r).await?;
+        if !typed::is_refused_as_typed(&plain.result, client, bucket).await {
+            return explain::report(plain, self.output).map(|(found, timeline)| (Content::Plain(found), timeline));
+        }
+        let (fetched, timeline) =
+            explain::report(client.explain_fetch(bucket, key.clone(), self.r).await?, self.output)?;
+        Ok((Content::Typed(fetched), timeline))
+    }
+
+    fn print(&self, key: &[u8], found: &Found) -> Result<(), Failure> {
+        match &found.values[..] {
             [value] if self.raw => output::raw(value),
             [value] => {
                 output::raw(&[value, b"\n".as_slice()].concat())?;
@@ -79,7 +107,7 @@ impl Command {
             _ if self.raw => {
                 dynamo_output::errln!(
                     "error: {} has {} siblings; --raw prints one value only",
-                    args::shown(&key),
+                    args::shown(key),
                     found.values.len()
                 );
                 Err(Failure::Silent(Exit::Usage))
@@ -92,7 +120,7 @@ impl Command {
                     values.len(),
                     self.endpoint.command("put"),
                     text::encode(&found.context),
-                    args::to_copy(&self.bucket.bucket, &key)
+                    args::to_copy(&self.bucket.bucket, key)
                 );
                 Ok(())
             }
@@ -110,24 +138,17 @@ fn numbered(values: &[Bytes]) -> Vec<u8> {
     lines
 }
 
-fn document(key: &[u8], bucket: &str, values: &[Bytes], context: &[u8]) -> Value {
-    let values: Vec<Value> = values.iter().map(|value| output::bytes_to_json(value)).collect();
-    json!({ "key": output::bytes_to_json(key), "bucket": bucket, "values": values, "context": text::encode(context) })
+fn document(key: &[u8], bucket: &str, found: &Found) -> Value {
+    let mut document = dynamo_json::found(key, bucket, &found.values, &found.context);
+    if dynamo_wire::is_table_context(&found.context) {
+        document["version"] = version_to_json(found.version().as_ref());
+    }
+    document
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_document_holds_text_as_text_and_other_bytes_as_base64() {
-        let values = [Bytes::from_static(b"tea"), Bytes::from_static(&[0xff])];
-        let document = document(b"k", "default", &values, &[]);
-        assert_eq!(
-            document,
-            json!({"key": "k", "bucket": "default", "values": ["tea", {"base64": "/w=="}], "context": ""})
-        );
-    }
 
     #[test]
     fn siblings_are_numbered_and_their_bytes_kept() {

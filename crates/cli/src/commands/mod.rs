@@ -25,15 +25,13 @@ mod ring;
 mod sandbox;
 mod status;
 mod tasks;
+mod update;
 mod verify;
 mod watch;
 
 /// The JSON of commands, which the console shows too.
 pub mod documents {
-    pub use super::{
-        bucket::document as bucket, hot::document as hot, ring::status::document as progress,
-        status::document as status,
-    };
+    pub use super::{hot::document as hot, ring::status::document as progress, status::document as status};
 }
 
 use std::{ffi::OsString, process::ExitCode};
@@ -76,6 +74,7 @@ enum Command {
     Sandbox(sandbox::Command),
     Put(put::Command),
     Get(get::Command),
+    Update(update::Command),
     Delete(delete::Command),
     List(list::Command),
     Watch(watch::Command),
@@ -138,6 +137,7 @@ impl Cli {
             Command::Sandbox(command) => command.run().await,
             Command::Put(command) => command.run().await,
             Command::Get(command) => command.run().await,
+            Command::Update(command) => command.run().await,
             Command::Delete(command) => command.run().await,
             Command::List(command) => command.run().await,
             Command::Watch(command) => command.run().await,

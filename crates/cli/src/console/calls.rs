@@ -7,9 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use dynamo_client::{Client, Delete, Put};
+use dynamo_client::{Client, Delete, Put, Update};
+use dynamo_json::{Changes, Data};
 use dynamo_ring::{Position, Ring};
 use dynamo_version::text;
 use dynamo_wire::v1::{Bucket, BucketMode};
@@ -30,6 +30,7 @@ use crate::{
         layout::Layout,
     },
     output::bytes_to_json,
+    typed::{self, Content},
 };
 
 /// A listing pauses after this many keys, or after this time, until the user asks for more.
@@ -71,6 +72,12 @@ pub enum Call {
         key: Data,
         context: String,
     },
+    Update {
+        bucket: String,
+        key: Data,
+        changes: Changes,
+        context: String,
+    },
     Kill {
         node: String,
     },
@@ -79,24 +86,6 @@ pub enum Call {
     },
     AddNode,
     SampleTraffic,
-}
-
-/// As [`bytes_to_json`] writes it.
-#[derive(Deserialize)]
-#[serde(untagged)]
-pub enum Data {
-    Text(String),
-    Binary { base64: String },
-}
-
-impl Data {
-    fn bytes(self) -> Result<Bytes, Failure> {
-        let bad = |_| Failure::usage("this is not base64: nothing was read or written; correct it, or choose text");
-        match self {
-            Self::Text(text) => Ok(text.into()),
-            Self::Binary { base64 } => BASE64_STANDARD.decode(base64).map(Bytes::from).map_err(bad),
-        }
-    }
 }
 
 impl Call {
@@ -135,22 +124,26 @@ impl Console {
                 "local_nodes": Value::from_iter(self.source.local_nodes()?.into_iter().map(|row| row.id)),
             }),
             Call::Cluster { epoch } => cluster(&self.client().await?, epoch).await?,
-            Call::Buckets => self.client().await?.list_buckets().await?.iter().map(documents::bucket).collect(),
+            Call::Buckets => self.client().await?.list_buckets().await?.iter().map(dynamo_json::bucket).collect(),
             Call::Keys { bucket, prefix, cursor } => {
                 keys(&self.client().await?, &bucket, prefix, context_of(&cursor.unwrap_or_default())?).await?
             }
-            Call::Get { bucket, key } => get(&self.client().await?, &bucket, key.bytes()?).await?,
+            Call::Get { bucket, key } => get(&self.client().await?, &bucket, key.0).await?,
             Call::Hot { seconds, top } => {
                 documents::hot(&self.client().await?.hot_keys(Duration::from_secs(seconds), top).await?)
             }
             Call::Dynamodb(call) => self.tables.pass_on(call, &self.source).await?,
             Call::Put { bucket, key, value, context } => {
-                let put = Put { context: context_of(&context)?, ..Put::new(bucket, key.bytes()?, value.bytes()?) };
+                let put = Put { context: context_of(&context)?, ..Put::new(bucket, key.0, value.0) };
                 json!({ "siblings": self.client().await?.put(put).await?.siblings })
             }
             Call::Delete { bucket, key, context } => {
-                let delete = Delete { bucket, key: key.bytes()?, context: context_of(&context)?, w: None };
+                let delete = Delete { bucket, key: key.0, context: context_of(&context)?, w: None };
                 self.client().await?.delete(delete).await.map(|_| Value::Null)?
+            }
+            Call::Update { bucket, key, changes, context } => {
+                let update = Update::from(changes.into_request(bucket, key.0)).context(context_of(&context)?);
+                self.client().await?.apply(update).await.map(|()| Value::Null)?
             }
             Call::Kill { node } => json!(control::ask(self.layout()?, &Request::Kill(node)).await?),
             Call::Restart { node } => json!(control::ask(self.layout()?, &Request::Restart(node)).await?),
@@ -221,18 +214,20 @@ async fn keys(client: &Client, bucket: &str, prefix: String, cursor: Bytes) -> R
 /// The homes are there even if the read fails, because they show why.
 async fn get(client: &Client, bucket: &str, key: Bytes) -> Result<Value, Failure> {
     let (found, ring, status) =
-        tokio::join!(client.get(bucket, key.clone(), None), present_ring(client), client.status());
+        tokio::join!(typed::read(client, bucket, &key, None), present_ring(client), client.status());
     let (ring, nodes) = (ring?, status?.nodes);
     let partition = ring.partitions().partition_of(Position::of(&key));
     let homes = Value::from_iter(ring.walk(partition).take(ring.homes()).map(|home| {
         let state = nodes.iter().find(|node| node.name == home.name).map_or("unknown", |node| &node.state);
         json!({ "id": home.name, "zone": home.zone, "state": state })
     }));
-    let problem = found.as_ref().err().map(ToString::to_string);
-    let found = found.unwrap_or_default();
-    let (values, context) =
-        (Value::from_iter(found.values.iter().map(|its| bytes_to_json(its))), text::encode(&found.context));
-    Ok(json!({ "partition": partition.0, "homes": homes, "values": values, "context": context, "problem": problem }))
+    let mut document = match found {
+        Ok(Content::Plain(found)) => dynamo_json::found(&key, bucket, &found.values, &found.context),
+        Ok(Content::Typed(fetched)) => dynamo_json::fetched(&key, bucket, &fetched),
+        Err(error) => json!({ "values": [], "problem": error.to_string() }),
+    };
+    (document["partition"], document["homes"]) = (partition.0.into(), homes);
+    Ok(document)
 }
 
 /// The command has a process of its own, because it prints its progress.

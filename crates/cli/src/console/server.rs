@@ -55,6 +55,7 @@ const FILES: &[(&str, &str)] = embedded!(
     "guide.js",
     "buckets.js",
     "key.js",
+    "typed.js",
     "tables.js",
     "search.js",
     "items.js",

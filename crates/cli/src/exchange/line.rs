@@ -3,20 +3,19 @@
 //! ```text
 //! {"export":{...}}                                   the header
 //! {"key":"k","values":["text",{"base64":"/w=="}]}    a key of a bucket
+//! {"key":"k","map":{"book":"2"}}                     the same with a "set", a "map" or a "counter"
 //! {"Item":{"id":{"S":"k"}}}                          an item, as DynamoDB exports it
 //! {"end":{"keys":2}}                                 shows that the export was not cut short
 //! ```
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_dynamodb::portable::ItemFormat;
-use dynamo_wire::v1::Record;
-use serde::{
-    Deserialize, Deserializer,
-    de::{Error, IgnoredAny, MapAccess, Visitor},
-};
+use dynamo_json::{Data, Whole};
+use dynamo_wire::{DataType, Typed, v1::Record};
+use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::manifest::{INCREMENTAL, ION};
@@ -26,6 +25,8 @@ use crate::output::bytes_to_json;
 #[derive(Clone)]
 pub enum Encoding {
     Keys,
+    /// Sets, maps or counters.
+    Typed,
     /// The keys of a bucket without siblings, as items with the attributes `key` and `value`.
     Pairs,
     Items(ItemFormat),
@@ -38,6 +39,10 @@ impl Encoding {
             (Self::Keys, values) => {
                 let values = values.iter().map(|value| bytes_to_json(value)).collect();
                 Value::from_iter([("key", bytes_to_json(&record.key)), ("values", values)])
+            }
+            (Self::Typed, [value]) => {
+                let value = Typed::decode(value.clone()).ok_or("its type is newer than this command")?;
+                Value::from_iter([("key", bytes_to_json(&record.key)), dynamo_json::typed(&value)])
             }
             (Self::Pairs, [value]) => {
                 // All keys of a DynamoDB table have one type, and only B can hold every key.
@@ -73,6 +78,7 @@ pub enum Line {
     Key {
         record: Record,
         bucket: Option<String>,
+        data_type: Option<DataType>,
     },
     /// Only its table or bucket can tell whether it is valid.
     Item,
@@ -84,6 +90,9 @@ struct Members {
     key: Option<Data>,
     values: Option<Vec<Data>>,
     value: Option<Data>,
+    set: Option<Vec<Data>>,
+    map: Option<BTreeMap<String, Data>>,
+    counter: Option<Whole<i128>>,
     bucket: Option<String>,
     #[serde(rename = "context")]
     _context: Option<IgnoredAny>,
@@ -101,6 +110,7 @@ struct End {
 }
 
 const SHAPE: &str = r#"a record looks like {"key": "k", "values": ["v"]}"#;
+const SEVERAL: &str = r#"it has more than one of "values", "set", "map" and "counter""#;
 
 impl Line {
     pub fn read(text: &[u8]) -> Result<Self, String> {
@@ -112,20 +122,44 @@ impl Line {
                 return Err(format!("{begin:?} does not begin a JSON object: {SHAPE}, and CSV needs --table"));
             }
         }
-        let Members { key, values, value, bucket, item, export, end, .. } =
+        let Members { key, values, value, set, map, counter, bucket, item, export, end, .. } =
             serde_json::from_slice(text).map_err(|error| explain(text, &error))?;
         let values = match (values, value) {
             (Some(_), Some(_)) => return Err("it has both \"value\" and \"values\"".to_owned()),
             (values, value) => values.or(value.map(|value| vec![value])),
         };
+        let (data_type, values) = match (typed(set, map, counter)?, values) {
+            (Some(_), Some(_)) => return Err(SEVERAL.to_owned()),
+            (Some(typed), None) => (Some(typed.data_type()), Some(vec![Data(typed.encode())])),
+            (None, values) => (None, values),
+        };
         match (key, values, item, export, end) {
-            (Some(key), Some(values), None, None, None) => Ok(Self::Key { record: record(key, values)?, bucket }),
+            (Some(key), Some(values), None, None, None) => {
+                Ok(Self::Key { record: record(key, values)?, bucket, data_type })
+            }
             (None, None, Some(_), None, None) => Ok(Self::Item),
             (None, None, None, Some(header), None) => Ok(Self::Header(header)),
             (None, None, None, None, Some(End { keys })) => Ok(Self::End { keys }),
             _ => Err(format!("it is no record: {SHAPE}")),
         }
     }
+}
+
+fn typed(
+    set: Option<Vec<Data>>,
+    map: Option<BTreeMap<String, Data>>,
+    counter: Option<Whole<i128>>,
+) -> Result<Option<Typed>, String> {
+    if set.as_ref().is_some_and(Vec::is_empty) || map.as_ref().is_some_and(BTreeMap::is_empty) {
+        return Err("it has no entries, and an import deletes no keys".to_owned());
+    }
+    Ok(Some(match (set, map, counter) {
+        (None, None, None) => return Ok(None),
+        (Some(members), None, None) => Typed::Set(members.into_iter().map(|member| member.0).collect()),
+        (None, Some(entries), None) => Typed::Map(entries.into_iter().map(|(name, value)| (name, value.0)).collect()),
+        (None, None, Some(Whole(sum))) => Typed::Counter(sum),
+        _ => return Err(SEVERAL.to_owned()),
+    }))
 }
 
 fn record(key: Data, values: Vec<Data>) -> Result<Record, String> {
@@ -192,51 +226,6 @@ pub fn without_line(message: &str) -> String {
         Some((what, place)) if place.starts_with("1 column") => format!("{what:.300} at {}", &place[2..]),
         Some((what, _)) => format!("{what:.300}"),
         None => format!("{message:.300}"),
-    }
-}
-
-/// A key or a value: the opposite of [`bytes_to_json`]. A whole number stands for its digits.
-struct Data(Bytes);
-
-impl<'de> Deserialize<'de> for Data {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        input.deserialize_any(DataVisitor).map(Data)
-    }
-}
-
-struct DataVisitor;
-
-impl<'de> Visitor<'de> for DataVisitor {
-    type Value = Bytes;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(r#"a string or {"base64": "..."}"#)
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<Bytes, E> {
-        Ok(Bytes::copy_from_slice(text.as_bytes()))
-    }
-
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Bytes, E> {
-        Ok(number.to_string().into())
-    }
-
-    fn visit_i64<E: Error>(self, number: i64) -> Result<Bytes, E> {
-        Ok(number.to_string().into())
-    }
-
-    fn visit_f64<E: Error>(self, _: f64) -> Result<Bytes, E> {
-        Err(E::custom("a fraction or a very large number has to be in quotes"))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Bytes, A::Error> {
-        let other = || A::Error::custom("a JSON object has to be written as a string (in jq: tojson)");
-        input.next_key::<String>()?.filter(|name| name == "base64").ok_or_else(other)?;
-        let text: String = input.next_value()?;
-        if input.next_key::<IgnoredAny>()?.is_some() {
-            return Err(other());
-        }
-        crate::args::key_bytes(text.as_ref(), true).map_err(|_| Error::custom("invalid base64"))
     }
 }
 

@@ -15,7 +15,7 @@ mod manifest;
 use std::{fmt, path::Path};
 
 use dynamo_dynamodb::portable::ItemFormat;
-use dynamo_wire::v1::{BucketMode, Dataset};
+use dynamo_wire::{DataType, v1::Dataset};
 
 use crate::failure::Failure;
 
@@ -75,7 +75,11 @@ impl fmt::Display for Name {
 }
 
 fn keeps_siblings(dataset: &Dataset) -> bool {
-    dataset.bucket().is_some_and(|bucket| !bucket.is_table() && bucket.mode() != BucketMode::LastWriteWins)
+    dataset.bucket().is_some_and(|bucket| bucket.mode_name() == "siblings")
+}
+
+fn data_type(dataset: &Dataset) -> Option<DataType> {
+    dataset.bucket()?.data_type()
 }
 
 /// The format of the items, if the dataset is a DynamoDB table.

@@ -3,7 +3,7 @@
 
 use dynamo_wire::v1::{
     self, CreateBucketRequest, CreateTableRequest, DescribeBucketRequest, ListBucketsRequest,
-    admin_client::AdminClient, tables_client::TablesClient,
+    admin_client::AdminClient, tables_client::TablesClient, types_client::TypesClient,
 };
 use tonic::Response;
 
@@ -28,6 +28,9 @@ impl Client {
             }
             return self.create_table(&bucket.name).await;
         }
+        if bucket.data_type().is_some() {
+            return self.create_typed(bucket).await;
+        }
         let request = CreateBucketRequest { bucket: Some(bucket) };
         let create = async |mut admin: AdminClient<NodeChannel>| {
             admin.create_bucket(request.clone()).await.map(Response::into_inner)
@@ -47,6 +50,16 @@ impl Client {
         match self.call_any(TablesClient::new, create).await? {
             Some(response) => Ok((response.bucket.unwrap_or_default(), response.created)),
             None => Err(self.too_old(dynamo_wire::PEER_PROTOCOL_TABLES, "without tables: nothing was created").await),
+        }
+    }
+
+    async fn create_typed(&self, bucket: v1::Bucket) -> Result<(v1::Bucket, bool), Error> {
+        let request = CreateBucketRequest { bucket: Some(bucket) };
+        let create = async move |mut types: TypesClient<NodeChannel>| if_known(types.create(request.clone()).await);
+        let lack = "without sets, maps and counters: nothing was created";
+        match self.call_any(TypesClient::new, create).await? {
+            Some(response) => Ok((response.bucket.unwrap_or_default(), response.created)),
+            None => Err(self.too_old(dynamo_wire::PEER_PROTOCOL_TYPES, lack).await),
         }
     }
 

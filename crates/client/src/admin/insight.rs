@@ -10,7 +10,8 @@ use tonic::{Response, Status};
 
 use super::{if_known, nobody};
 use crate::{
-    Client, Code, Error, Found, Put, Written, channel::NodeChannel, client::check_quorum, large::ANSWER_BYTES,
+    Client, Code, Error, Fetched, Found, Put, Update, Written, channel::NodeChannel, client::check_quorum,
+    large::ANSWER_BYTES, types::fetched,
 };
 
 /// The result of a request, and how it came about.
@@ -70,6 +71,37 @@ impl Client {
         let mut explanation = self.call_once(Some(&key), Duration::ZERO, call).await?;
         let result = match explanation.result.take() {
             Some(explanation::Result::Put(put)) => Ok(Written { context: put.context, siblings: put.siblings }),
+            other => Err(error_in(other)),
+        };
+        Ok(Explained { result, explanation })
+    }
+
+    /// The same for [`Client::fetch`].
+    ///
+    /// # Errors
+    /// As for [`Client::explain_get`].
+    pub async fn explain_fetch(&self, bucket: &str, key: Bytes, r: Option<u32>) -> Result<Explained<Fetched>, Error> {
+        check_quorum('R', r)?;
+        let request = v1::FetchRequest { bucket: bucket.to_owned(), key: key.clone(), r: r.unwrap_or(0) };
+        let call = |mut node: InsightClient<_>| async move { node.explain_fetch(request).await };
+        let mut explanation = self.call_once(Some(&key), Duration::ZERO, call).await?;
+        let result = match explanation.result.take() {
+            Some(explanation::Result::Fetch(response)) => fetched(response),
+            other => Err(error_in(other)),
+        };
+        Ok(Explained { result, explanation })
+    }
+
+    /// The same for [`Client::apply`].
+    ///
+    /// # Errors
+    /// As for [`Client::explain_get`].
+    pub async fn explain_apply(&self, Update(request): Update) -> Result<Explained<()>, Error> {
+        let key = request.key.clone();
+        let call = |mut node: InsightClient<_>| async move { node.explain_update(request).await };
+        let mut explanation = self.call_once(Some(&key), Duration::ZERO, call).await?;
+        let result = match explanation.result.take() {
+            Some(explanation::Result::Put(_)) => Ok(()),
             other => Err(error_in(other)),
         };
         Ok(Explained { result, explanation })

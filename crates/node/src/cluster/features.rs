@@ -3,7 +3,7 @@
 //! The switch is a part of the ring configuration, in a format that such a release refuses. So it needs all members up
 //! and upgraded (docs/using/COMPATIBILITY.md).
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use dynamo_gossip::{Gossip, PeerState};
 use dynamo_maintenance::ChangeError;
@@ -12,14 +12,21 @@ use dynamo_ring::{
     Member, NodeId,
     ring_config::{RingConfig, TABLE_PARTITIONS_MAX},
 };
-use dynamo_wire::{PEER_PROTOCOL_LOGS, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, v1::ErrorCode};
-use tokio::sync::oneshot;
+use dynamo_wire::{PEER_PROTOCOL_LOGS, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_TYPES, v1::ErrorCode};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep},
+};
 
 use super::{membership::Membership, protocol_version::known_by_all};
 use crate::{
     local_node::LocalNode,
     maintenance::{Asked, MaintenanceEvent, MaintenanceStatus},
 };
+
+/// How long a switch is tried. Nodes that have just started need a moment to hear of each other, and to vote.
+const PATIENCE: Duration = Duration::from_secs(4);
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// A feature that the ring configuration notes.
 #[derive(Debug, Clone, Copy)]
@@ -30,9 +37,23 @@ pub enum Feature {
     Logs,
     /// Deleting buckets.
     BucketDeletion,
+    /// Sets, maps and counters.
+    Types,
 }
 
 impl Feature {
+    /// Repeats [`Feature::switch_on`] for some seconds.
+    pub async fn switch_on_patiently(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
+        let until = Instant::now() + PATIENCE;
+        while let Err(refused) = self.switch_on(node, membership).await {
+            if refused.code == ErrorCode::InvalidArgument || Instant::now() >= until {
+                return Err(refused);
+            }
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Makes one attempt to switch the feature on. The error is `InvalidArgument` if another will not help.
     pub async fn switch_on(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
         let check = |config: &RingConfig| membership.with(|gossip| self.check_members(config, gossip, node.cluster.me));
@@ -59,6 +80,7 @@ impl Feature {
             Self::Tables => (PEER_PROTOCOL_TABLES, "without tables: nothing was created"),
             Self::Logs => (PEER_PROTOCOL_LOGS, "without global indexes and transactions: nothing was written"),
             Self::BucketDeletion => (PEER_PROTOCOL_SCANS, "that can't delete buckets: nothing was deleted"),
+            Self::Types => (PEER_PROTOCOL_TYPES, "without sets, maps and counters: nothing was created"),
         };
         let others = |which: &dyn Fn(&Member) -> bool| names(members(config).filter(|its| its.id != me && which(its)));
         let heard = |member: &Member| gossip.info(member.id).filter(|info| info.incarnation != 0);
@@ -75,7 +97,7 @@ impl Feature {
     fn lacks_nodes(self, down: &str) -> Refused {
         let why = format!("{} needs all nodes, and there is no answer from {down}", self.occasion());
         match self {
-            Self::Tables | Self::Logs => not_now(&why),
+            Self::Tables | Self::Logs | Self::Types => not_now(&why),
             Self::BucketDeletion => Refused::new(
                 ErrorCode::NotEnoughReplicas,
                 format!("{why}: nothing was changed; try again when all are up, or remove a lost node from the ring"),
@@ -88,6 +110,7 @@ impl Feature {
             Self::Tables => "a cluster's first table",
             Self::Logs => "a cluster's first global index, transaction or stream",
             Self::BucketDeletion => "deleting a bucket",
+            Self::Types => "a cluster's first bucket of sets, maps or counters",
         }
     }
 
@@ -96,6 +119,7 @@ impl Feature {
             Self::Tables => config.with_tables(),
             Self::Logs => config.with_logs(),
             Self::BucketDeletion => Some(config.with_bucket_deletion()),
+            Self::Types => Some(config.with_types()),
         };
         added.ok_or_else(|| {
             let why = format!(
@@ -112,6 +136,7 @@ impl Feature {
             Self::Tables => config.has_tables(),
             Self::Logs => config.has_logs(),
             Self::BucketDeletion => config.deletes_buckets(),
+            Self::Types => config.has_types(),
         }
     }
 }

@@ -167,6 +167,9 @@ pub fn bucket_to_wire(bucket: &Bucket) -> GossipBucket {
             BucketMode::Siblings => 1,
             BucketMode::LastWriteWins => 2,
             BucketMode::Table => 3,
+            BucketMode::Set => 4,
+            BucketMode::Map => 5,
+            BucketMode::Counter => 6,
         },
         r: bucket.r.unwrap_or(0).into(),
         w: bucket.w.unwrap_or(0).into(),
@@ -188,6 +191,9 @@ pub fn bucket_from_wire(bucket: GossipBucket) -> Option<Bucket> {
             1 => BucketMode::Siblings,
             2 => BucketMode::LastWriteWins,
             3 => BucketMode::Table,
+            4 => BucketMode::Set,
+            5 => BucketMode::Map,
+            6 => BucketMode::Counter,
             _ => return None,
         },
         r: quorum(bucket.r)?,
@@ -261,7 +267,11 @@ mod tests {
             Message::PingRequest { target: NodeId(7), seq: 2 },
             Message::PingReply { target: NodeId(7), seq: 3 },
             Message::Buckets(vec![bucket(BucketMode::Siblings, None), bucket(BucketMode::LastWriteWins, Some(2))]),
-            Message::Buckets(vec![bucket(BucketMode::Table, None)]),
+            Message::Buckets(
+                [BucketMode::Table, BucketMode::Set, BucketMode::Map, BucketMode::Counter]
+                    .map(|mode| bucket(mode, None))
+                    .into(),
+            ),
             Message::Buckets(
                 [BucketState::Deleting, BucketState::Deleted(3)]
                     .map(|state| Bucket { generation: 2, state, ..bucket(BucketMode::Table, None) })

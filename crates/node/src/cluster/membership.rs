@@ -5,12 +5,11 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_gossip::{
-    Bucket, BucketMode, BucketState, BucketTable, Creation, Disk, Effect, Effects, Gossip, Load, Message, Phase, Target,
+    Bucket, BucketState, BucketTable, Creation, Disk, Effect, Effects, Gossip, Load, Message, Phase, Target,
 };
 use dynamo_request::{Lost, Standing, buckets::BucketSettings, hinted_handoff};
 use dynamo_ring::NodeId;
 use dynamo_storage::{Counters, DiskState, Op, StoreError};
-use dynamo_version::Mode;
 use dynamo_wire::v1::{GossipBuckets, GossipEnvelope, GossipReceipt, gossip_client::GossipClient, gossip_message};
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -120,11 +119,7 @@ impl Membership {
     pub async fn create_bucket(self: &Arc<Self>, settings: &BucketSettings, created_ms: u64) -> Creation {
         let bucket = Bucket {
             name: settings.name.to_string(),
-            mode: match settings.mode {
-                _ if settings.table => BucketMode::Table,
-                Mode::Siblings => BucketMode::Siblings,
-                Mode::LastWriteWins => BucketMode::LastWriteWins,
-            },
+            mode: settings.gossip_mode(),
             r: settings.r,
             w: settings.w,
             strict: settings.strict,

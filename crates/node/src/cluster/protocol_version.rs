@@ -104,6 +104,12 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     ))
 }
 
+/// As [`mismatch`], for a cluster that has sets, maps or counters.
+pub fn mismatch_with_types(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
+    let lack = "without sets, maps and counters, and this cluster uses them";
+    mismatch_below(dynamo_wire::PEER_PROTOCOL_TYPES, lack, newcomer, member)
+}
+
 /// As [`mismatch`], for a cluster that has global indexes.
 pub fn mismatch_with_logs(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     mismatch_below(

@@ -212,6 +212,10 @@ pub struct LimitsConfig {
     pub value_bytes: usize,
     /// Siblings of a key, above which a write without their context is refused.
     pub siblings_max: usize,
+    /// Entries of a set or a map, above which an update that adds more is refused.
+    pub entries_max: usize,
+    /// MiB for the bodies and answers of the HTTP API.
+    pub http_memory_mib: u64,
     /// Bytes of one message from a client.
     pub message_bytes: usize,
     /// Items of a batch.
@@ -238,6 +242,8 @@ pub struct TimeoutsConfig {
     pub hedge_ms: u64,
     /// Finishing requests at shutdown.
     pub drain_ms: u64,
+    /// Receiving the body of a request to the HTTP API, and sending its answer.
+    pub http_transfer_ms: u64,
 }
 
 /// Membership and failure detection.
@@ -370,6 +376,8 @@ impl Default for LimitsConfig {
             key_bytes: 2048,
             value_bytes: 1 << 20,
             siblings_max: 100,
+            entries_max: 1000,
+            http_memory_mib: 64,
             message_bytes: 16 << 20,
             batch_items: 1000,
             connections: 15_000,
@@ -381,7 +389,14 @@ impl Default for LimitsConfig {
 
 impl Default for TimeoutsConfig {
     fn default() -> Self {
-        Self { request_ms: 5000, replica_ms: 500, connect_ms: 1000, hedge_ms: 0, drain_ms: 5000 }
+        Self {
+            request_ms: 5000,
+            replica_ms: 500,
+            connect_ms: 1000,
+            hedge_ms: 0,
+            drain_ms: 5000,
+            http_transfer_ms: 30_000,
+        }
     }
 }
 

@@ -6,10 +6,8 @@ use bytes::Bytes;
 use dynamo_dynamodb::ApiError;
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
-use super::{
-    body::BYTES_MAX,
-    budget::{Pool, Reservation},
-};
+use super::limits::BYTES_MAX;
+use crate::net::budget::{Pool, Reservation};
 
 /// The memory of a decoder's window and tables.
 const DECODER_BYTES: usize = 64 << 10;
@@ -82,7 +80,8 @@ impl Compression {
 mod tests {
     use flate2::read::GzEncoder;
 
-    use super::{super::budget::Budget, *};
+    use super::*;
+    use crate::net::budget::Budget;
 
     fn gzip(length: usize) -> Vec<u8> {
         let (spaces, mut packed) = (std::io::repeat(b' ').take(length as u64), Vec::new());

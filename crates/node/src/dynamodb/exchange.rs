@@ -13,9 +13,10 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use tokio::time::Instant;
 
-use super::{body::Body, budget::Reservation, compression::Compression, origins, port::Port};
+use super::{compression::Compression, limits::BYTES_MAX, origins, port::Port};
 use crate::{
     insight::slow_log::{self, SlowRequest, trace_id},
+    net::{body::Body, budget::Reservation},
     system::clock::Clock,
     tables::Trip,
 };
@@ -39,7 +40,7 @@ impl Port {
     /// An answer after `expires` is the last of its connection.
     pub(super) async fn exchange(&self, request: Request<Incoming>, expires: Instant) -> Answer {
         let (head, incoming) = request.into_parts();
-        let mut body = Body { incoming, deadline: Instant::now() + self.transfer };
+        let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
         let origin = self.origins.check(&head);
         let mut answer = match (&origin, &head.method, head.uri.path()) {
             (Err(error), ..) => self.refuse(error),
@@ -140,7 +141,7 @@ impl Port {
             }
             Err(error) => {
                 let tables = self.api.metrics.known_tables_in(&body);
-                (Outcome { result: Err(error), tables }, Reservation::default())
+                (Outcome { result: Err(error.into()), tables }, Reservation::default())
             }
         }
     }

@@ -3,10 +3,9 @@
 //!
 //! | module | what it is for |
 //! | --- | --- |
-//! | `port`, `write_deadline` | connections, and their end when the node stops |
-//! | `exchange`, `body`, `compression` | one HTTP request and its answer |
+//! | `port` | connections, and their end when the node stops |
+//! | `exchange`, `limits`, `compression` | one HTTP request and its answer |
 //! | `origins` | which web pages may call |
-//! | `budget` | bounds the memory of all requests |
 //! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
 //! | `backend` | runs calls and background tasks on the tables |
 //! | `admin` | the definitions of tables over gRPC, for the operator |
@@ -15,16 +14,14 @@
 mod access_keys;
 mod admin;
 mod backend;
-mod body;
-mod budget;
 mod compression;
 mod credentials;
 mod exchange;
 mod key_file;
+mod limits;
 mod observe;
 mod origins;
 mod port;
-mod write_deadline;
 
 pub use admin::DynamoDbAdminService;
 pub use backend::NodeApi;

@@ -24,10 +24,14 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{NodeApi, budget::Budget, credentials::Credentials, origins::Origins, write_deadline::WriteDeadline};
+use super::{NodeApi, credentials::Credentials, origins::Origins};
 use crate::{
     config::Config,
-    net::connections::{Connection, Handshakes, accepted},
+    net::{
+        budget::Budget,
+        connections::{Connection, Handshakes, accepted},
+        write_deadline::WriteDeadline,
+    },
     system::files_open::FilesOpen,
     tls::NodeTls,
 };

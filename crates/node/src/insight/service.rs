@@ -7,9 +7,9 @@ use dynamo_item::partition_of;
 use dynamo_request::{ClientRequest, ClientResponse, Refused, Standing};
 use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_wire::v1::{
-    ErrorCode, Explanation, GetRequest, HotKeysRequest, HotKeysResponse, LoadRequest, LoadResponse, MissingNode,
-    NodeLoad, NodeSample, PutRequest, PutResponse, explanation, insight_peer_client::InsightPeerClient,
-    insight_peer_server::InsightPeer, insight_server::Insight,
+    ErrorCode, Explanation, FetchRequest, GetRequest, HotKeysRequest, HotKeysResponse, LoadRequest, LoadResponse,
+    MissingNode, NodeLoad, NodeSample, PutRequest, PutResponse, UpdateRequest, explanation,
+    insight_peer_client::InsightPeerClient, insight_peer_server::InsightPeer, insight_server::Insight,
 };
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -86,6 +86,7 @@ impl InsightService {
         let (answer, events) = explained.await.unwrap_or_else(|_| (Err(Refused::lost()), Vec::new()));
         let result = Some(match answer {
             Ok(ClientResponse::Get(found)) => explanation::Result::Get(found),
+            Ok(ClientResponse::Fetched(fetched)) => explanation::Result::Fetch(fetched.into_response()),
             Ok(ClientResponse::Written { context, siblings }) => {
                 explanation::Result::Put(PutResponse { context, siblings })
             }
@@ -165,6 +166,14 @@ impl Insight for InsightService {
 
     async fn explain_put(&self, request: Request<PutRequest>) -> Result<Response<Explanation>, Status> {
         Ok(self.explain(ClientRequest::Put(request.into_inner())).await)
+    }
+
+    async fn explain_fetch(&self, request: Request<FetchRequest>) -> Result<Response<Explanation>, Status> {
+        Ok(self.explain(ClientRequest::Fetch(request.into_inner())).await)
+    }
+
+    async fn explain_update(&self, request: Request<UpdateRequest>) -> Result<Response<Explanation>, Status> {
+        Ok(self.explain(ClientRequest::Update(Box::new(request.into_inner()))).await)
     }
 }
 

@@ -349,6 +349,7 @@ impl Assembly {
             records: records.clone(),
             insight: insight.clone(),
             sessions: sessions.clone(),
+            http_transfer: Duration::from_millis(config.timeouts.http_transfer_ms),
             tls: tls.clone().map(|tls| (tls, metrics.clone())),
         };
         servers.spawn(serve_clients(listeners.client, clients, health));

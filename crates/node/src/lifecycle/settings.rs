@@ -16,6 +16,7 @@ pub fn request_settings(config: &Config) -> dynamo_request::Settings {
     dynamo_request::Settings {
         key_bytes: limits.key_bytes,
         value_bytes: limits.value_bytes,
+        entries_max: limits.entries_max,
         in_flight: limits.inflight,
         deadline_us: timeouts.request_ms * 1000,
         replica_us: timeouts.replica_ms * 1000,

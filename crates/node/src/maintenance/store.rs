@@ -46,7 +46,8 @@ impl Pending {
     /// Starts the request. The maintenance task is told about the end.
     pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
         let mode_of = |bucket: &str| node.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
-        let (task, asked) = match Task::begin(ask, node.store.counters().tombstones(), mode_of) {
+        let may_be_spent = node.store.counters().tombstones() > 0 || node.cluster.view().config.has_types();
+        let (task, asked) = match Task::begin(ask, may_be_spent, mode_of) {
             Ok(begun) => begun,
             Err(done) => return events.send(MaintenanceEvent::Stored(ticket, done)),
         };

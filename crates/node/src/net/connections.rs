@@ -1,5 +1,5 @@
 //! Accepts the connections of a port, up to a limit, and detects those whose other end is gone. The first bytes of a
-//! connection decide how it is served: frames are served here, everything else goes on to the gRPC server.
+//! connection decide how it is served: frames and HTTP/1.1 are served from here, and all else by the gRPC server.
 
 use std::{
     future::Future,
@@ -12,12 +12,12 @@ use std::{
 
 use bytes::{Buf, Bytes};
 use dynamo_frames::{Opened, Pending, is_ours};
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, StreamExt, future::BoxFuture, stream};
 use http::HeaderMap;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
@@ -64,7 +64,10 @@ pub trait Framed: Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), Status>> + Send;
 }
 
-/// The connections for a gRPC server. When this stream ends, the connections over frames end too.
+/// Serves a connection of HTTP/1.1 until it ends.
+pub type Http1 = Box<dyn Fn(Connection) -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// The connections for a gRPC server. When this stream ends, the port's other connections end too.
 pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
 
 /// The connections of one port, at most `limit` at a time. Each further one is accepted and closed at once, so that
@@ -98,15 +101,16 @@ pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl
     })
 }
 
-/// The [`accepted`] connections whose first bytes show HTTP, after the TLS handshake if there is one.
+/// The [`accepted`] connections whose first bytes show HTTP/2, after the TLS handshake if there is one.
 pub fn incoming(
     listener: TcpListener,
     port: &'static str,
     limit: usize,
     tls: Option<Acceptor>,
     frames: impl Framed,
+    http1: Option<Http1>,
 ) -> Incoming {
-    let door = Arc::new(Door { handshakes: Handshakes::new(port, tls), frames });
+    let door = Arc::new(Door { handshakes: Handshakes::new(port, tls), frames, http1 });
     // Each connection starts in a task of its own, at most `limit` of them. So all cores take part, and a slow client
     // delays no other.
     let begin = (Box::pin(accepted(listener, port, limit)), JoinSet::new());
@@ -132,15 +136,21 @@ pub fn incoming(
 struct Door<F> {
     handshakes: Handshakes,
     frames: F,
+    http1: Option<Http1>,
 }
 
 impl<F: Framed> Door<F> {
-    /// Does the TLS handshake, and serves connections over frames. Returns the other connections.
+    /// Does the TLS handshake, and serves frames and HTTP/1.1. Returns the other connections.
     async fn enter(self: Arc<Self>, connection: Connection) -> Option<Connection> {
         let mut connection = self.handshakes.shake(connection).await?;
         let (is_framed, ahead) = is_ours(&mut connection).await.ok()?;
         if !is_framed {
-            return Some(Connection { ahead, ..connection });
+            connection.ahead = ahead;
+            match &self.http1 {
+                Some(serve) if connection.is_http1().await.ok()? => serve(connection).await,
+                _ => return Some(connection),
+            }
+            return None;
         }
         let port = self.handshakes.port;
         if let Err(why) = self.serve(connection).await {
@@ -274,6 +284,20 @@ impl Drop for Place {
 }
 
 impl Connection {
+    /// Whether it begins like a method, but not like the `PRI` of HTTP/2.
+    async fn is_http1(&mut self) -> io::Result<bool> {
+        if self.ahead == "P" {
+            self.ahead = vec![b'P', self.stream.read_u8().await?].into();
+        }
+        Ok(self.ahead.first().is_some_and(u8::is_ascii_uppercase) && !self.ahead.starts_with(b"PR"))
+    }
+
+    /// Whether it has no TLS, and has reached a loopback address.
+    pub fn is_plain_loopback(&self) -> bool {
+        let Socket::Plain(stream) = &self.stream else { return false };
+        stream.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback())
+    }
+
     fn other_end(&self) -> Option<String> {
         match &self.stream {
             Socket::Plain(stream) => stream.peer_addr().ok().map(|address| address.to_string()),

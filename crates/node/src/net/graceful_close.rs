@@ -51,6 +51,11 @@ impl GracefulClose {
 pub struct Open(watch::Receiver<bool>);
 
 impl Open {
+    /// Waits until the node stops.
+    pub async fn until_ending(&mut self) {
+        let _ = self.0.wait_for(|ending| *ending).await;
+    }
+
     /// Runs the connection until the other side closes it or is lost, or the node stops. Requests that have begun are
     /// finished.
     pub async fn run<T, I, O>(mut self, mut exchange: Exchange<T, I, O>) -> Result<(), Status>
@@ -62,7 +67,7 @@ impl Open {
         tokio::select! {
             biased;
             ended = &mut exchange => return ended,
-            _ = self.0.wait_for(|ending| *ending) => {}
+            () = self.until_ending() => {}
         }
         // Ends as if the other side had closed its half.
         exchange.incoming().ended()?;

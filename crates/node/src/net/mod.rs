@@ -1,5 +1,7 @@
 //! Connections: listening, accepting, the links to peers, and how each of them ends.
 
+pub mod body;
+pub mod budget;
 pub mod calls;
 pub mod connection_error;
 pub mod connections;
@@ -7,3 +9,4 @@ pub mod graceful_close;
 pub mod link;
 pub mod listen;
 pub mod peers;
+pub mod write_deadline;

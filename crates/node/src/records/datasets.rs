@@ -65,7 +65,7 @@ impl NodeRecords {
     async fn create_bucket(&self, bucket: Bucket) -> Result<(Dataset, bool), Refused> {
         let wanted = settings_of(bucket, self.node.cluster.view().ring().n())?;
         if let Ok(found) = self.find_bucket(&wanted.name).await
-            && (found.mode, found.table) == (wanted.mode, wanted.table)
+            && found.gossip_mode() == wanted.gossip_mode()
         {
             return Ok((found.to_wire().into(), false));
         }
@@ -131,7 +131,9 @@ fn settings_of(bucket: Bucket, n: u8) -> Result<BucketSettings, Refused> {
     if bucket.is_table() {
         return BucketSettings::table(&bucket.name);
     }
-    BucketMode::try_from(bucket.mode).map_err(|_| unknown_kind())?;
+    if bucket.data_type().is_none() {
+        BucketMode::try_from(bucket.mode).map_err(|_| unknown_kind())?;
+    }
     let (r, w) = (bucket.r.min(n.into()), bucket.w.min(n.into()));
     BucketSettings::from_wire(&Bucket { r, w, ..bucket }, n)
 }

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use super::{NodeRecords, invalid};
 use crate::tls::Grant;
 
-pub(super) struct Listing {
+pub struct Listing {
     records: Arc<NodeRecords>,
     /// Asks for the next page.
     request: ScanRequest,

@@ -9,7 +9,7 @@ use dynamo_database::transactions::request_past_locks;
 use dynamo_dynamodb::portable::ItemFormat;
 use dynamo_gossip::NodeInfo;
 use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
-use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
+use dynamo_request::{ClientRequest, ClientResponse, Refused};
 use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_storage::RecordKey;
 use dynamo_wire::PEER_PROTOCOL_LOGS;
@@ -33,11 +33,7 @@ use super::{
 use crate::{
     cluster::protocol_version::known_by_all,
     config::LimitsConfig,
-    requests::{
-        self, NodeHost,
-        reply::{ReplyTo, failure},
-        table_refusal,
-    },
+    requests::{self, NodeHost, reply::failure, table_refusal},
 };
 
 /// The most records in a call.
@@ -222,7 +218,7 @@ impl NodeRecords {
         let mut answer = is_vacant.then(Restore::nothing_found);
         loop {
             answer = match restore.step(answer) {
-                RestoreStep::Request(request) => Some(self.request(request).await),
+                RestoreStep::Request(request) => Some(requests::call(&self.node, request).await),
                 RestoreStep::Done(stored) => return stored,
             };
         }
@@ -237,7 +233,7 @@ impl NodeRecords {
         if values.is_empty() && !keep {
             // A bucket that is being deleted takes only plain deletes.
             let delete = DeleteRequest { bucket: bucket.to_owned(), key, ..DeleteRequest::default() };
-            return self.request(ClientRequest::Delete(delete)).await.map(|_| Stored::Written);
+            return requests::call(&self.node, ClientRequest::Delete(delete)).await.map(|_| Stored::Written);
         }
         let change = Some(values.first().cloned().map_or(Change::Delete(true), Change::Put));
         let condition = keep.then_some(write_request::Condition::IfAbsent(true));
@@ -247,10 +243,14 @@ impl NodeRecords {
         if answer.await.unwrap_or_else(|_| Err(Refused::lost()))?.applied {
             return Ok(Stored::Written);
         }
-        Ok(match self.request(ClientRequest::Get(GetRequest { bucket: bucket.to_owned(), key, r: 0 })).await? {
-            ClientResponse::Get(found) if found.values == values => Stored::Equal,
-            _ => Stored::Kept,
-        })
+        Ok(
+            match requests::call(&self.node, ClientRequest::Get(GetRequest { bucket: bucket.to_owned(), key, r: 0 }))
+                .await?
+            {
+                ClientResponse::Get(found) if found.values == values => Stored::Equal,
+                _ => Stored::Kept,
+            },
+        )
     }
 
     async fn store_item(&self, table: TableId, format: &ItemFormat, record: Record, keep: bool) -> StoreResult {
@@ -263,12 +263,6 @@ impl NodeRecords {
             None => matches!(response, Response::Written { version: Some(_), .. }),
         };
         Ok(if kept { Stored::Kept } else { Stored::Written })
-    }
-
-    async fn request(&self, request: ClientRequest) -> Answer {
-        let (caller, answer) = oneshot::channel();
-        requests::begin(&self.node, request, ReplyTo::Call(caller));
-        answer.await.unwrap_or_else(|_| Err(Refused::lost()))
     }
 }
 

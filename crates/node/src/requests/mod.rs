@@ -18,9 +18,11 @@ use std::{
     time::Duration,
 };
 
-use dynamo_request::{ClientRequest, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator};
+use dynamo_request::{
+    Answer, ClientRequest, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator, types::wrong_mode,
+};
 use dynamo_ring::NodeId;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 pub use self::{
     host::NodeHost,
@@ -81,6 +83,12 @@ impl Requests {
 pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
     match node.buckets.get(request.bucket()) {
         Ok(bucket) if bucket.table => items::begin_plain(node, &bucket, request, reply),
+        // This is how `dynamo get` and `dynamo delete` learn the mode, so it is not counted and raises no alert.
+        Ok(bucket)
+            if bucket.data_type.is_some() && matches!(request, ClientRequest::Get(_) | ClientRequest::Delete(_)) =>
+        {
+            reply.give(Err(wrong_mode(&bucket)), Vec::new);
+        }
         Ok(bucket) => {
             if node.sampler.is_on() && node.requests.settings.check_key(request.key()).is_ok() {
                 node.sampler.count_in_bucket(&bucket, request.key(), usage(&request));
@@ -91,11 +99,21 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
     }
 }
 
+/// The same for a caller that waits.
+pub async fn call(node: &Arc<LocalNode>, request: ClientRequest) -> Answer {
+    let (caller, answer) = oneshot::channel();
+    begin(node, request, ReplyTo::Call(caller));
+    answer.await.unwrap_or_else(|_| Err(Refused::lost()))
+}
+
 fn usage(request: &ClientRequest) -> Usage {
     match request {
-        ClientRequest::Get(_) => Usage::Read,
+        ClientRequest::Get(_) | ClientRequest::Fetch(_) => Usage::Read,
+        ClientRequest::Update(update) | ClientRequest::Restore(update) => Usage::Write(update.written_bytes()),
         ClientRequest::Put(put) => Usage::Write(put.value.len()),
-        ClientRequest::Delete(_) | ClientRequest::Forwarded(_) => Usage::Write(0),
+        ClientRequest::Delete(_) | ClientRequest::Forwarded(_) | ClientRequest::ForwardedUpdate { .. } => {
+            Usage::Write(0)
+        }
     }
 }
 

@@ -28,10 +28,10 @@ pub fn observe(observation: Observation<'_>, node: &LocalNode) {
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {
             if node.sampler.is_on() {
-                let bytes = set.values().iter().map(|value| value.len()).sum();
+                let bytes = set.siblings().iter().map(|sibling| sibling.payload.len()).sum();
                 node.sampler.count_in_bucket(bucket, key, Usage::Found(bytes));
             }
-            metrics.version(context_bytes, set.siblings().len());
+            metrics.version(context_bytes, if bucket.data_type.is_some() { 1 } else { set.siblings().len() });
             if values > 1 {
                 metrics.siblings_read.increment(1);
             }

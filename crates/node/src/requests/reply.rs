@@ -2,8 +2,8 @@
 
 use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
-    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, WriteResponse,
-    session_response,
+    DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, UpdateResponse,
+    WriteResponse, session_response,
 };
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
@@ -30,19 +30,26 @@ pub enum ReplyTo {
 pub struct Place {
     /// The client's number for the request.
     id: u64,
-    /// Whether the request is a delete. Its answer has another type than that of a put.
-    delete: bool,
+    kind: WriteKind,
     permit: Option<mpsc::OwnedPermit<SessionResponse>>,
+}
+
+/// Each write has its own type of answer in a session.
+#[derive(Clone, Copy)]
+pub enum WriteKind {
+    Put,
+    Delete,
+    Update,
 }
 
 impl Place {
     /// The place for the answer to the client's request `id`.
-    pub fn new(id: u64, delete: bool, permit: mpsc::OwnedPermit<SessionResponse>) -> Self {
-        Self { id, delete, permit: Some(permit) }
+    pub fn new(id: u64, kind: WriteKind, permit: mpsc::OwnedPermit<SessionResponse>) -> Self {
+        Self { id, kind, permit: Some(permit) }
     }
 
     fn fill(mut self, answer: Answer) {
-        self.send(session_response(answer, self.delete));
+        self.send(session_response(answer, self.kind));
     }
 
     /// Answers a conditional write or an add.
@@ -85,12 +92,16 @@ impl ReplyTo {
     }
 }
 
-fn session_response(answer: Answer, delete: bool) -> session_response::Response {
+fn session_response(answer: Answer, kind: WriteKind) -> session_response::Response {
     use session_response::Response;
     match answer {
         Ok(ClientResponse::Get(get)) => Response::Get(get),
-        Ok(ClientResponse::Written { context, .. }) if delete => Response::Delete(DeleteResponse { context }),
-        Ok(ClientResponse::Written { context, siblings }) => Response::Put(PutResponse { context, siblings }),
+        Ok(ClientResponse::Fetched(fetched)) => Response::Fetch(Box::new(fetched.into_response())),
+        Ok(ClientResponse::Written { context, siblings }) => match kind {
+            WriteKind::Put => Response::Put(PutResponse { context, siblings }),
+            WriteKind::Delete => Response::Delete(DeleteResponse { context }),
+            WriteKind::Update => Response::Update(UpdateResponse {}),
+        },
         Err(refused) => Response::Failure(failure(refused)),
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use dynamo_gossip::{Creation, Detector, Disk, NodeInfo, PeerState, Phase};
 use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_storage::CompactionPhase;
-use dynamo_version::Mode;
 use dynamo_wire::v1::{
     Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
     DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest,
@@ -145,7 +144,7 @@ pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingR
     }
 }
 
-/// Creates a bucket, unless it exists. The first table switches tables on, so that no older node ever hears of one.
+/// Creates a bucket, unless it exists. The first of a newer mode switches that on, so that no older node hears of it.
 pub async fn create_bucket(
     node: &Arc<LocalNode>,
     membership: &Arc<Membership>,
@@ -162,6 +161,9 @@ pub async fn create_bucket(
     }
     if settings.table {
         tables::activate(node, membership, Feature::Tables).await?;
+    }
+    if settings.data_type.is_some() && !node.cluster.view().config.has_types() {
+        Feature::Types.switch_on_patiently(node, membership).await?;
     }
     match membership.create_bucket(&settings, Clock::wall_ms()).await {
         Creation::Created => done(true),
@@ -185,12 +187,8 @@ fn still_deleting(name: &str) -> Refused {
     Refused::new(ErrorCode::BucketConflict, message)
 }
 
-fn conflict(BucketSettings { name, mode, r, w, strict, table, .. }: &BucketSettings) -> Refused {
-    let mode = match mode {
-        _ if *table => "table",
-        Mode::Siblings => "siblings",
-        Mode::LastWriteWins => "last-write-wins",
-    };
+fn conflict(bucket @ BucketSettings { name, r, w, strict, .. }: &BucketSettings) -> Refused {
+    let mode = bucket.to_wire().mode_name();
     let quorum = if *strict { "strict" } else { "sloppy" };
     let [r, w] = [r, w].map(|value| value.map_or("majority".to_owned(), |value| value.to_string()));
     let message = format!(

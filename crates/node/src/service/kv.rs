@@ -1,6 +1,6 @@
 //! The service for clients: unary calls, batches, and the description of the ring (§4.1, 6.4).
 //!
-//! It decides nothing. Each request goes to [`requests::begin`], and the answer comes back through [`ReplyTo`].
+//! It decides nothing. Each request goes to [`requests::call`].
 
 use std::sync::Arc;
 
@@ -10,7 +10,6 @@ use dynamo_wire::v1::{
     DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
     batch_get_response, batch_put_response, kv_server::Kv,
 };
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::admin::describe_ring;
@@ -18,7 +17,7 @@ use crate::{
     cluster::membership::Membership,
     local_node::LocalNode,
     requests,
-    requests::reply::{ReplyTo, failure, status},
+    requests::reply::{failure, status},
 };
 
 /// Serves `dynamo.v1.Kv`.
@@ -34,9 +33,7 @@ impl KvService {
     }
 
     async fn call(&self, request: ClientRequest) -> Answer {
-        let (caller, answer) = oneshot::channel();
-        requests::begin(&self.node, request, ReplyTo::Call(caller));
-        answer.await.unwrap_or_else(|_| Err(Refused::lost()))
+        requests::call(&self.node, request).await
     }
 
     fn batch_fits(&self, items: usize) -> Result<(), Status> {
@@ -54,14 +51,14 @@ impl KvService {
 fn written(answer: Answer) -> Result<PutResponse, Refused> {
     match answer? {
         ClientResponse::Written { context, siblings } => Ok(PutResponse { context, siblings }),
-        ClientResponse::Get(_) => unreachable!("a write is answered as a write"),
+        _ => unreachable!("a write is answered as a write"),
     }
 }
 
 fn found(answer: Answer) -> Result<GetResponse, Refused> {
     match answer? {
         ClientResponse::Get(get) => Ok(get),
-        ClientResponse::Written { .. } => unreachable!("a get is answered as a get"),
+        _ => unreachable!("a get is answered as a get"),
     }
 }
 

@@ -13,4 +13,5 @@ pub mod ring;
 pub mod session;
 pub mod tables;
 pub mod tasks;
+pub mod types;
 mod view;

@@ -8,7 +8,7 @@ use dynamo_wire::v1::{
     compaction_turns_server::CompactionTurnsServer, dynamo_db_admin_server::DynamoDbAdminServer,
     gossip_server::GossipServer, insight_peer_server::InsightPeerServer, insight_server::InsightServer,
     kv_server::KvServer, losses_server::LossesServer, ring_admin_server::RingAdminServer, tables_server::TablesServer,
-    tasks_server::TasksServer,
+    tasks_server::TasksServer, types_server::TypesServer,
 };
 use tokio::net::TcpListener;
 use tonic::transport::Server;
@@ -18,6 +18,7 @@ use crate::{
     cluster::membership::Membership,
     config::LimitsConfig,
     dynamodb::DynamoDbAdminService,
+    http_api::HttpApi,
     insight::InsightService,
     local_node::LocalNode,
     losses::LossesService,
@@ -26,7 +27,7 @@ use crate::{
     service::{
         admin::AdminService, buckets::BucketsService, cluster_check, compaction::CompactionService,
         gossip::GossipService, kv::KvService, replica::ReplicaService, ring::RingService, session::SessionService,
-        tables::TablesService, tasks::TasksService,
+        tables::TablesService, tasks::TasksService, types::TypesService,
     },
     system::files_open::FilesOpen,
     tls::{Acceptor, NodeTls, gated},
@@ -59,6 +60,8 @@ pub struct Clients {
     pub insight: Arc<InsightService>,
     /// Their open sessions.
     pub sessions: GracefulClose,
+    /// The time for a body or an answer of the HTTP API.
+    pub http_transfer: Duration,
     /// With TLS: what checks callers, and the metrics, which are then served on this port.
     pub tls: Option<(Arc<NodeTls>, Metrics)>,
 }
@@ -69,7 +72,20 @@ pub async fn serve_clients(
     clients: Clients,
     health: HealthServer<impl Health>,
 ) -> Result<(), tonic::transport::Error> {
-    let Clients { limits, files, node, membership, ring, tasks, dynamodb, records, insight, sessions, tls } = clients;
+    let Clients {
+        limits,
+        files,
+        node,
+        membership,
+        ring,
+        tasks,
+        dynamodb,
+        records,
+        insight,
+        sessions,
+        http_transfer,
+        tls,
+    } = clients;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -80,11 +96,14 @@ pub async fn serve_clients(
         .max_encoding_message_size(PEER_MESSAGE_BYTES);
     let tables = TablesServer::new(TablesService::new(node.clone(), membership.clone()))
         .max_decoding_message_size(limits.message_bytes);
-    let routes = records::routes(records)
+    let types = TypesServer::new(TypesService { node: node.clone(), membership: membership.clone() })
+        .max_decoding_message_size(limits.message_bytes);
+    let routes = records::routes(records.clone())
         .add_service(health)
         .add_service(reflection)
         .add_service(kv)
         .add_service(tables)
+        .add_service(types)
         .add_service(InsightServer::from_arc(insight).max_decoding_message_size(limits.message_bytes))
         .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
@@ -94,14 +113,15 @@ pub async fn serve_clients(
         .add_service(RingAdminServer::new(ring));
     let cluster = node.cluster.name.clone();
     let (secured, message_bytes) = (tls.as_ref().map(|(tls, _)| tls.clone()), limits.message_bytes);
+    let http = HttpApi::new(node.clone(), records, secured.clone(), sessions.clone(), http_transfer);
     let frames = SessionService::new(node, sessions, secured, message_bytes);
     let (routes, acceptor) = match tls {
         None => (routes, None),
         Some((tls, metrics)) => (gated(routes, &tls, metrics), Some(tls.for_clients())),
     };
     let places = files.for_clients(limits.connections);
-    let incoming = incoming(listener, "client", places, acceptor, frames);
-    server().add_routes(cluster_check::checked(routes, &cluster)).serve_with_incoming(incoming).await
+    let incoming = incoming(listener, "client", places, acceptor, frames, Some(http.clone().http1()));
+    server().add_routes(http.beside(cluster_check::checked(routes, &cluster))).serve_with_incoming(incoming).await
 }
 
 /// Serves peers. Returns only if that fails.
@@ -121,7 +141,7 @@ pub async fn serve_peers(
         .add_service(CompactionTurnsServer::new(CompactionService(node)))
         .add_service(records::peer_service(records))
         .add_service(InsightPeerServer::from_arc(insight))
-        .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames))
+        .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames, None))
         .await
 }
 

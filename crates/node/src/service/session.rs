@@ -27,7 +27,7 @@ use crate::{
         graceful_close::{GracefulClose, Open},
     },
     requests,
-    requests::reply::{Place, ReplyTo},
+    requests::reply::{Place, ReplyTo, WriteKind},
     tls::{Grant, NodeTls, Right, Speaker, allowed},
 };
 
@@ -66,7 +66,8 @@ impl Framed for SessionService {
     fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Caller, HeaderMap), Status> {
         let cluster = &self.node.cluster.name;
         check(cluster, headers)?;
-        let grant = self.tls.as_ref().map(|tls| allowed(tls, SESSION_PATH, speaker, headers)).transpose()?;
+        // Each write of the session is checked by itself.
+        let grant = self.tls.as_ref().map(|tls| allowed(tls, Right::Read, speaker, headers)).transpose()?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
         Ok((Caller { open: self.closing.admit()?, grant }, ours.into_iter().collect()))
@@ -122,13 +123,19 @@ impl Incoming for Requests {
 
 fn begin(node: &Arc<LocalNode>, request: SessionRequest, place: mpsc::OwnedPermit<SessionResponse>, may_write: bool) {
     let SessionRequest { id, request } = request;
-    let delete = matches!(request, Some(session_request::Request::Delete(_)));
-    let place = Place::new(id, delete, place);
+    let kind = match request {
+        Some(session_request::Request::Delete(_)) => WriteKind::Delete,
+        Some(session_request::Request::Update(_)) => WriteKind::Update,
+        _ => WriteKind::Put,
+    };
+    let place = Place::new(id, kind, place);
     let request = match request {
         Some(session_request::Request::Get(get)) => Ok(ClientRequest::Get(get)),
+        Some(session_request::Request::Fetch(fetch)) => Ok(ClientRequest::Fetch(fetch)),
         Some(_) if !may_write => Err(Refused::new(ErrorCode::NotAllowed, READS_ONLY)),
         Some(session_request::Request::Put(put)) => Ok(ClientRequest::Put(put)),
         Some(session_request::Request::Delete(delete)) => Ok(ClientRequest::Delete(delete)),
+        Some(session_request::Request::Update(update)) => Ok(ClientRequest::Update(update)),
         Some(session_request::Request::Write(write)) => {
             return requests::begin_write(node, write, |answer| place.fill_write(answer));
         }

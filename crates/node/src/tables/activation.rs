@@ -7,7 +7,6 @@ use std::{sync::Arc, time::Duration};
 
 use dynamo_item::{Action, Request, TableId};
 use dynamo_request::Refused;
-use dynamo_wire::v1::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -18,7 +17,7 @@ use crate::{
     local_node::LocalNode,
 };
 
-/// How long the switch is tried. Nodes that have just started need a moment to hear of each other, and to vote.
+/// How long the first elections may take.
 const PATIENCE: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -33,13 +32,7 @@ pub async fn activate(node: &Arc<LocalNode>, membership: &Membership, feature: F
     if feature.is_on(&node.cluster.view().config) {
         return Ok(());
     }
-    let until = Instant::now() + PATIENCE;
-    while let Err(refused) = feature.switch_on(node, membership).await {
-        if refused.code == ErrorCode::InvalidArgument || Instant::now() >= until {
-            return Err(refused);
-        }
-        sleep(PAUSE).await;
-    }
+    feature.switch_on_patiently(node, membership).await?;
     // The first elections need all homes. The caller waits for them, because it may stop a node next.
     let (partitions, until) = (node.cluster.view().ring().partitions(), Instant::now() + PATIENCE);
     for partition in partitions.iter() {

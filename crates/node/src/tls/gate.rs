@@ -35,7 +35,7 @@ pub fn gated(routes: Routes, tls: &Arc<NodeTls>, metrics: Metrics) -> Routes {
 async fn check(State(tls): State<Arc<NodeTls>>, mut request: Request, next: Next) -> Response {
     let (path, nobody) = (request.uri().path(), Speaker::default());
     let speaker = request.extensions().get::<Speaker>().unwrap_or(&nobody);
-    match allowed(&tls, path, speaker, request.headers()) {
+    match allowed(&tls, Right::needed(path), speaker, request.headers()) {
         Ok(grant) => {
             // A listing is a stream, which checks its credentials again for each page.
             if grant.needed == Right::List || path == HOT_KEYS {
@@ -54,12 +54,11 @@ async fn check(State(tls): State<Arc<NodeTls>>, mut request: Request, next: Next
     }
 }
 
-/// Checks a call over gRPC or frames. Returns what the caller may do.
+/// Checks a call over gRPC, frames or HTTP. Returns what the caller may do.
 ///
 /// # Errors
 /// The caller may not make this call. The message says which credentials are needed.
-pub fn allowed(tls: &Arc<NodeTls>, path: &str, speaker: &Speaker, headers: &HeaderMap) -> Result<Grant, Status> {
-    let needed = Right::needed(path);
+pub fn allowed(tls: &Arc<NodeTls>, needed: Right, speaker: &Speaker, headers: &HeaderMap) -> Result<Grant, Status> {
     let names = speaker.names.clone().unwrap_or_default();
     let header = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes()));
     let token = header.map(Token::of);

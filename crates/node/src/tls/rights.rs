@@ -76,10 +76,7 @@ impl Right {
     pub(super) fn needed(path: &str) -> Self {
         match path {
             "/metrics" => Self::Metrics,
-            // In a session, each request is checked by itself.
-            "/dynamo.v1.Kv/Get" | "/dynamo.v1.Kv/BatchGet" | "/dynamo.v1.Kv/DescribeRing" | "/dynamo.v1.Kv/Session" => {
-                Self::Read
-            }
+            "/dynamo.v1.Kv/Get" | "/dynamo.v1.Kv/BatchGet" | "/dynamo.v1.Kv/DescribeRing" => Self::Read,
             "/dynamo.v1.Kv/Put" | "/dynamo.v1.Kv/Delete" | "/dynamo.v1.Kv/BatchPut" | "/dynamo.v1.Tables/Write" => {
                 Self::Write
             }
@@ -93,7 +90,10 @@ impl Right {
             | "/dynamo.v1.RingAdmin/Receipt"
             | "/dynamo.v1.RingAdmin/View" => Self::Read,
             HOT_KEYS | "/dynamo.v1.Insight/Load" | "/dynamo.v1.Insight/ExplainGet" => Self::Read,
-            "/dynamo.v1.Insight/ExplainPut" => Self::Write,
+            "/dynamo.v1.Types/Fetch" | "/dynamo.v1.Insight/ExplainFetch" => Self::Read,
+            "/dynamo.v1.Types/Update" | "/dynamo.v1.Insight/ExplainUpdate" | "/dynamo.v1.Insight/ExplainPut" => {
+                Self::Write
+            }
             "/dynamo.v1.Records/ListKeys" => Self::List,
             "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" | "/dynamo.v1.Records/ReadStream" => {
                 Self::Backup
@@ -216,6 +216,7 @@ mod tests {
         let served = served();
         let changing = [
             "/dynamo.v1.Tables/Create",
+            "/dynamo.v1.Types/Create",
             "/dynamo.v1.Admin/CreateBucket",
             "/dynamo.v1.Buckets/PlanDeletion",
             "/dynamo.v1.Buckets/BeginDeletion",
@@ -232,6 +233,8 @@ mod tests {
             "/dynamo.v1.Kv/BatchPut",
             "/dynamo.v1.Tables/Write",
             "/dynamo.v1.Insight/ExplainPut",
+            "/dynamo.v1.Insight/ExplainUpdate",
+            "/dynamo.v1.Types/Update",
         ];
         let is_served = |path: &&str| served.iter().any(|served| served == path);
         assert!(served.len() > 10 && changing.iter().chain(&writing).all(is_served));

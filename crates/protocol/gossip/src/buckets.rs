@@ -19,6 +19,12 @@ pub enum BucketMode {
     LastWriteWins,
     /// A leader puts them into one order.
     Table,
+    /// Replicas merge them into a set.
+    Set,
+    /// Replicas merge them into a map.
+    Map,
+    /// Replicas add them up.
+    Counter,
 }
 
 /// How far a bucket's deletion is. The state only moves forward.

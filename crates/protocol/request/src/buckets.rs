@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use dynamo_gossip::BucketMode as GossipMode;
 use dynamo_version::Mode;
 use dynamo_wire::{
-    DEFAULT_BUCKET, generation_name,
+    DEFAULT_BUCKET, DataType, generation_name,
     v1::{self, BucketMode, ErrorCode},
 };
 
@@ -27,6 +28,8 @@ pub struct BucketSettings {
     pub strict: bool,
     /// Whether it is a table. This crate then refuses its requests, and `mode` has no meaning.
     pub table: bool,
+    /// Whether it holds sets, maps or counters. Their entries are siblings, and so is `mode`.
+    pub data_type: Option<DataType>,
     /// Tells it from deleted buckets of the same name.
     pub generation: u64,
     /// Whether it is being deleted. It then takes deletes, but no values.
@@ -45,6 +48,7 @@ impl BucketSettings {
             w: None,
             strict: false,
             table: false,
+            data_type: None,
             generation: 0,
             deleting: false,
             stored_as: None,
@@ -96,8 +100,21 @@ impl BucketSettings {
             r: quorum('R', bucket.r)?,
             w: quorum('W', bucket.w)?,
             strict: bucket.strict,
+            data_type: bucket.data_type(),
             ..Self::default_bucket()
         })
+    }
+
+    /// Its mode in the form that nodes tell each other.
+    pub fn gossip_mode(&self) -> GossipMode {
+        match (self.data_type, self.mode) {
+            _ if self.table => GossipMode::Table,
+            (Some(DataType::Set), _) => GossipMode::Set,
+            (Some(DataType::Map), _) => GossipMode::Map,
+            (Some(DataType::Counter), _) => GossipMode::Counter,
+            (None, Mode::Siblings) => GossipMode::Siblings,
+            (None, Mode::LastWriteWins) => GossipMode::LastWriteWins,
+        }
     }
 
     /// The settings in the form that clients get.
@@ -111,7 +128,7 @@ impl BucketSettings {
         };
         v1::Bucket {
             name: self.name.to_string(),
-            mode: mode as i32,
+            mode: self.data_type.map_or(mode as i32, |data_type| data_type as i32),
             r: self.r.unwrap_or(0).into(),
             w: self.w.unwrap_or(0).into(),
             strict: self.strict,
@@ -234,11 +251,14 @@ fn unknown(name: &str, complete: bool) -> Refused {
 
 impl From<&dynamo_gossip::Bucket> for BucketSettings {
     fn from(bucket: &dynamo_gossip::Bucket) -> Self {
-        let mode = match bucket.mode {
-            dynamo_gossip::BucketMode::Siblings | dynamo_gossip::BucketMode::Table => Mode::Siblings,
-            dynamo_gossip::BucketMode::LastWriteWins => Mode::LastWriteWins,
+        let (mode, data_type) = match bucket.mode {
+            GossipMode::Siblings | GossipMode::Table => (Mode::Siblings, None),
+            GossipMode::LastWriteWins => (Mode::LastWriteWins, None),
+            GossipMode::Set => (Mode::Siblings, Some(DataType::Set)),
+            GossipMode::Map => (Mode::Siblings, Some(DataType::Map)),
+            GossipMode::Counter => (Mode::Siblings, Some(DataType::Counter)),
         };
-        let table = bucket.mode == dynamo_gossip::BucketMode::Table;
+        let table = bucket.mode == GossipMode::Table;
         Self {
             name: bucket.name.as_str().into(),
             mode,
@@ -246,6 +266,7 @@ impl From<&dynamo_gossip::Bucket> for BucketSettings {
             w: bucket.w,
             strict: bucket.strict,
             table,
+            data_type,
             generation: bucket.generation,
             deleting: bucket.state != dynamo_gossip::BucketState::Live,
             stored_as: (bucket.generation > 0).then(|| generation_name(&bucket.name, bucket.generation).into()),

@@ -1,8 +1,11 @@
 //! Requests of clients, and their answers.
 
-use dynamo_wire::v1::{
-    DeleteRequest, ErrorCode, ForwardedPut, ForwardedResult, GetRequest, GetResponse, PutRequest, ReplicaReply,
-    replica_reply::Reply,
+use dynamo_wire::{
+    Fetched,
+    v1::{
+        DeleteRequest, ErrorCode, FetchRequest, ForwardedPut, ForwardedResult, GetRequest, GetResponse, PutRequest,
+        ReplicaReply, UpdateRequest, replica_reply::Reply,
+    },
 };
 
 /// A request of a client.
@@ -16,6 +19,19 @@ pub enum ClientRequest {
     Delete(DeleteRequest),
     /// A put or delete that a peer forwarded, because it is no home replica of the key.
     Forwarded(ForwardedPut),
+    /// Read a set, a map or a counter.
+    Fetch(FetchRequest),
+    /// Change one.
+    Update(Box<UpdateRequest>),
+    /// Write one back, with the changes of [`replacing_with`](crate::types::replacing_with). It reads nothing first.
+    Restore(Box<UpdateRequest>),
+    /// One of these two that a peer forwarded.
+    ForwardedUpdate {
+        /// The changes.
+        update: Box<UpdateRequest>,
+        /// Whether it is a `Restore`.
+        restores: bool,
+    },
 }
 
 impl ClientRequest {
@@ -26,6 +42,8 @@ impl ClientRequest {
             Self::Put(put) => &put.bucket,
             Self::Delete(delete) => &delete.bucket,
             Self::Forwarded(put) => &put.bucket,
+            Self::Fetch(fetch) => &fetch.bucket,
+            Self::Update(update) | Self::Restore(update) | Self::ForwardedUpdate { update, .. } => &update.bucket,
         }
     }
 
@@ -36,6 +54,8 @@ impl ClientRequest {
             Self::Put(put) => &put.key,
             Self::Delete(delete) => &delete.key,
             Self::Forwarded(put) => &put.key,
+            Self::Fetch(fetch) => &fetch.key,
+            Self::Update(update) | Self::Restore(update) | Self::ForwardedUpdate { update, .. } => &update.key,
         }
     }
 }
@@ -45,7 +65,9 @@ impl ClientRequest {
 pub enum ClientResponse {
     /// To a get.
     Get(GetResponse),
-    /// To a put or a delete, forwarded or not.
+    /// To a fetch.
+    Fetched(Box<Fetched>),
+    /// To any write, forwarded or not. After an update, the fields are empty.
     Written {
         /// The sealed context. It covers the write and the writer's context.
         context: bytes::Bytes,
@@ -93,7 +115,7 @@ fn forwarded_result(answer: Answer) -> ForwardedResult {
         Ok(ClientResponse::Written { context, siblings }) => {
             ForwardedResult { context, siblings, error: 0, message: String::new() }
         }
-        Ok(ClientResponse::Get(_)) => unreachable!("only writes are forwarded"),
+        Ok(ClientResponse::Get(_) | ClientResponse::Fetched(_)) => unreachable!("only writes are forwarded"),
         Err(Refused { code, message }) => {
             ForwardedResult { context: bytes::Bytes::new(), siblings: 0, error: code as u32, message }
         }

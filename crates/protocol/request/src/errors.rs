@@ -3,7 +3,7 @@
 
 use dynamo_quorum::{NotEnough, Operation, Refusal};
 use dynamo_storage::StoreError;
-use dynamo_version::ContextError;
+use dynamo_version::{ContextError, UpdateError};
 use dynamo_wire::v1::{ErrorCode, ReplicaRefusal, replica_refusal::Reason};
 
 use crate::Refused;
@@ -31,6 +31,8 @@ pub(crate) fn refused_by_store(error: &StoreError) -> Refused {
         StoreError::DiskFull | StoreError::HintsFull { .. } => ErrorCode::DiskFull,
         StoreError::DiskFailing(_) | StoreError::Closed | StoreError::Sealed { .. } => ErrorCode::NotReady,
         StoreError::TooManySiblings { .. } => ErrorCode::TooManySiblings,
+        StoreError::Update(UpdateError::TooManyRemovals) => ErrorCode::BadContext,
+        StoreError::Update(_) => ErrorCode::InvalidArgument,
         StoreError::Overloaded => ErrorCode::Overloaded,
         _ => ErrorCode::Internal,
     };

@@ -32,6 +32,7 @@ mod peer;
 mod preference_list;
 pub mod replica;
 mod settings;
+pub mod types;
 mod waiter;
 
 pub use client::{Answer, ClientRequest, ClientResponse, Refused, forwarded_reply};

@@ -5,7 +5,7 @@ use dynamo_ring::{NodeId, Position};
 use dynamo_storage::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{
-    ReplicaAck, ReplicaRead, ReplicaRefusal, ReplicaReply, ReplicaRequest, ReplicaState, ReplicaWrite,
+    ForwardedUpdate, ReplicaAck, ReplicaRead, ReplicaRefusal, ReplicaReply, ReplicaRequest, ReplicaState, ReplicaWrite,
     replica_refusal::Reason, replica_reply::Reply, replica_request::Request,
 };
 use smallvec::SmallVec;
@@ -65,6 +65,10 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, place: H::Place, ho
         },
         Some(Request::Put(put)) => {
             return coordinator::begin(ClientRequest::Forwarded(put), H::forwarded_by(place, id), host);
+        }
+        Some(Request::Update(ForwardedUpdate { update, restores })) => {
+            let request = ClientRequest::ForwardedUpdate { update: update.unwrap_or_default(), restores };
+            return coordinator::begin(request, H::forwarded_by(place, id), host);
         }
         Some(Request::Table(question)) => return host.ask_tables(from, question, place),
         Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, place),

@@ -17,6 +17,8 @@ pub struct Settings {
     pub key_bytes: usize,
     /// The largest value.
     pub value_bytes: usize,
+    /// The most entries of a set or a map.
+    pub entries_max: usize,
     /// The most unfinished requests. Further ones are refused as overload.
     pub in_flight: usize,
     /// The time for a whole request.
@@ -36,6 +38,7 @@ impl Default for Settings {
         Self {
             key_bytes: 2 << 10,
             value_bytes: 1 << 20,
+            entries_max: 1000,
             in_flight: 20_000,
             deadline_us: 5_000_000,
             replica_us: 500_000,

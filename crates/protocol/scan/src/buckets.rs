@@ -128,7 +128,11 @@ impl BucketScan {
         let (dataset, bucket) = self.buckets.get(&parts.bucket)?;
         let set = states.merged(bucket.mode);
         let mut record = Record { dataset: *dataset, key: parts.key, ..Record::default() };
-        record.values.extend(set.values().into_iter().cloned());
+        match bucket.data_type {
+            None => record.values.extend(set.values().into_iter().cloned()),
+            Some(_) if set.is_deleted() => return None,
+            Some(data_type) => record.values.push(dynamo_request::types::value_of(data_type, &set).encode()),
+        }
         if self.page.request.without_values {
             record.context =
                 node.contexts().seal(bucket.stored_name(), &record.key, set.causality(), set.max_timestamp()).into();

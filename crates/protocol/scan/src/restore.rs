@@ -1,12 +1,18 @@
 //! Writes a record into a bucket as new versions, with ordinary requests.
 //!
 //! Each value is put with the same context. So the values replace what the key had, and stay siblings of each other.
+//! A set, a map or a counter is one update, which first removes all that the context covers.
 
 use bytes::Bytes;
-use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused, Standing, Surroundings, buckets::BucketSettings};
+use dynamo_request::{
+    Answer, ClientRequest, ClientResponse, Refused, Standing, Surroundings, buckets::BucketSettings, types,
+};
 use dynamo_ring::Position;
 use dynamo_version::Mode;
-use dynamo_wire::v1::{DeleteRequest, ErrorCode, GetRequest, GetResponse, PutRequest, Record};
+use dynamo_wire::{
+    DataType, Typed,
+    v1::{DeleteRequest, ErrorCode, FetchRequest, GetRequest, GetResponse, PutRequest, Record, UpdateRequest},
+};
 
 use crate::page::invalid;
 
@@ -36,6 +42,7 @@ pub struct Restore {
     bucket: String,
     /// Its values are those that are still to be put.
     record: Record,
+    is_typed: bool,
     keep_existing: bool,
     /// The R of the read that is under way or comes first. 0: the bucket's R.
     r: u32,
@@ -53,7 +60,10 @@ impl Restore {
         let settings = node.bucket(bucket)?;
         record.values.sort_unstable();
         record.values.dedup();
-        record.values.iter().try_for_each(|value| node.settings().check_value(value.len()))?;
+        match settings.data_type {
+            None => record.values.iter().try_for_each(|value| node.settings().check_value(value.len()))?,
+            Some(data_type) => check_typed(&record.values, data_type)?,
+        }
         if !record.sort_key.is_empty() {
             return Err(invalid("the record has a sort key, and a bucket has none", "store it in a DynamoDB table"));
         }
@@ -62,7 +72,14 @@ impl Restore {
             return Err(invalid(what, "store it in a bucket that keeps siblings"));
         }
         let r = widest_read(&settings, &record.key, node);
-        Ok(Self { bucket: bucket.to_owned(), record, keep_existing, r, written: 0 })
+        Ok(Self {
+            bucket: bucket.to_owned(),
+            record,
+            is_typed: settings.data_type.is_some(),
+            keep_existing,
+            r,
+            written: 0,
+        })
     }
 
     /// What its read would be answered, for a key that a [`Vacancy`](crate::Vacancy) has just found vacant. Pass it to
@@ -83,6 +100,10 @@ impl Restore {
             Some(Err(refused)) if was_wide && refused.code == ErrorCode::NotEnoughReplicas => self.get(),
             Some(Err(refused)) => RestoreStep::Done(Err(self.explain(refused))),
             Some(Ok(ClientResponse::Get(found))) => self.on_found(found),
+            Some(Ok(ClientResponse::Fetched(found))) => {
+                let dynamo_wire::Fetched { value, context, exists } = *found;
+                self.on_found(GetResponse { values: Vec::from_iter(exists.then(|| value.encode())), context })
+            }
             Some(Ok(ClientResponse::Written { .. })) => {
                 self.written += 1;
                 self.write()
@@ -92,7 +113,10 @@ impl Restore {
 
     fn get(&self) -> RestoreStep {
         let (bucket, key) = (self.bucket.clone(), self.record.key.clone());
-        RestoreStep::Request(ClientRequest::Get(GetRequest { bucket, key, r: self.r }))
+        RestoreStep::Request(match self.is_typed {
+            true => ClientRequest::Fetch(FetchRequest { bucket, key, r: self.r }),
+            false => ClientRequest::Get(GetRequest { bucket, key, r: self.r }),
+        })
     }
 
     /// Without `keep_existing` it also writes values that look equal: a deletion that the read missed may cover them.
@@ -120,8 +144,12 @@ impl Restore {
     fn write(&mut self) -> RestoreStep {
         let (bucket, key, context) = (self.bucket.clone(), self.record.key.clone(), self.record.context.clone());
         RestoreStep::Request(match self.record.values.pop() {
-            Some(value) => ClientRequest::Put(PutRequest { bucket, key, value, context, w: 0 }),
             None if self.written > 0 || context.is_empty() => return RestoreStep::Done(Ok(Stored::Written)),
+            value if self.is_typed => {
+                let changes = types::replacing_with(value.and_then(Typed::decode));
+                ClientRequest::Restore(Box::new(UpdateRequest { bucket, key, context, ..changes }))
+            }
+            Some(value) => ClientRequest::Put(PutRequest { bucket, key, value, context, w: 0 }),
             None => ClientRequest::Delete(DeleteRequest { bucket, key, context, w: 0 }),
         })
     }
@@ -135,6 +163,14 @@ impl Restore {
             format!("the key got {written} of its {all} values, and the next one failed: {}", refused.message);
         Refused::new(refused.code, message)
     }
+}
+
+fn check_typed(values: &[Bytes], data_type: DataType) -> Result<(), Refused> {
+    let fits = |value: &Bytes| Typed::decode(value.clone()).is_some_and(|value| value.data_type() == data_type);
+    if values.len() <= 1 && values.iter().all(fits) {
+        return Ok(());
+    }
+    Err(invalid(format!("the bucket holds {data_type}s, and the record is none"), "store it in a bucket of its mode"))
 }
 
 /// The R that reaches all replicas that are up, or 0 if the bucket's R is no lower. A version that the read misses

@@ -45,15 +45,23 @@ impl Causality {
     }
 
     /// Whether it covers this write.
+    #[inline]
     pub fn covers(&self, dot: &Dot) -> bool {
         dot.counter <= self.counter(&dot.actor) || self.cloud.binary_search(dot).is_ok()
     }
 
     /// The number up to which all of the actor's writes are covered, or 0 for none. Detached dots do not count.
+    #[inline]
     pub fn counter(&self, actor: &Actor) -> u64 {
-        match self.position(actor) {
-            Ok(at) => self.vector[at].1,
-            Err(_) => 0,
+        self.index_of(actor).map_or(0, |at| self.vector[at].1)
+    }
+
+    /// Most keys have a few actors, for which a plain search is cheaper.
+    #[inline]
+    pub(crate) fn index_of(&self, actor: &Actor) -> Option<usize> {
+        match &self.vector[..] {
+            few if few.len() <= 8 => few.iter().position(|(known, _)| known == actor),
+            _ => self.position(actor).ok(),
         }
     }
 
@@ -153,7 +161,7 @@ impl Causality {
         }
     }
 
-    fn covers_all(&self, other: &Causality) -> bool {
+    pub(crate) fn covers_all(&self, other: &Causality) -> bool {
         // Only outside of normal form could our vector and cloud cover an entry together, so the vector alone decides.
         other.vector.iter().all(|(actor, counter)| self.counter(actor) >= *counter)
             && other.cloud.iter().all(|dot| self.covers(dot))

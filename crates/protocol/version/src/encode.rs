@@ -8,6 +8,11 @@
 //! - Sibling: `dot | timestamp (8 bytes, big-endian) | payload`. The payload is 0 for a tombstone, or 1, the length and
 //!   the value.
 //!
+//! A set has format 2 if it has one of these payloads, and format 1 otherwise:
+//! - Entry: `2 | length | length of the name | name | value`.
+//! - Share: `3 | total (8 bytes, big-endian)`.
+//! - Removal: `4 | causality | count | (length | name)*`.
+//!
 //! Counts, lengths and counters are varints, too: LEB128 in the shortest form.
 //!
 //! Decoding accepts only what encoding produces, copies no value, and never panics.
@@ -22,13 +27,19 @@ use crate::{
     clock::Timestamp,
     dot::{Actor, COUNTER_MAX, Dot},
     siblings::{Payload, Sibling, SiblingSet},
+    types::{Entry, Removal},
 };
 
-/// The format of a sibling set that is written, and the newest that is read. It is the first byte.
-pub const FORMAT: u8 = 1;
+/// The newest format of a sibling set. It is the first byte.
+pub const FORMAT: u8 = 2;
+/// This format has only values and tombstones.
+const PLAIN: u8 = 1;
 
 const TOMBSTONE: u8 = 0;
 const VALUE: u8 = 1;
+const ENTRY: u8 = 2;
+const SHARE: u8 = 3;
+const REMOVAL: u8 = 4;
 /// The fewest bytes of an actor with its counter, of a sibling, and of a dot. They limit what a count may claim.
 const ENTRY_BYTES_MIN: usize = 19;
 const SIBLING_BYTES_MIN: usize = 11;
@@ -87,7 +98,8 @@ impl SiblingSet {
 
     /// Appends the canonical encoding.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
-        out.push(FORMAT);
+        let format_at = out.len();
+        out.push(PLAIN);
         self.causality.encode_into(out);
         put_varint(out, self.siblings.len() as u64);
         for Sibling { dot, timestamp, payload } in &self.siblings {
@@ -97,8 +109,22 @@ impl SiblingSet {
                 Payload::Tombstone => out.push(TOMBSTONE),
                 Payload::Value(value) => {
                     out.push(VALUE);
-                    put_varint(out, value.len() as u64);
-                    out.extend_from_slice(value);
+                    put_bytes(out, value);
+                }
+                Payload::Entry(Entry(packed)) => {
+                    out[format_at] = FORMAT;
+                    out.push(ENTRY);
+                    put_bytes(out, packed);
+                }
+                Payload::Share(total) => {
+                    out[format_at] = FORMAT;
+                    out.push(SHARE);
+                    out.extend_from_slice(&total.to_be_bytes());
+                }
+                Payload::Removal(removal) => {
+                    out[format_at] = FORMAT;
+                    out.push(REMOVAL);
+                    removal.encode_into(out);
                 }
             }
         }
@@ -111,7 +137,7 @@ impl SiblingSet {
     pub fn decode(encoded: Bytes) -> Result<Self, DecodeError> {
         let mut input = Input(&encoded);
         match input.u8()? {
-            FORMAT => {}
+            PLAIN | FORMAT => {}
             0 => return Err(DecodeError::NotCanonical("format 0")),
             found => return Err(DecodeError::NewerFormat { found }),
         }
@@ -119,6 +145,9 @@ impl SiblingSet {
         let mut set = SiblingSet::new();
         set.causality.fill_from(&mut input)?;
         let count = input.count(SIBLING_BYTES_MIN)?;
+        if count > 1 {
+            set.siblings.reserve_exact(count + 1);
+        }
         for _ in 0..count {
             let sibling = set.get_sibling(&mut input, &encoded)?;
             if set.siblings.last().is_some_and(|last| last.dot >= sibling.dot) {
@@ -133,6 +162,10 @@ impl SiblingSet {
             // No write leaves such a state. If it were accepted, a key with acknowledged writes would seem never
             // written.
             return Err(DecodeError::NotCanonical("a written key without a version"));
+        }
+        let is_plain = |sibling: &Sibling| matches!(sibling.payload, Payload::Value(_) | Payload::Tombstone);
+        if encoded[0] == FORMAT && set.siblings.iter().all(is_plain) {
+            return Err(DecodeError::NotCanonical("a newer format than it needs"));
         }
         Ok(set)
     }
@@ -152,22 +185,48 @@ impl SiblingSet {
         let timestamp = Timestamp(input.u64()?);
         let payload = match input.u8()? {
             TOMBSTONE => Payload::Tombstone,
-            VALUE => {
-                let length = usize::try_from(input.varint()?).map_err(|_| DecodeError::Truncated)?;
-                Payload::Value(encoded.slice_ref(input.take(length)?))
+            VALUE => Payload::Value(encoded.slice_ref(input.bytes()?)),
+            ENTRY if encoded[0] == FORMAT => {
+                let packed = input.bytes()?;
+                Input(packed).bytes()?;
+                Payload::Entry(Entry(encoded.slice_ref(packed)))
             }
+            SHARE if encoded[0] == FORMAT => Payload::Share(input.u64()?.cast_signed()),
+            REMOVAL if encoded[0] == FORMAT => Payload::Removal(Removal::decode_from(input, encoded)?),
             _ => return Err(DecodeError::NotCanonical("a payload of unknown kind")),
         };
         Ok(Sibling { dot, timestamp, payload })
     }
 }
 
+impl Removal {
+    #[cold]
+    fn encode_into(&self, out: &mut Vec<u8>) {
+        self.seen.encode_into(out);
+        put_varint(out, self.names.len() as u64);
+        self.names.iter().for_each(|name| put_bytes(out, name));
+    }
+
+    #[cold]
+    fn decode_from(input: &mut Input<'_>, encoded: &Bytes) -> Result<Box<Self>, DecodeError> {
+        let (seen, mut names) = (Causality::decode_from(input)?, Vec::<Bytes>::new());
+        for _ in 0..input.count(1)? {
+            let name = encoded.slice_ref(input.bytes()?);
+            if names.last().is_some_and(|last| *last >= name) {
+                return Err(DecodeError::NotCanonical("removed names out of order"));
+            }
+            names.push(name);
+        }
+        Ok(Box::new(Self { names, seen }))
+    }
+}
+
 impl Payload {
-    /// Bytes of the value; 0 for a tombstone.
+    /// Bytes of the value or the entry; 0 for anything else.
     pub fn len(&self) -> usize {
         match self {
-            Payload::Value(value) => value.len(),
-            Payload::Tombstone => 0,
+            Payload::Value(bytes) | Payload::Entry(Entry(bytes)) => bytes.len(),
+            Payload::Tombstone | Payload::Share(_) | Payload::Removal(_) => 0,
         }
     }
 
@@ -224,9 +283,9 @@ impl Causality {
 
     /// Writes the actor's index in the vector plus one, or `0` and the actor. Then writes the counter.
     fn put_dot(&self, out: &mut Vec<u8>, dot: &Dot) {
-        match self.vector.binary_search_by(|(actor, _)| actor.cmp(&dot.actor)) {
-            Ok(index) => put_varint(out, index as u64 + 1),
-            Err(_) => {
+        match self.index_of(&dot.actor) {
+            Some(index) => put_varint(out, index as u64 + 1),
+            None => {
                 out.push(0);
                 put_actor(out, &dot.actor);
             }
@@ -260,6 +319,13 @@ fn put_actor(out: &mut Vec<u8>, actor: &Actor) {
     put_varint(out, actor.key_epoch);
 }
 
+#[inline]
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_varint(out, bytes.len() as u64);
+    out.extend_from_slice(bytes);
+}
+
+#[inline]
 fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
@@ -286,7 +352,10 @@ impl<'a> Input<'a> {
         Ok(*first)
     }
 
-    fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
+    /// Reads a length, and as many bytes.
+    #[inline]
+    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
+        let length = usize::try_from(self.varint()?).map_err(|_| DecodeError::Truncated)?;
         let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Truncated)?;
         self.0 = rest;
         Ok(taken)
@@ -325,6 +394,12 @@ impl<'a> Input<'a> {
 
     #[inline]
     fn varint(&mut self) -> Result<u64, DecodeError> {
+        let [byte @ ..0x80, rest @ ..] = self.0 else { return self.long_varint() };
+        self.0 = rest;
+        Ok(u64::from(*byte))
+    }
+
+    fn long_varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0;
         for shift in (0..u64::BITS).step_by(7) {
             let byte = self.u8()?;

@@ -3,6 +3,7 @@
 //! - [`Dot`] and [`Actor`] name a write.
 //! - [`Causality`] is the set of writes that a client or replica has seen.
 //! - [`SiblingSet`] is a key's state at a replica. Replicas merge their sets.
+//! - [`Update`] changes a set, a map or a counter, whose entries are siblings.
 //! - [`mint`] picks the dot of a new write.
 //! - [`Timestamp`] orders concurrent writes in last-write-wins buckets.
 //! - [`ContextCodec`] seals the contexts that clients carry from a get to a put.
@@ -46,6 +47,7 @@ mod dot;
 mod encode;
 mod mint;
 mod siblings;
+mod types;
 
 pub use causality::Causality;
 pub use clock::Timestamp;
@@ -54,3 +56,4 @@ pub use dot::{Actor, Dot};
 pub use encode::{DecodeError, FORMAT};
 pub use mint::{Minter, mint};
 pub use siblings::{Mode, Payload, Relation, Sibling, SiblingSet};
+pub use types::{Entry, Removal, Size, Update, UpdateError};

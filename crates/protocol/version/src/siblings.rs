@@ -9,6 +9,7 @@ use crate::{
     causality::Causality,
     clock::Timestamp,
     dot::{Actor, Dot},
+    types::{Entry, Removal},
 };
 
 /// What happens to concurrent writes. Each bucket chooses (§6).
@@ -28,6 +29,12 @@ pub enum Payload {
     Value(Bytes),
     /// A delete. It is kept so that replicas that have not heard of it can be told.
     Tombstone,
+    /// A member of a set, an entry of a map, or the base of a counter.
+    Entry(Entry),
+    /// The sum of what one actor has added to a counter.
+    Share(i64),
+    /// A removal of entries that may still arrive.
+    Removal(Box<Removal>),
 }
 
 /// One version of a key.
@@ -35,7 +42,7 @@ pub enum Payload {
 pub struct Sibling {
     /// The name of the write that made it.
     pub dot: Dot,
-    /// When it was written, by the coordinator's hybrid clock. Only last-write-wins uses it.
+    /// When it was written, by the coordinator's hybrid clock. Only last-write-wins and maps use it.
     pub timestamp: Timestamp,
     /// What was written.
     pub payload: Payload,
@@ -98,9 +105,10 @@ impl SiblingSet {
         values
     }
 
-    /// Whether the key was written and all its versions are tombstones. A get then finds nothing.
+    /// Whether the key was written and all its versions are tombstones or removals. A get then finds nothing.
     pub fn is_deleted(&self) -> bool {
-        !self.is_empty() && self.siblings.iter().all(|sibling| sibling.payload == Payload::Tombstone)
+        !self.is_empty()
+            && self.siblings.iter().all(|sibling| matches!(sibling.payload, Payload::Tombstone | Payload::Removal(_)))
     }
 
     /// The latest timestamp among the versions, tombstones included; 0 for none.
@@ -149,7 +157,8 @@ impl SiblingSet {
             return !self.is_empty();
         }
         let before = self.siblings.len();
-        self.siblings.retain(|sibling| other.has(&sibling.dot) || !other.causality.covers(&sibling.dot));
+        let mut theirs = &other.siblings[..];
+        self.siblings.retain(|sibling| skips_past(&mut theirs, &sibling.dot) || !other.causality.covers(&sibling.dot));
         let dropped = self.siblings.len() != before;
         for sibling in &other.siblings {
             // What is covered is here already, or was superseded.
@@ -163,15 +172,20 @@ impl SiblingSet {
     }
 
     /// Removes actors that never write again, so that a key's causality does not grow with each node that ever existed.
-    /// An actor stays while one of its versions is in the set. Returns whether anything changed.
+    /// An actor stays while one of its versions is in the set. Pending removals go, too: what they wait for will never
+    /// come. Returns whether anything changed.
     ///
     /// Prune only what all replicas have alike, and only when no other state is under way. A state that still knows a
     /// pruned write brings it back, as a merge has to. A state with an older version of that actor brings that version
     /// back, too, as if it were new.
     pub fn prune(&mut self, retired: impl Fn(&Actor) -> bool) -> bool {
+        let drops_removals = self.has_pending_removals() && !self.is_deleted();
+        if drops_removals {
+            self.siblings.retain(|sibling| !matches!(sibling.payload, Payload::Removal(_)));
+        }
         let siblings = &self.siblings;
         let is_left = |actor: &Actor| siblings.iter().any(|sibling| sibling.dot.actor == *actor);
-        self.causality.retain(|actor| !retired(actor) || is_left(actor))
+        self.causality.retain(|actor| !retired(actor) || is_left(actor)) || drops_removals
     }
 
     /// How this state relates to another.
@@ -185,20 +199,22 @@ impl SiblingSet {
         }
     }
 
-    fn has(&self, dot: &Dot) -> bool {
-        self.siblings.binary_search_by(|sibling| sibling.dot.cmp(dot)).is_ok()
-    }
-
-    fn insert(&mut self, sibling: Sibling) {
+    pub(crate) fn insert(&mut self, sibling: Sibling) {
         if let Err(at) = self.siblings.binary_search_by(|known| known.dot.cmp(&sibling.dot)) {
             self.siblings.insert(at, sibling);
         }
     }
 
-    /// Applies last-write-wins to the versions that are left. Returns whether any was dropped.
+    /// Applies pending removals, and last-write-wins. Returns whether any version was dropped.
+    #[inline]
     fn resolve(&mut self, mode: Mode) -> bool {
+        self.siblings.len() > 1 && self.resolve_several(mode)
+    }
+
+    fn resolve_several(&mut self, mode: Mode) -> bool {
+        let removed = self.has_pending_removals() && self.apply_removals();
         if mode == Mode::Siblings || self.siblings.len() < 2 {
-            return false;
+            return removed;
         }
         let winner = self.siblings.iter().enumerate().max_by_key(|(_, sibling)| (sibling.timestamp, sibling.dot));
         let winner = winner.map(|(at, _)| at).expect("at least two");
@@ -206,4 +222,20 @@ impl SiblingSet {
         self.siblings.truncate(1);
         true
     }
+}
+
+/// Skips the sorted siblings up to and with this dot. Returns whether they had it.
+#[inline]
+fn skips_past(siblings: &mut &[Sibling], dot: &Dot) -> bool {
+    while let [first, rest @ ..] = *siblings {
+        if first.dot == *dot {
+            *siblings = rest;
+            return true;
+        }
+        if first.dot > *dot {
+            break;
+        }
+        *siblings = rest;
+    }
+    false
 }

@@ -102,6 +102,13 @@ impl<'a> Planner<'a> {
                 let input = WriteInput { context: &context, context_ts, payload, mode, wall_ms };
                 self.write(&key, hint_for, input).map(Outcome::Applied)
             }
+            Op::Update { key, update, limit, wall_ms, hint_for, epoch, .. } => {
+                self.check_fence(&key, hint_for, epoch)?;
+                let (place, minter) = (self.place(&key, hint_for)?, self.minter());
+                let next =
+                    apply::update(place.current.as_ref(), &update, limit, wall_ms, &minter, || self.epochs.take());
+                self.settle(place, &key, next).map(Outcome::Applied)
+            }
             Op::Merge { key, set, digest, mode, hint_for, epoch, .. } => {
                 self.check_fence(&key, hint_for, epoch)?;
                 self.merge(&key, hint_for, MergeInput { set, digest, mode }).map(Outcome::Applied)
@@ -196,15 +203,18 @@ impl<'a> Planner<'a> {
         Outcome::Fenced
     }
 
+    fn minter(&self) -> Minter {
+        Minter { node: self.settings.node, incarnation: self.settings.incarnation, epoch_floor: self.epochs.floor() }
+    }
+
     fn write(
         &mut self,
         key: &RecordKey,
         hint_for: Option<NodeId>,
         input: WriteInput<'_>,
     ) -> Result<Applied, StoreError> {
-        let PlanSettings { node, incarnation, .. } = self.settings;
         let place = self.place(key, hint_for)?;
-        let minter = Minter { node, incarnation, epoch_floor: self.epochs.floor() };
+        let minter = self.minter();
         let current = place.current.as_ref();
         let large = current.filter(|record| record.set.len() > UNSEEN_BYTES_MAX);
         let again = large.map(|record| (record, input.clone()));
@@ -347,5 +357,6 @@ fn apply_error(error: ApplyError, key: &RecordKey) -> StoreError {
     match error {
         ApplyError::Stored(_) => corrupt(key),
         ApplyError::Received(what) => StoreError::BadState(what),
+        ApplyError::Update(error) => StoreError::Update(error),
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
-use dynamo_version::{Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
+use dynamo_version::{Causality, Dot, Mode, Payload, SiblingSet, Size, Timestamp, Update};
 use smallvec::SmallVec;
 
 use super::Durability;
@@ -47,6 +47,23 @@ pub enum Op {
         epoch: u64,
         /// With [`Durability::OneFsync`](super::Durability): this replica's copy must be durable before it is
         /// acknowledged.
+        sync: bool,
+    },
+    /// This node coordinates an update of a set, a map or a counter. Its result is that of a `Write`.
+    Update {
+        /// Which record.
+        key: RecordKey,
+        /// What to change.
+        update: Box<Update>,
+        /// The update must not grow the key beyond this.
+        limit: Size,
+        /// As in `Write`.
+        wall_ms: u64,
+        /// As in `Write`.
+        hint_for: Option<NodeId>,
+        /// As in `Write`.
+        epoch: u64,
+        /// As in `Write`.
         sync: bool,
     },
     /// Merges a state from another replica into the record: a replicated write, a read repair, or a delivered hint.
@@ -151,11 +168,16 @@ pub enum Op {
 const APPEND_READS_MAX: usize = 100;
 
 impl Op {
+    /// Whether it may take a key epoch.
+    pub(crate) fn mints(&self) -> bool {
+        matches!(self, Op::Write { .. } | Op::Update { .. })
+    }
+
     /// The memory that the operation takes while it waits, roughly.
     pub(super) fn bytes(&self) -> usize {
         let payload = match self {
-            Op::Write { key, payload: Payload::Value(value), .. } => key.as_bytes().len() + value.len(),
-            Op::Write { key, payload: Payload::Tombstone, .. } => key.as_bytes().len(),
+            Op::Write { key, payload, .. } => key.as_bytes().len() + payload.len(),
+            Op::Update { key, update, .. } => key.as_bytes().len() + update.bytes(),
             Op::Merge { key, set, .. } => key.as_bytes().len() + set.len(),
             Op::KeepHint { key, .. } | Op::DropHint { key, .. } | Op::Collect { key, .. } | Op::Mend { key } => {
                 key.as_bytes().len()
@@ -172,7 +194,9 @@ impl Op {
     /// Calls `found` with the key of each record that a client's write will read.
     pub(super) fn reads(&self, mut found: impl FnMut(Bytes)) {
         match self {
-            Op::Write { key, hint_for: None, .. } | Op::Merge { key, hint_for: None, .. } => {
+            Op::Write { key, hint_for: None, .. }
+            | Op::Update { key, hint_for: None, .. }
+            | Op::Merge { key, hint_for: None, .. } => {
                 found(key.as_bytes().clone());
             }
             Op::Table(partition, TableOp::Write { table, action, .. }) => {
@@ -192,7 +216,8 @@ impl Op {
             // A note follows a write that the store has accepted.
             Op::Write { payload: Payload::Tombstone, .. } | Op::KeepHint { .. } => Room::Deletions,
             Op::Merge { set, .. } if is_deletion(set) => Room::Deletions,
-            Op::Write { .. } | Op::Merge { .. } => Room::Everything,
+            Op::Update { update, .. } if update.deletes() => Room::Deletions,
+            Op::Write { .. } | Op::Update { .. } | Op::Merge { .. } => Room::Everything,
             Op::Table(_, op) => op.needs(),
             Op::PutMeta { value: Some(value), .. } if value.len() > 64 << 10 => Room::Deletions,
             Op::PutMeta { .. } | Op::DropHint { .. } | Op::Fence { .. } | Op::Rebuild { .. } => Room::BookKeeping,
@@ -212,7 +237,7 @@ impl Op {
             (Op::PutMeta { .. } | Op::Fence { .. } | Op::Table(..), _) => true,
             (_, Durability::Fsync) => true,
             (_, Durability::Interval { .. }) => false,
-            (Op::Write { sync, .. } | Op::Merge { sync, .. }, Durability::OneFsync) => *sync,
+            (Op::Write { sync, .. } | Op::Update { sync, .. } | Op::Merge { sync, .. }, Durability::OneFsync) => *sync,
             (Op::KeepHint { .. }, Durability::OneFsync) => false,
         }
     }

@@ -156,7 +156,7 @@ impl<C: Completion> Writer<C> {
 
     fn apply(&mut self, ops: &mut Vec<Op>, completions: &mut Vec<(C, bool)>) {
         self.core.set_incarnation(self.shared.incarnation.load(Ordering::Acquire));
-        let writes = ops.iter().filter(|op| matches!(op, Op::Write { .. })).count();
+        let writes = ops.iter().filter(|op| op.mints()).count();
         let mut results = Vec::with_capacity(ops.len());
         let reserved = self.core.try_reserve(writes).map_err(Uncommitted::from);
         if let Ok(true) = reserved {

@@ -10,6 +10,8 @@ use rustls::{
 
 use crate::{HTTP2, Material, provider};
 
+const HTTP1: &[u8] = b"http/1.1";
+
 /// Whether a caller has to show a certificate. A certificate that is shown has to be trusted in both cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Certificates {
@@ -30,7 +32,8 @@ pub fn config(material: &Material, certificates: Certificates) -> Result<ServerC
         Certificates::Asked => verifier.allow_unauthenticated().build(),
     }
     .map_err(|error| error.to_string())?;
-    build(material, verifier, HTTP2, &[&TLS13])
+    // A gRPC client may offer both, so HTTP/2 comes first.
+    build(material, verifier, &[HTTP2, HTTP1], &[&TLS13])
 }
 
 /// The configuration for a port that speaks HTTP/1.1, and asks for no certificates. It also takes TLS 1.2, which is
@@ -39,13 +42,13 @@ pub fn config(material: &Material, certificates: Certificates) -> Result<ServerC
 /// # Errors
 /// As for [`config`].
 pub fn http1_config(material: &Material) -> Result<ServerConfig, String> {
-    build(material, WebPkiClientVerifier::no_client_auth(), b"http/1.1", &[&TLS13, &TLS12])
+    build(material, WebPkiClientVerifier::no_client_auth(), &[HTTP1], &[&TLS13, &TLS12])
 }
 
 fn build(
     material: &Material,
     verifier: Arc<dyn ClientCertVerifier>,
-    protocol: &[u8],
+    protocols: &[&[u8]],
     versions: &[&'static SupportedProtocolVersion],
 ) -> Result<ServerConfig, String> {
     let mut config = ServerConfig::builder_with_provider(provider())
@@ -54,7 +57,7 @@ fn build(
         .with_client_cert_verifier(verifier)
         .with_single_cert(material.chain.clone(), material.key.clone_key())
         .map_err(|error| error.to_string())?;
-    config.alpn_protocols = vec![protocol.to_vec()];
+    config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(config)

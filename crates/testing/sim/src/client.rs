@@ -5,15 +5,20 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_request::{ClientRequest as Operation, ClientResponse};
-use dynamo_wire::v1::{DeleteRequest, ErrorCode, GetRequest, GetResponse, PutRequest};
+use dynamo_wire::{
+    Fetched,
+    v1::{DeleteRequest, ErrorCode, FetchRequest, GetRequest, GetResponse, PutRequest, UpdateRequest},
+};
 
 use crate::{
+    check::types::Sighting,
     coverage::cover,
     history::{Promise, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of},
     message::{About, Answer, ClientRequest},
     network::Fate,
     plan::{OpKind, PlannedOp},
     promise::promise_of,
+    type_client,
     world::{Event, Kernel, Power, say},
 };
 
@@ -101,7 +106,10 @@ impl Client {
         } else {
             say!(kernel, "client-{} gets key-{key} at node-{node}", self.index);
             let (bucket, key) = names(key, kernel);
-            Operation::Get(GetRequest { bucket, key, r: 0 })
+            match kernel.shape.plan.typed {
+                true => Operation::Fetch(FetchRequest { bucket, key, r: 0 }),
+                false => Operation::Get(GetRequest { bucket, key, r: 0 }),
+            }
         };
         let about = About { key, write: current.write };
         self.current = Some(current);
@@ -126,7 +134,9 @@ impl Client {
         let key = current.op.key;
         let context = self.contexts.get(&key).filter(|_| current.op.what != OpKind::BlindPut).cloned();
         let Context { sealed, seen } = context.unwrap_or(Context { sealed: Bytes::new(), seen: Seen::from([]) });
-        let delete = current.op.what == OpKind::Delete;
+        // For the checkers of plain writes, an update has no value and replaces none.
+        let is_typed = kernel.shape.plan.typed;
+        let delete = is_typed || current.op.what == OpKind::Delete;
         if current.write.is_some() {
             cover!("client.retried_write");
         }
@@ -137,7 +147,7 @@ impl Client {
             client: self.index,
             key,
             delete,
-            seen: seen.clone(),
+            seen: if is_typed { Seen::from([]) } else { seen.clone() },
             began_us: kernel.now,
             ended_us: None,
             outcome: WriteOutcome::Unknown,
@@ -145,6 +155,14 @@ impl Client {
             promise,
             refused: None,
         });
+        if is_typed {
+            say!(kernel, "client-{} sends write {write} of key-{key} to node-{node}", self.index);
+            let changes = type_client::changes(current.op, write, (!sealed.is_empty()).then_some(&seen), kernel);
+            // A node that reads for the client needs no more replicas for that than for the write.
+            let (settings, (bucket, key)) = (kernel.shape.bucket_of(key), names(key, kernel));
+            let r = if settings.strict { 0 } else { settings.r.min(settings.w).into() };
+            return (write, Operation::Update(Box::new(UpdateRequest { bucket, key, context: sealed, r, ..changes })));
+        }
         let what = if delete { "deletes" } else { "puts" };
         say!(kernel, "client-{} {what} write {write} of key-{key} at node-{node}, having seen {seen:?}", self.index);
         let ((bucket, key), context) = (names(key, kernel), sealed);
@@ -156,13 +174,14 @@ impl Client {
     }
 
     /// Takes an answer. The client ignores one that comes too late.
-    pub fn on_answer(&mut self, attempt: u32, Answer { answer, deletes }: Answer, kernel: &mut Kernel) {
+    pub fn on_answer(&mut self, attempt: u32, Answer { answer, covered }: Answer, kernel: &mut Kernel) {
         if attempt != self.attempt || self.current.is_none() {
             return;
         }
         self.attempt += 1;
         match answer {
-            Ok(ClientResponse::Get(GetResponse { values, context })) => self.got(&values, &deletes, context, kernel),
+            Ok(ClientResponse::Get(GetResponse { values, context })) => self.got(&values, &covered, context, kernel),
+            Ok(ClientResponse::Fetched(fetched)) => self.fetched(*fetched, &covered, kernel),
             Ok(ClientResponse::Written { context, .. }) => self.written(context, kernel),
             Err(refused) => self.refused(refused.code, kernel),
         }
@@ -184,9 +203,22 @@ impl Client {
         say!(kernel, "client-{} finds {seen:?} in key-{key}", self.index);
         let (client, began_us, ended_us) = (self.index, current.began_us, kernel.now);
         kernel.history.reads.push(ReadRecord { client, key, began_us, ended_us, found: seen.clone(), strange });
-        let deletes_nothing = current.op.what == OpKind::Delete && values.is_empty();
-        let writes_now = matches!(current.op.what, OpKind::Update | OpKind::Delete) && !deletes_nothing;
-        self.contexts.insert(key, Context { sealed, seen });
+        self.go_on(Context { sealed, seen }, !values.is_empty(), kernel);
+    }
+
+    fn fetched(&mut self, Fetched { value, context, exists }: Fetched, covered: &[WriteId], kernel: &mut Kernel) {
+        let Some(Current { op, began_us, .. }) = self.current else { return };
+        say!(kernel, "client-{} finds {value:?} in key-{}", self.index, op.key);
+        let sighting = Sighting { value, covered: covered.into(), began_us, ended_us: kernel.now };
+        kernel.typed(op.key).sightings.push(sighting);
+        self.go_on(Context { sealed: context, seen: covered.into() }, exists, kernel);
+    }
+
+    /// Keeps the context of a read, and makes the write that follows it.
+    fn go_on(&mut self, context: Context, exists: bool, kernel: &mut Kernel) {
+        let Some(current) = &mut self.current else { return };
+        let writes_now = current.op.what == OpKind::Update || (current.op.what == OpKind::Delete && exists);
+        self.contexts.insert(current.op.key, context);
         if writes_now {
             (current.writing, current.tries) = (true, 0);
             return self.send(kernel);
@@ -201,19 +233,23 @@ impl Client {
         record.outcome = WriteOutcome::Acknowledged;
         record.ended_us = Some(kernel.now);
         say!(kernel, "client-{} hears that write {write} is safe", self.index);
-        self.contexts.insert(key, Context { sealed, seen: Seen::from([write]) });
+        if !kernel.shape.plan.typed {
+            self.contexts.insert(key, Context { sealed, seen: Seen::from([write]) });
+        }
         self.finish(kernel);
     }
 
     fn refused(&mut self, refused: ErrorCode, kernel: &mut Kernel) {
         let Some(current) = &self.current else { return };
         say!(kernel, "client-{} is refused: {refused:?}", self.index);
+        let is_full = refused == ErrorCode::TooManySiblings
+            || (kernel.shape.plan.typed && matches!(refused, ErrorCode::InvalidArgument | ErrorCode::BadContext));
         if current.writing {
             let write = current.write.expect("a write was begun");
             let record = &mut kernel.history.writes[write as usize];
             record.ended_us = Some(kernel.now);
             record.refused = Some(format!("{refused:?}"));
-            if refused == ErrorCode::TooManySiblings {
+            if is_full {
                 // The limit applies to the key on every node, until a client writes with a context that it has read.
                 record.promise = Promise::None;
             }
@@ -223,7 +259,7 @@ impl Client {
         } else {
             kernel.history.failed_reads += 1;
         }
-        if matches!(refused, ErrorCode::BadContext | ErrorCode::TooManySiblings) {
+        if is_full || refused == ErrorCode::BadContext {
             return self.finish(kernel);
         }
         self.try_again(kernel);

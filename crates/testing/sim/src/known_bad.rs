@@ -45,6 +45,34 @@ pub enum KnownBad {
     Table(BadTable),
     /// A rule of backups or restores is missing.
     Backup(BadBackup),
+    /// A rule of sets, maps and counters is missing.
+    Types(BadTypes),
+}
+
+/// A missing rule of sets, maps and counters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(not(feature = "known-bad"), allow(dead_code, reason = "only the list of variants makes them"))]
+pub enum BadTypes {
+    /// A put replaces only what its coordinator has, whatever its client has read.
+    PutIgnoresContext,
+    /// A removal names only the entries that its client has read.
+    OnlyReadDots,
+    /// A removal takes only what its coordinator has.
+    NothingPending,
+    /// A delete joins its context to the record's history.
+    PlainDelete,
+    /// A key whose last entry is removed keeps no sibling.
+    NoTombstone,
+    /// A removal without a context takes what its coordinator has.
+    RemovalWithoutRead,
+    /// An increment takes over the shares of all actors of its node.
+    SharesTakenOver,
+    /// A round leaves pending removals.
+    RemovalsKept,
+    /// Equal shares count once, as equal values do.
+    EqualSharesJoined,
+    /// A replica refuses a merge beyond a key's limit.
+    MergesLimited,
 }
 
 /// A missing rule of backups or restores.
@@ -174,7 +202,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 73] = [
+    pub const ALL: [(Self, &'static str); 83] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -248,6 +276,16 @@ impl KnownBad {
         (Self::Backup(BadBackup::EventualTable), "backup-eventual-table"),
         (Self::Backup(BadBackup::RestoreWithoutContext), "restore-without-context"),
         (Self::Backup(BadBackup::RestoreChainsContexts), "restore-chains-contexts"),
+        (Self::Types(BadTypes::PutIgnoresContext), "types-put-ignores-context"),
+        (Self::Types(BadTypes::OnlyReadDots), "types-only-read-dots"),
+        (Self::Types(BadTypes::NothingPending), "types-nothing-pending"),
+        (Self::Types(BadTypes::PlainDelete), "types-plain-delete"),
+        (Self::Types(BadTypes::NoTombstone), "types-no-tombstone"),
+        (Self::Types(BadTypes::RemovalWithoutRead), "types-removal-without-read"),
+        (Self::Types(BadTypes::SharesTakenOver), "types-shares-taken-over"),
+        (Self::Types(BadTypes::RemovalsKept), "types-removals-kept"),
+        (Self::Types(BadTypes::EqualSharesJoined), "types-equal-shares-joined"),
+        (Self::Types(BadTypes::MergesLimited), "types-merges-limited"),
     ];
 
     /// The part of the variant that concerns operators, if there is one.

@@ -42,6 +42,7 @@ mod stream_client;
 mod table_client;
 pub mod table_plan;
 mod trace;
+mod type_client;
 mod world;
 
 pub use campaign::{Campaign, Failure, Tally};

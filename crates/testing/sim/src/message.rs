@@ -36,8 +36,8 @@ pub struct ClientRequest {
 #[derive(Debug)]
 pub struct Answer {
     pub answer: dynamo_request::Answer,
-    /// Deletes among the siblings of a get. A client does not see them, but its context covers them.
-    pub deletes: SmallVec<[WriteId; 1]>,
+    /// What a context covers beside values: the deletes among the siblings, or all updates of a typed key.
+    pub covered: SmallVec<[WriteId; 1]>,
 }
 
 /// A request to a peer.

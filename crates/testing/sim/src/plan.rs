@@ -28,6 +28,9 @@ pub struct Plan {
     pub network: NetworkPlan,
     /// The buckets. Keys are assigned to them in turn.
     pub buckets: Vec<BucketPlan>,
+    /// Whether the buckets hold maps, counters and sets in turn, instead of plain values.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub typed: bool,
     /// How many keys there are.
     pub keys: u16,
     /// Bytes of a value, at least 8, because the value contains the write's number.

@@ -1,9 +1,9 @@
 //! Runs one plan and reports the result.
 
-use dynamo_version::Payload;
+use dynamo_version::{Payload, SiblingSet};
 
 use crate::{
-    check::check_losses,
+    check::{check_losses, types::Sighting},
     coverage::{self, Coverage},
     history::{Ending, Evidence, Violation, check, tables},
     known_bad::KnownBad,
@@ -73,13 +73,16 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
     let (terms, set_aside) = (plan.terms(), world.set_aside());
     check_losses(&mut world.kernel, &endings, &set_aside);
+    let of_types = (0..plan.keys).find_map(|key| check_typed(&mut world, key));
     let history = &world.kernel.history;
     // A lost write says more than the difference between replicas that it causes, so it is reported first.
-    let broken = world.kernel.violation.clone();
+    let broken = world.kernel.violation.clone().or(of_types);
     let violation = broken.or_else(|| check(&Evidence::new(&terms, history, &endings)));
     let clients = &world.kernel.table_clients;
     let violation = violation.or_else(|| tables::check(&clients.history)).or(of_calls).or(unsettled).or(unanswered);
     let (writes, reads) = clients.successes();
+    // The last sighting of each key is its end.
+    let reads = reads + world.kernel.typed_keys.values().map(|key| key.sightings.len() as u64 - 1).sum::<u64>();
     let (acknowledged, reads) = (writes + history.acknowledged() as u64, reads + history.reads.len() as u64);
     if let Some(violation) = &violation {
         let (now, line) = (world.kernel.now, format!("!!! {violation}"));
@@ -97,14 +100,26 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     }
 }
 
-/// What is left of a key at the end: the merged records of its homes.
-fn ending(world: &World, key: u16) -> Ending {
-    let (shape, history) = (&world.kernel.shape, &world.kernel.history);
-    let mode = shape.bucket_of(key).mode;
-    let mut joined = dynamo_version::SiblingSet::new();
+/// The merged records of a key's homes.
+fn joined(world: &World, key: u16) -> SiblingSet {
+    let mut joined = SiblingSet::new();
     for set in world.replicas(key).into_iter().filter_map(|replica| replica.set) {
-        joined.merge(&set, mode);
+        joined.merge(&set, world.kernel.shape.bucket_of(key).mode);
     }
+    joined
+}
+
+fn check_typed(world: &mut World, key: u16) -> Option<Violation> {
+    let (data_type, set) = (world.kernel.shape.bucket_of(key).data_type?, joined(world, key));
+    let (value, kernel) = (dynamo_request::types::value_of(data_type, &set), &mut world.kernel);
+    let covered = kernel.covered(key, set.causality());
+    kernel.typed(key).sightings.push(Sighting { value, covered, began_us: u64::MAX, ended_us: u64::MAX });
+    kernel.typed_keys[&key].check(key, &kernel.shape.plan, &kernel.history)
+}
+
+/// What is left of a key at the end.
+fn ending(world: &World, key: u16) -> Ending {
+    let (joined, history) = (joined(world, key), &world.kernel.history);
     let mut ending = Ending {
         siblings: joined.values().len(),
         actors: joined.causality().entries().len() + joined.causality().dots().len(),
@@ -114,11 +129,12 @@ fn ending(world: &World, key: u16) -> Ending {
         let write = match &sibling.payload {
             Payload::Value(value) => history.write_in(key, value),
             Payload::Tombstone => history.write_of(key, &sibling.dot),
+            Payload::Entry(_) | Payload::Share(_) | Payload::Removal(_) => continue,
         };
         match (write, &sibling.payload) {
             (Some(write), _) => ending.standing.push(write),
             (None, Payload::Value(value)) => ending.strange.push(value.escape_ascii().to_string()),
-            (None, Payload::Tombstone) => ending.strange.push(format!("a delete {:?}", sibling.dot)),
+            (None, _) => ending.strange.push(format!("a delete {:?}", sibling.dot)),
         }
     }
     ending.standing.sort_unstable();

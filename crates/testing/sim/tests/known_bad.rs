@@ -23,8 +23,19 @@ const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
     ("restarts-without-quorum", "operator-rollout", 8, &["disruption"]),
 ];
 
-/// A variant of tables, losses or backups, the scenario, a seed that shows it, and the checker that notices it.
+/// A variant of types, tables, losses or backups, the scenario, a seed that shows it, and the checker that notices it.
 const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
+    ("no-key-epochs", "types-apart", 0, "types"),
+    ("types-put-ignores-context", "types-apart", 68, "types"),
+    ("types-only-read-dots", "types-apart", 20, "types"),
+    ("types-nothing-pending", "types-apart", 0, "types"),
+    ("types-plain-delete", "types-apart", 71, "types"),
+    ("types-no-tombstone", "types-faults", 0, "settle"),
+    ("types-removal-without-read", "types-faults", 0, "types"),
+    ("types-shares-taken-over", "types-disks", 0, "types"),
+    ("types-removals-kept", "types-apart", 10, "settle"),
+    ("types-equal-shares-joined", "types-faults", 0, "types"),
+    ("types-merges-limited", "types-full", 0, "settle"),
     ("table-promise-broken", "table-network", 7, "linearizable"),
     ("table-any-home-leads", "table-crashes", 5, "linearizable"),
     ("table-higher-stamp-wins", "table-takeovers", 13, "late-write"),

@@ -8,6 +8,11 @@ import { compare, counted, line } from "./format.js";
 /** @typedef {{name: string, mode: string, r: number | null, w: number | null, strict: boolean}} Bucket */
 
 const SETTINGS = ["Mode", "A read waits for", "A write waits for", "Quorum"];
+const WRITES = new Map([
+  ["set", "update KEY --add MEMBER"],
+  ["map", "update KEY --put NAME=VALUE"],
+  ["counter", "update KEY --increment 1"],
+]);
 
 /**
  * Each bucket's settings, by its name.
@@ -37,6 +42,7 @@ export async function bucketView({ name: bucket, query, signal }) {
   if (!own) throw new Error(`there is no bucket ${bucket}. The page Buckets lists those that exist`);
   const [input, report] = [h("input", { value: query.get("prefix") ?? "", size: 40 }), h("div", "stack")];
   const idle = empty("Open a key, or list the keys", "A listing reads the whole bucket, also with a prefix.");
+  const write = WRITES.get(own[0]) ?? "put KEY VALUE";
   const result = h("div", "stack", idle);
 
   /** @type {(prefix: string, earlier: import("./api.js").Data[], from?: string) => Promise<void>} */
@@ -48,7 +54,7 @@ export async function bucketView({ name: bucket, query, signal }) {
     const count = counted(all.length, "key") + (cursor ? ` so far, from ${done} of ${partitions} partitions` : "");
     /** @param {import("./api.js").Data} key */
     const cells = (key) => [h("a", { href: keyHref(bucket, key) }, code(line(key)))];
-    const advice = prefix ? ["Try a shorter prefix."] : ["Try ", code(`dynamo put --bucket ${bucket} KEY VALUE`)];
+    const advice = prefix ? ["Try a shorter prefix."] : ["Try ", code(`dynamo ${write} --bucket ${bucket}`)];
     if (!all.length && !cursor) fill(result, empty("No keys", ...advice));
     else fill(result, row(muted(count), more), paged(all, (some) => table(["Key"], some.map(cells))));
     if (from && more) more.focus();

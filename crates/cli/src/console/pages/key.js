@@ -5,11 +5,12 @@ import { call, go, href } from "./api.js";
 import { action, card, empty, facts, failure, h, heading, muted, notice, row, select } from "./dom.js";
 import { statePill, toast } from "./dom.js";
 import { bytes, line } from "./format.js";
+import { typedCard } from "./typed.js";
 
 /**
  * @typedef {import("./api.js").Data} Data
  * @typedef {{id: string, zone: string, state: string}} Home
- * @typedef {{partition: number, homes: Home[], values: Data[], context: string, problem: string | null}} Found
+ * @typedef {{partition: number, homes: Home[], values?: Data[], context: string, problem?: string}} Found
  */
 
 /** @type {(value: Data) => string} */
@@ -44,7 +45,7 @@ function union(values) {
 }
 
 /** @type {(bucket: string, key: Data, found: Found) => {element: HTMLElement, take: (value: Data) => void}} */
-function editor(bucket, key, { values, context }) {
+function editor(bucket, key, { values = [], context }) {
   const [merges, report, here] = [values.length > 1, h("div", "stack"), location.hash];
   const title = merges ? "Merged value" : "Value";
   const input = h("textarea", { rows: 8, spellcheck: false, ariaLabel: title });
@@ -80,6 +81,14 @@ export async function keyView({ name: bucket, query, about, signal }) {
   /** @type {Found} */
   const found = await call("get", { bucket, key }, signal);
   const { partition, homes, values, problem } = found;
+  /** @type {(home: Home) => [string, HTMLElement]} */
+  const home = ({ id, zone, state }) => [zone ? `Home in ${zone}` : "Home", row(id, statePill(state))];
+  const above = [["Buckets", href(["buckets"])], [bucket, href(["buckets", bucket])]];
+  const top = [
+    heading(line(key), { above }, h("button", { onclick: () => go(location.hash) }, "Read again")),
+    card("", facts([["Partition", String(partition)], ...homes.map(home)])),
+  ];
+  if (!values) return [...top, typedCard(bucket, key, found, about.may_write)];
   const [editing, merges] = [about.may_write && !problem && editor(bucket, key, found), values.length > 1];
   /** @type {(value: Data, at: number) => HTMLElement} */
   const sibling = (value, at) => {
@@ -87,14 +96,10 @@ export async function keyView({ name: bucket, query, about, signal }) {
     const text = h("pre", { tabIndex: 0 }, textOf(value));
     return card(merges ? `Sibling ${at + 1}` : "Value", text, h("div", "row apart", muted(sizeOf(value)), use));
   };
-  /** @type {(home: Home) => [string, HTMLElement]} */
-  const home = ({ id, zone, state }) => [zone ? `Home in ${zone}` : "Home", row(id, statePill(state))];
   const advice = editing ? "Merge them below." : "To merge them, start the console with --write.";
   const why = "These writes did not know of each other, so the cluster has kept them all. ";
-  const above = [["Buckets", href(["buckets"])], [bucket, href(["buckets", bucket])]];
   return [
-    heading(line(key), { above }, h("button", { onclick: () => go(location.hash) }, "Read again")),
-    card("", facts([["Partition", String(partition)], ...homes.map(home)])),
+    ...top,
     problem && failure(problem),
     merges && notice("warn", h("b", {}, `${values.length} siblings. `), why, advice),
     values.length > (editing ? 1 : 0) && h("div", "columns", ...values.map(sibling)),

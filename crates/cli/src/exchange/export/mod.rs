@@ -17,7 +17,7 @@ use self::{
     part::Part,
     sink::Sink,
 };
-use super::{Name, check_prefix, explained, header, item_format, keeps_siblings, line::Encoding};
+use super::{Name, check_prefix, data_type, explained, header, item_format, keeps_siblings, line::Encoding};
 use crate::{
     args,
     failure::Failure,
@@ -123,6 +123,11 @@ impl Export {
         check_prefix(&self.prefix, items.as_ref())?;
         match (items, self.format) {
             (Some(items), _) => Ok(Encoding::Items(items)),
+            (None, Format::Jsonl) if data_type(dataset).is_some() => Ok(Encoding::Typed),
+            (None, Format::Dynamodb) if data_type(dataset).is_some() => Err(Failure::usage(format!(
+                "DynamoDB's format has no place for the mode of the {}. Nothing was written. Leave out --format",
+                self.name
+            ))),
             (None, Format::Jsonl) => Ok(Encoding::Keys),
             (None, Format::Dynamodb) if keeps_siblings(dataset) => Err(Failure::usage(format!(
                 "the {} keeps siblings, and DynamoDB's format has no place for them. Nothing was written. Leave out \

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_wire::v1::Record;
+use dynamo_wire::{DataType, v1::Record};
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use super::{
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     exchange::{
-        Name, header, keeps_siblings,
+        Name, data_type, header, keeps_siblings,
         line::{self, Line},
     },
     progress::counted,
@@ -89,7 +89,12 @@ impl<'a> Decoder<'a> {
                 return Ok(Ok(None));
             }
             Ok(Line::Key { record, .. }) if !record.key.starts_with(&self.import.prefix) => Ok(None),
-            Ok(Line::Key { record, bucket }) => self.check(&record, bucket).map(|()| Some(record)),
+            Ok(Line::Key { data_type: own, .. }) if own != data_type(&self.target.dataset) => {
+                let held = |its: Option<DataType>| its.map_or("plain value".to_owned(), |its| its.to_string());
+                let (own, name, other) = (held(own), &self.target.name, held(data_type(&self.target.dataset)));
+                Err(format!("it is a {own}, and the {name} holds {other}s: name a bucket for {own}s with --bucket"))
+            }
+            Ok(Line::Key { record, bucket, .. }) => self.check(&record, bucket).map(|()| Some(record)),
             Ok(Line::Item) => {
                 Err("a bucket takes only items of the two attributes \"key\" and \"value\": use --table".to_owned())
             }
@@ -155,7 +160,7 @@ impl<'a> Decoder<'a> {
     fn read(&self, text: &[u8]) -> Result<Line, String> {
         // Files that were joined with `cat` have byte order marks in the middle.
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-        let line_of = |record| Line::Key { record, bucket: None };
+        let line_of = |record| Line::Key { record, bucket: None, data_type: None };
         match self.target.format.as_ref().map(|format| format.from_json(text)) {
             Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {
                 Ok(line_of(Record { key, sort_key, values: vec![item], ..Record::default() }))
@@ -190,7 +195,8 @@ impl<'a> Decoder<'a> {
         if !(1..=*key_bytes_max).contains(&key) {
             return Err(format!("the key has {key} bytes, and the cluster takes 1 to {key_bytes_max}"));
         }
-        if let Some(value) = value.filter(|value| value > value_bytes_max) {
+        // A merged set or map may be larger, and the node decides.
+        if let Some(value) = value.filter(|value| value > value_bytes_max && data_type(dataset).is_none()) {
             return Err(format!(
                 "a value has {value} bytes, and the cluster's limits.value_bytes is {value_bytes_max}"
             ));

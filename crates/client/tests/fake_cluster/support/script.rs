@@ -44,6 +44,8 @@ pub fn normal(request: &Request) -> Response {
         Request::Put(put) => Response::Put(PutResponse { context: context(&put.key), siblings: 1 }),
         Request::Delete(delete) => Response::Delete(DeleteResponse { context: context(&delete.key) }),
         Request::Write(_) => Response::Write(WriteResponse { applied: true, ..WriteResponse::default() }),
+        Request::Fetch(_) => Response::Fetch(Box::default()),
+        Request::Update(_) => Response::Update(Default::default()),
     }
 }
 
@@ -58,5 +60,7 @@ pub fn key_of(request: &Request) -> &Bytes {
         Request::Put(put) => &put.key,
         Request::Delete(delete) => &delete.key,
         Request::Write(write) => &write.key,
+        Request::Fetch(fetch) => &fetch.key,
+        Request::Update(update) => &update.key,
     }
 }

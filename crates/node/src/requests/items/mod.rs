@@ -13,6 +13,7 @@ use dynamo_request::{
     Answer, ClientRequest, ClientResponse, Refused, Surroundings,
     buckets::BucketSettings,
     coordinator::{admit, quorum},
+    types::wrong_mode,
 };
 use dynamo_wire::v1::{
     ErrorCode, GetResponse, WriteRequest, WriteResponse,
@@ -124,7 +125,12 @@ fn check_plain(bucket: &BucketSettings, request: ClientRequest, host: &NodeHost<
             (put.key, Some(put.value), put.context, put.w)
         }
         ClientRequest::Delete(delete) => (delete.key, None, delete.context, delete.w),
-        ClientRequest::Forwarded(_) => unreachable!("a peer's write goes straight to the coordinator"),
+        ClientRequest::Fetch(_) | ClientRequest::Update(_) | ClientRequest::Restore(_) => {
+            return Err(wrong_mode(bucket));
+        }
+        ClientRequest::Forwarded(_) | ClientRequest::ForwardedUpdate { .. } => {
+            unreachable!("a peer's write goes straight to the coordinator")
+        }
     };
     let majority = host.ring().homes() / 2 + 1;
     if w as usize > majority {

@@ -71,14 +71,14 @@ enum What {
 }
 
 impl Task {
-    /// Returns the operations to submit. `mode_of` says how a bucket treats concurrent writes. `tombstones` is the
-    /// number of tombstones in the store.
+    /// Returns the operations to submit. `mode_of` says how a bucket treats concurrent writes. `may_be_spent` is
+    /// true if the store has tombstones, or may have pending removals, which it does not count.
     ///
     /// # Errors
     /// There is nothing to submit. Tell maintenance this result.
     pub fn begin(
         ask: StoreAsk,
-        tombstones: u64,
+        may_be_spent: bool,
         mode_of: impl Fn(&str) -> Mode,
     ) -> Result<(Task, Vec<Asked>), StoreDone> {
         let scan = |what, partition, after: &Option<Bytes>, bytes_max| {
@@ -101,7 +101,7 @@ impl Task {
             StoreAsk::Scrub { partition, after, bytes_max } => scan(What::Scrub, partition, &after, bytes_max),
             // If no key is deleted and no node is gone, few names can be removed. Reading all records for them is not
             // worth it.
-            StoreAsk::Spent { retired, .. } if retired.is_empty() && tombstones == 0 => {
+            StoreAsk::Spent { retired, .. } if retired.is_empty() && !may_be_spent => {
                 Err(StoreDone::Spent { items: vec![], go_on: None, bytes: 0 })
             }
             StoreAsk::Spent { partition, after, retired, bytes_max } => {

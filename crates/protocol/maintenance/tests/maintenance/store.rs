@@ -27,7 +27,7 @@ fn mode(bucket: &str) -> Mode {
 }
 
 fn merge(records: Vec<Record>) -> Result<(Task, Vec<Asked>), StoreDone> {
-    Task::begin(StoreAsk::Merge { partition: 3, epoch: 7, records }, 0, mode)
+    Task::begin(StoreAsk::Merge { partition: 3, epoch: 7, records }, false, mode)
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn a_record_outside_the_partition_counts_as_refused() {
     assert_eq!(merge(vec![nonsense]).unwrap_err(), StoreDone::Merged(Err(MergeRefusal::Some { keys: 1 })));
     assert_eq!(merge(vec![]).unwrap_err(), StoreDone::Merged(Ok(())));
     let keys = vec![Bytes::from_static(b"x")];
-    assert!(matches!(Task::begin(StoreAsk::Digests { partition: 3, keys }, 0, mode), Err(StoreDone::Failed)));
+    assert!(matches!(Task::begin(StoreAsk::Digests { partition: 3, keys }, false, mode), Err(StoreDone::Failed)));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_fatal_merge_error_takes_priority_over_refused_records() {
 #[test]
 fn a_collection_counts_removals_and_fails_if_one_operation_fails() {
     let item = |name: &[u8]| Item { key: key(3, name).as_bytes().clone(), digest: 5 };
-    let begin = |items| Task::begin(StoreAsk::Collect { partition: 3, items, retired: [].into() }, 0, mode);
+    let begin = |items| Task::begin(StoreAsk::Collect { partition: 3, items, retired: [].into() }, false, mode);
     let (mut task, asked) = begin(vec![item(b"a"), item(b"b")]).unwrap();
     assert_eq!(asked.len(), 4);
     assert_eq!(task.done(Ok(Outcome::Collected(true))), None);
@@ -90,7 +90,7 @@ fn a_page_goes_on_after_its_last_record_and_counts_what_is_damaged() {
     let after = key(3, b"a");
     let ask = StoreAsk::Page { partition: 3, after: Some(after.as_bytes().clone()), bytes_max: 10 };
     let page = |entries, end| {
-        let (mut task, asked) = Task::begin(ask.clone(), 0, mode).unwrap();
+        let (mut task, asked) = Task::begin(ask.clone(), false, mode).unwrap();
         assert_eq!(asked.len(), 1);
         match task.done(Ok(Outcome::Scan { entries, end })) {
             Some(StoreDone::Page(page)) => (page.go_on.map(|key| key.to_vec()), page.records.len(), page.damaged),
@@ -110,5 +110,5 @@ fn no_scan_for_spent_records_runs_without_tombstones_or_retired_disks() {
         let ask = StoreAsk::Spent { partition: 0, after: None, retired: retired.into(), bytes_max: 1 };
         Task::begin(ask, tombstones, |_| Mode::Siblings).is_ok()
     };
-    assert_eq!([scans(0, &[]), scans(1, &[]), scans(0, &[(1, 1)])], [false, true, true]);
+    assert_eq!([scans(false, &[]), scans(true, &[]), scans(false, &[(1, 1)])], [false, true, true]);
 }

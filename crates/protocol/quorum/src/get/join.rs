@@ -35,11 +35,16 @@ impl Join {
 
     /// Whether the join has the state that a node answered with this digest.
     pub fn contains(&self, digest: u64) -> bool {
-        digest == NEVER_WRITTEN || self.known.contains(&digest)
+        digest == NEVER_WRITTEN || self.knows(digest)
+    }
+
+    #[expect(clippy::manual_contains, reason = "`contains` is made for long slices, and costs more for one or two")]
+    fn knows(&self, digest: u64) -> bool {
+        self.known.iter().any(|known| *known == digest)
     }
 
     pub fn take(&mut self, new: Found, mode: Mode) -> Taken {
-        if self.known.contains(&new.digest) {
+        if self.knows(new.digest) {
             return Taken::Joined;
         }
         let Some(held) = &self.held else {
@@ -69,7 +74,7 @@ impl Join {
     }
 
     fn keep(&mut self, found: Found) {
-        if !self.known.contains(&found.digest) {
+        if !self.knows(found.digest) {
             self.known.push(found.digest);
         }
         self.held = Some(found);

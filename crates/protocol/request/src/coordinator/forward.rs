@@ -5,7 +5,7 @@
 
 use dynamo_quorum::{Candidate, NodeState, Refusal};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ErrorCode, ForwardedPut, replica_request::Request};
+use dynamo_wire::v1::ErrorCode;
 use smallvec::SmallVec;
 
 use super::{
@@ -51,16 +51,8 @@ impl Forward {
     /// Sends the write to the first home that can be reached. If none can, this node coordinates as a fallback (§4.6).
     pub fn send<H: Host>(&mut self, write: &WriteRequest, call: &mut Call<H::Caller>, host: &mut H) -> Next {
         while let Some(&home) = self.homes.first() {
-            let put = ForwardedPut {
-                bucket: write.bucket.clone(),
-                key: write.key.clone(),
-                value: write.value.clone().unwrap_or_default(),
-                tombstone: write.value.is_none(),
-                context: write.context.clone(),
-                w: write.w,
-            };
             call.did(Deed::Forward(home), host);
-            if call.send(home, host.ring().epoch(), Request::Put(put), host).is_ok() {
+            if call.send(home, host.ring().epoch(), write.for_home(), host).is_ok() {
                 return Next::Stay(Progress::Pending);
             }
             self.homes.remove(0);

@@ -4,7 +4,10 @@ use bytes::Bytes;
 use dynamo_quorum::{Found, GetEffect, GetEffects, GetSettings, NotEnough, Refusal};
 use dynamo_ring::NodeId;
 use dynamo_version::SiblingSet;
-use dynamo_wire::v1::{ErrorCode, GetRequest, GetResponse, ReplicaRead, replica_request::Request};
+use dynamo_wire::{
+    Fetched,
+    v1::{ErrorCode, GetRequest, GetResponse, ReplicaRead, UpdateRequest, replica_request::Request},
+};
 use smallvec::SmallVec;
 
 use super::{
@@ -16,12 +19,22 @@ use super::{
 };
 use crate::{
     Answer, ClientResponse, Host, Notice, Observation, Refused, Surroundings, Waiter, errors::not_enough,
-    preference_list::candidates, replica, waiter::own_state,
+    preference_list::candidates, replica, types, waiter::own_state,
 };
 
 pub(super) struct Get {
     pub request: GetRequest,
+    purpose: Purpose,
     state: State,
+}
+
+/// What a key is read for.
+pub(super) enum Purpose {
+    Values,
+    /// For the value of a set, a map or a counter.
+    Fetch,
+    /// For the context that this update lacks.
+    Update(Box<UpdateRequest>),
 }
 
 #[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
@@ -41,8 +54,17 @@ struct Asking {
 }
 
 impl Get {
-    pub fn new(request: GetRequest) -> Self {
-        Self { request, state: State::Waiting { due_us: 0 } }
+    pub fn new(request: GetRequest, purpose: Purpose) -> Self {
+        Self { request, purpose, state: State::Waiting { due_us: 0 } }
+    }
+
+    /// The update for which the key was read, once it has its context.
+    #[inline]
+    pub fn ready_update(&mut self) -> Option<Box<UpdateRequest>> {
+        match &mut self.purpose {
+            Purpose::Update(update) if !update.context.is_empty() => Some(std::mem::take(update)),
+            _ => None,
+        }
     }
 
     pub fn next_time(&self) -> Option<u64> {
@@ -71,6 +93,11 @@ impl Get {
     fn prepare(&mut self, effects: &mut GetEffects, host: &mut impl Host) -> Result<(), Refused> {
         let target = Target::new(&self.request.bucket, &self.request.key, host)?;
         let (bucket, now) = (&target.bucket, host.now_us());
+        match (&self.purpose, bucket.data_type) {
+            (Purpose::Values, None) | (Purpose::Fetch, Some(_)) => {}
+            (Purpose::Update(update), _) => _ = types::check(update, false, bucket, host.settings())?,
+            _ => return Err(types::wrong_mode(bucket)),
+        }
         let settings = GetSettings {
             r: quorum('R', self.request.r, bucket.r, host.ring().n())?,
             sloppy: !bucket.strict,
@@ -131,7 +158,12 @@ impl Get {
                 GetEffect::Answer(answer) => {
                     let took_us = host.now_us() - asking.began_us;
                     host.observe(Observation::Got { took_us, diverged: answer.diverged });
-                    call.answer(asking.answer(answer.found, host), host);
+                    match (asking.answer(answer.found, host), &mut self.purpose) {
+                        (Ok(ClientResponse::Fetched(fetched)), Purpose::Update(update)) => {
+                            (update.context, progress) = (fetched.context, Progress::Ended);
+                        }
+                        (answer, _) => call.answer(answer, host),
+                    }
                 }
                 GetEffect::Fail(error) => {
                     retry_us = retry::after_failure(&error, call, host);
@@ -203,15 +235,24 @@ impl Asking {
     }
 
     fn answer(&self, found: Option<Found>, host: &mut impl Host) -> Answer {
-        let Some(Found { encoded, .. }) = found else { return Ok(ClientResponse::Get(GetResponse::default())) };
+        let Target { bucket, key, .. } = &self.target;
+        let encoded = match found {
+            Some(found) => found.encoded,
+            // A removal with an empty context would take what was added after this read.
+            None if bucket.data_type.is_some() => SiblingSet::new().encode(),
+            None => return Ok(ClientResponse::Get(GetResponse::default())),
+        };
         let set = SiblingSet::decode(encoded).map_err(|error| {
             let message = format!("the replicas' state of the key can't be read ({error}): nothing was changed");
             Refused::new(ErrorCode::Internal, message)
         })?;
-        let Target { bucket, key, .. } = &self.target;
         let context = host.contexts().seal(bucket.stored_name(), key, set.causality(), set.max_timestamp());
         let values: Vec<Bytes> = set.values().into_iter().cloned().collect();
         host.observe(Observation::Found { bucket, key, set: &set, values: values.len(), context_bytes: context.len() });
+        if let Some(data_type) = bucket.data_type {
+            let (value, exists) = (types::value_of(data_type, &set), !set.is_empty() && !set.is_deleted());
+            return Ok(ClientResponse::Fetched(Box::new(Fetched { value, context: context.into(), exists })));
+        }
         Ok(ClientResponse::Get(GetResponse { values, context: context.into() }))
     }
 

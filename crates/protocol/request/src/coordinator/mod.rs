@@ -6,6 +6,8 @@
 //!                 -> minting a version -> sending it to replicas -> answer -> hints
 //! ```
 //!
+//! An update of a set, a map or a counter is a write. If it removes something and has no context, a get comes first.
+//!
 //! A request that meets a short obstacle waits, and makes another attempt (`retry`). Messages carry the number of their
 //! attempt, so that a late reply never counts in a later one.
 

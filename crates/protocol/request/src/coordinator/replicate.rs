@@ -11,7 +11,7 @@ use bytes::Bytes;
 use dynamo_quorum::{Candidate, Found, NotEnough, Put, PutEffect, PutEffects, PutSettings, Refusal, Resend};
 use dynamo_ring::NodeId;
 use dynamo_storage::{Applied, Op, Read, StoreError};
-use dynamo_version::{Causality, Dot, Payload, Timestamp};
+use dynamo_version::{Causality, Dot, Payload, Size, Timestamp, Update};
 use smallvec::SmallVec;
 
 use super::{
@@ -29,6 +29,23 @@ use crate::{
     preference_list::{candidates, use_reserves},
     waiter::Written,
 };
+
+/// What the store is to make.
+pub(super) enum Minting {
+    Version(Payload),
+    /// With the key's limits.
+    Update(Box<Update>, Size),
+}
+
+impl Minting {
+    #[inline]
+    pub fn deletes(&self) -> bool {
+        match self {
+            Self::Version(payload) => matches!(payload, Payload::Tombstone),
+            Self::Update(update, _) => update.deletes(),
+        }
+    }
+}
 
 pub(super) struct Replication {
     target: Target,
@@ -78,7 +95,7 @@ impl Replication {
         target: Target,
         quorum: Put,
         candidates: &[Candidate],
-        payload: Payload,
+        minting: Minting,
         (seen, latest): (Causality, Timestamp),
         call: &mut Call<H::Caller>,
         host: &mut H,
@@ -89,8 +106,16 @@ impl Replication {
         }
         let (key, mode, context) = (target.record.clone(), target.bucket.mode, seen.clone());
         let (epoch, wall_ms, began_us) = (host.ring().epoch(), host.wall_ms(), host.now_us());
-        let deletes = matches!(payload, Payload::Tombstone);
-        let op = Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync };
+        let deletes = minting.deletes();
+        let op = match minting {
+            Minting::Version(payload) => {
+                Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync }
+            }
+            Minting::Update(mut update, limit) => {
+                (update.seen, update.seen_latest) = (context, latest);
+                Op::Update { key, update, limit, wall_ms, hint_for, epoch, sync }
+            }
+        };
         call.did(Deed::Mint { hint_for }, host);
         host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
         let (version, stage) = (Version::default(), Stage::Minting { seen, latest });
@@ -139,14 +164,19 @@ impl Replication {
 
     fn minted(&mut self, applied: &Applied, host: &mut impl Host) {
         let Stage::Minting { seen, latest } = &mut self.stage else { return };
-        if let Some(dot) = applied.dot {
-            seen.insert(dot);
-        }
-        // A write with this context needs a later timestamp than this one.
-        let latest = applied.timestamp.max(*latest);
-        let context: Bytes =
-            host.contexts().seal(self.target.bucket.stored_name(), &self.target.key, seen, latest).into();
-        host.observe(Observation::Minted { siblings: applied.siblings, context_bytes: context.len() });
+        // An update gets no context. It would not cover the entries that the update has replaced.
+        let context = if self.target.bucket.data_type.is_some() {
+            Bytes::new()
+        } else {
+            if let Some(dot) = applied.dot {
+                seen.insert(dot);
+            }
+            // A write with this context needs a later timestamp than this one.
+            let latest = applied.timestamp.max(*latest);
+            let context = host.contexts().seal(self.target.bucket.stored_name(), &self.target.key, seen, latest);
+            host.observe(Observation::Minted { siblings: applied.siblings, context_bytes: context.len() });
+            context.into()
+        };
         let (set, siblings) = (applied.set.clone(), applied.values as u32);
         self.version = Version { set, digest: applied.digest, dot: applied.dot, siblings, context };
         self.stage = Stage::Sending { again: false };

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use dynamo_quorum::Refusal;
 use dynamo_ring::{NodeId, Position};
 use dynamo_storage::{Applied, StoreError};
-use dynamo_wire::v1::{ForwardedResult, ReplicaRequest, replica_request};
+use dynamo_wire::v1::{FetchRequest, ForwardedResult, GetRequest, ReplicaRequest, UpdateRequest, replica_request};
 
 use super::{
-    get::Get,
+    get::{Get, Purpose},
     timeline::{Deed, Timeline},
-    write::Write,
+    write::{Write, WriteRequest},
 };
 use crate::{Answer, Class, ClientRequest, Host, Lost, Observation, Refused};
 
@@ -137,10 +137,24 @@ enum Kind {
 impl<C> Request<C> {
     pub(super) fn new(request: ClientRequest, wants_timeline: bool, caller: C) -> Self {
         let kind = match request {
-            ClientRequest::Get(get) => Kind::Get(Get::new(get)),
+            ClientRequest::Get(get) => Kind::Get(Get::new(get, Purpose::Values)),
             ClientRequest::Put(put) => Kind::Write(Write::new(put.into())),
             ClientRequest::Delete(delete) => Kind::Write(Write::new(delete.into())),
             ClientRequest::Forwarded(put) => Kind::Write(Write::new(put.into())),
+            ClientRequest::Fetch(FetchRequest { bucket, key, r }) => {
+                Kind::Get(Get::new(GetRequest { bucket, key, r }, Purpose::Fetch))
+            }
+            ClientRequest::Update(update)
+                if update.context.is_empty() && (update.clear || !update.remove.is_empty()) =>
+            {
+                let get = GetRequest { bucket: update.bucket.clone(), key: update.key.clone(), r: update.r };
+                Kind::Get(Get::new(get, Purpose::Update(update)))
+            }
+            ClientRequest::Update(update) => Kind::Write(Write::new(WriteRequest::of_update(update, false, false))),
+            ClientRequest::Restore(update) => Kind::Write(Write::new(WriteRequest::of_update(update, true, false))),
+            ClientRequest::ForwardedUpdate { update, restores } => {
+                Kind::Write(Write::new(WriteRequest::of_update(update, restores, true)))
+            }
         };
         let (caller, timeline) = (Some(caller), wants_timeline.then(Box::default));
         Self { call: Call { id: RequestId(0), attempts: 0, began_us: 0, deadline_us: 0, caller, timeline }, kind }
@@ -153,7 +167,10 @@ impl<C> Request<C> {
         self.call.began_us = host.now_us();
         self.call.deadline_us = self.call.began_us + host.settings().deadline_us;
         let progress = match &mut self.kind {
-            Kind::Get(get) => get.attempt(&mut self.call, host),
+            Kind::Get(get) => match get.attempt(&mut self.call, host) {
+                Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.write(update, host)),
+                pending => pending,
+            },
             Kind::Write(write) => write.attempt(&[], &mut self.call, host),
         };
         if self.call.has_timeline() && progress == Progress::Ended {
@@ -176,7 +193,10 @@ impl<C> Request<C> {
             self.call.heard(&news.event, host);
         }
         let progress = match &mut self.kind {
-            Kind::Get(get) => get.step(news.event, &mut self.call, host),
+            Kind::Get(get) => match get.step(news.event, &mut self.call, host) {
+                Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.write(update, host)),
+                pending => pending,
+            },
             Kind::Write(write) => write.step(news.event, &mut self.call, host),
         };
         if was_open && self.call.caller.is_none() && host.now_us() - self.call.began_us >= host.settings().slow_us {
@@ -185,6 +205,15 @@ impl<C> Request<C> {
         if self.call.has_timeline() && progress == Progress::Ended {
             self.explain(host);
         }
+        progress
+    }
+
+    /// Turns the get into the update that it has read for.
+    #[cold]
+    fn write(&mut self, update: Box<UpdateRequest>, host: &mut impl Host<Caller = C>) -> Progress {
+        let mut write = Write::new(WriteRequest::of_update(update, false, false));
+        let progress = write.attempt(&[], &mut self.call, host);
+        self.kind = Kind::Write(write);
         progress
     }
 
@@ -252,9 +281,9 @@ impl<C> Call<C> {
         self.attempts += 1;
     }
 
-    /// Whether there are numbers left for a retry. One retry takes at most two: it may forward or read first.
+    /// Whether there are numbers left for a retry. One retry takes at most three: it may read and forward first.
     pub fn has_attempts_left(&self) -> bool {
-        self.attempts <= u8::MAX - 2
+        self.attempts <= u8::MAX - 3
     }
 
     pub fn has_timeline(&self) -> bool {

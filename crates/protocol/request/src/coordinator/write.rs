@@ -1,16 +1,20 @@
-//! Coordinates a put or a delete (§4.5): checks it, and then forwards it to a home or replicates it from here.
+//! Coordinates a put, a delete or an update (§4.5): checks it, and forwards it to a home or replicates it from here.
+
+use std::mem::take;
 
 use bytes::Bytes;
 use dynamo_quorum::{NodeState, Put};
 use dynamo_ring::NodeId;
 use dynamo_version::{Causality, Mode, Payload, Timestamp};
-use dynamo_wire::v1::{DeleteRequest, ErrorCode, ForwardedPut, PutRequest};
+use dynamo_wire::v1::{
+    DeleteRequest, ErrorCode, ForwardedPut, ForwardedUpdate, PutRequest, UpdateRequest, replica_request::Request,
+};
 use smallvec::SmallVec;
 
 use super::{
     Event, Progress,
     forward::{self, Forward},
-    replicate::{Replication, put_settings},
+    replicate::{Minting, Replication, put_settings},
     request::Call,
     target::Target,
 };
@@ -18,19 +22,29 @@ use crate::{
     Host, Observation, Refused, Surroundings,
     errors::{bad_context, not_enough},
     preference_list::{candidates, use_reserves},
+    types,
 };
 
-/// A put or a delete, from a client or a peer.
+/// A write from a client or a peer.
 pub(super) struct WriteRequest {
     pub bucket: String,
     pub key: Bytes,
-    /// `None` for a delete.
-    pub value: Option<Bytes>,
+    change: Change,
     pub context: Bytes,
     pub w: u32,
     /// The write was forwarded before. This node then coordinates it, even if another node is better placed, so that a
     /// write can't go in circles.
     forwarded: bool,
+}
+
+enum Change {
+    Put(Bytes),
+    Delete,
+    /// Its bucket, key and context are taken out.
+    Update {
+        update: Box<UpdateRequest>,
+        restores: bool,
+    },
 }
 
 pub(super) struct Write {
@@ -120,13 +134,14 @@ impl Write {
         let (request, me) = (&self.request, host.me());
         let target = Target::new(&request.bucket, &request.key, host)?;
         let settings = put_settings(&target.bucket, request.w, host.settings().deadline_us, host)?;
-        let seen = request.check(&target, host)?;
+        let minting = request.check(&target, host)?;
+        let seen = request.seen(&target, host)?;
         let mut candidates = candidates(host, target.record.partition(), target.bucket.strict);
         for candidate in candidates.iter_mut().filter(|candidate| full.contains(&candidate.node)) {
             candidate.state = NodeState::ReadOnly;
         }
         // A home with room goes first as the coordinator, because the others may take nothing at all.
-        let deletes = request.value.is_none();
+        let deletes = minting.deletes();
         if deletes && !candidates.iter().any(forward::can_coordinate) {
             use_reserves(&mut candidates, full);
         }
@@ -150,8 +165,7 @@ impl Write {
             host.observe(Observation::WriteFailed(&error));
             not_enough(&error)
         })?;
-        let payload = request.value.clone().map_or(Payload::Tombstone, Payload::Value);
-        self.state = State::Replicating(Replication::mint(target, quorum, &candidates, payload, seen, call, host));
+        self.state = State::Replicating(Replication::mint(target, quorum, &candidates, minting, seen, call, host));
         Ok(Next::Stay(Progress::Pending))
     }
 }
@@ -170,41 +184,71 @@ fn no_member(host: &mut impl Host) -> Refused {
 }
 
 impl WriteRequest {
-    /// Checks value and context. Returns the causal history that the writer has seen, and its latest timestamp.
-    fn check(&self, target: &Target, node: &impl Surroundings) -> Result<(Causality, Timestamp), Refused> {
-        if let Some(value) = &self.value {
-            node.settings().check_value(value.len())?;
-            target.bucket.check_takes_values()?;
-        }
-        match &self.value {
-            None if self.context.is_empty() && target.bucket.mode == Mode::Siblings => Err(Refused::new(
+    pub fn of_update(mut update: Box<UpdateRequest>, restores: bool, forwarded: bool) -> Self {
+        let (bucket, key, context) = (take(&mut update.bucket), take(&mut update.key), take(&mut update.context));
+        Self { bucket, key, context, w: update.w, change: Change::Update { update, restores }, forwarded }
+    }
+
+    /// The message that makes a home coordinate it.
+    pub fn for_home(&self) -> Request {
+        let (bucket, key, context, w) = (self.bucket.clone(), self.key.clone(), self.context.clone(), self.w);
+        let (value, tombstone) = match &self.change {
+            Change::Put(value) => (value.clone(), false),
+            Change::Delete => (Bytes::new(), true),
+            Change::Update { update, restores } => {
+                let update = Some(Box::new(UpdateRequest { bucket, key, context, ..(**update).clone() }));
+                return Request::Update(ForwardedUpdate { update, restores: *restores });
+            }
+        };
+        Request::Put(ForwardedPut { bucket, key, value, tombstone, context, w })
+    }
+
+    /// Checks that the change fits the bucket.
+    fn check(&self, Target { bucket, .. }: &Target, node: &impl Surroundings) -> Result<Minting, Refused> {
+        match &self.change {
+            Change::Update { update, restores } => {
+                let limit = types::check(update, *restores, bucket, node.settings())?;
+                Ok(Minting::Update(Box::new(types::changes(update)), limit))
+            }
+            _ if bucket.data_type.is_some() => Err(types::wrong_mode(bucket)),
+            Change::Put(value) => {
+                node.settings().check_value(value.len())?;
+                bucket.check_takes_values()?;
+                Ok(Minting::Version(Payload::Value(value.clone())))
+            }
+            Change::Delete if self.context.is_empty() && bucket.mode == Mode::Siblings => Err(Refused::new(
                 ErrorCode::BadContext,
                 "a delete in a bucket that keeps siblings needs the context of a get, or it would hide versions that \
                  nobody read: nothing was deleted; get the key first",
             )),
-            _ if self.context.is_empty() => Ok((Causality::default(), Timestamp(0))),
-            _ => node
-                .contexts()
-                .open(target.bucket.stored_name(), &self.key, &self.context)
-                .map_err(|error| bad_context(&error)),
+            Change::Delete => Ok(Minting::Version(Payload::Tombstone)),
         }
+    }
+
+    /// Opens the context. Returns the causal history that the writer has seen, and its latest timestamp.
+    fn seen(&self, target: &Target, node: &impl Surroundings) -> Result<(Causality, Timestamp), Refused> {
+        if self.context.is_empty() {
+            return Ok((Causality::default(), Timestamp(0)));
+        }
+        node.contexts().open(target.bucket.stored_name(), &self.key, &self.context).map_err(|error| bad_context(&error))
     }
 }
 
 impl From<PutRequest> for WriteRequest {
     fn from(PutRequest { bucket, key, value, context, w }: PutRequest) -> Self {
-        Self { bucket, key, value: Some(value), context, w, forwarded: false }
+        Self { bucket, key, change: Change::Put(value), context, w, forwarded: false }
     }
 }
 
 impl From<DeleteRequest> for WriteRequest {
     fn from(DeleteRequest { bucket, key, context, w }: DeleteRequest) -> Self {
-        Self { bucket, key, value: None, context, w, forwarded: false }
+        Self { bucket, key, change: Change::Delete, context, w, forwarded: false }
     }
 }
 
 impl From<ForwardedPut> for WriteRequest {
     fn from(ForwardedPut { bucket, key, value, tombstone, context, w }: ForwardedPut) -> Self {
-        Self { bucket, key, value: (!tombstone).then_some(value), context, w, forwarded: true }
+        let change = if tombstone { Change::Delete } else { Change::Put(value) };
+        Self { bucket, key, change, context, w, forwarded: true }
     }
 }

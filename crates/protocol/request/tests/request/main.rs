@@ -46,6 +46,7 @@ fn get(bucket: &str, r: u32) -> ClientRequest {
 fn outcome(answer: Option<Answer>) -> Result<usize, ErrorCode> {
     match answer.expect("the client has an answer") {
         Ok(ClientResponse::Get(got)) => Ok(got.values.len()),
+        Ok(ClientResponse::Fetched(fetched)) => Ok(fetched.exists.into()),
         Ok(ClientResponse::Written { siblings, .. }) => Ok(siblings as usize),
         Err(refused) => Err(refused.code),
     }

@@ -13,6 +13,7 @@
 //! - Format 4 says that the cluster uses tables. A byte behind the change says whether that accepts a loss.
 //! - Format 5 says that the cluster deletes buckets. It adds a byte behind the leavers: whether it uses tables.
 //! - Format 6 says that the cluster uses tables with logs. That byte then says whether it deletes buckets.
+//! - Format 7 says that it has sets, maps or counters. That byte has the bits 1 for tables, 2 for logs, 4 for deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +27,9 @@ use crate::{
 };
 
 /// The newest format that is written and read.
-pub const RING_CONFIG_FORMAT: u8 = 6;
+pub const RING_CONFIG_FORMAT: u8 = 7;
+/// This format has no sets, maps and counters.
+const FORMAT_6: u8 = 6;
 /// This format has no logs.
 const FORMAT_5: u8 = 5;
 /// This format has no deletion of buckets.
@@ -44,7 +47,8 @@ impl RingConfig {
     pub fn encode(&self) -> Vec<u8> {
         let plain = self.barrier == Barrier::default() && self.leavers.is_empty();
         let format = match &self.change {
-            _ if self.logs => RING_CONFIG_FORMAT,
+            _ if self.types => RING_CONFIG_FORMAT,
+            _ if self.logs => FORMAT_6,
             _ if self.deletes_buckets => FORMAT_5,
             _ if self.tables => FORMAT_4,
             Some(change) if change.accept_loss => FORMAT_3,
@@ -72,7 +76,12 @@ impl RingConfig {
             out.extend_from_slice(&(self.leavers.len() as u16).to_be_bytes());
             self.leavers.iter().for_each(|id| out.extend_from_slice(&id.0.to_be_bytes()));
         }
-        out.extend((format > FORMAT_4).then_some(u8::from(if self.logs { self.deletes_buckets } else { self.tables })));
+        match format {
+            ..=FORMAT_4 => {}
+            FORMAT_5 => out.push(self.tables.into()),
+            FORMAT_6 => out.push(self.deletes_buckets.into()),
+            _ => out.push(u8::from(self.tables) | u8::from(self.logs) << 1 | u8::from(self.deletes_buckets) << 2),
+        }
         let check = check(&out);
         out.extend_from_slice(&check);
         out
@@ -121,14 +130,18 @@ impl RingConfig {
                 leavers.insert(id(&mut input)?);
             }
         }
-        let (flag, logs) = (format > FORMAT_4 && take(&mut input)? == [1], format > FORMAT_5);
-        let (tables, deletes_buckets) =
-            if logs { (true, flag) } else { (format == FORMAT_4 || flag, format == FORMAT_5) };
+        let ([flags], types) = (if format > FORMAT_4 { take(&mut input)? } else { [0] }, format > FORMAT_6);
+        let [tables, logs, deletes_buckets] = match format {
+            ..=FORMAT_4 => [format == FORMAT_4, false, false],
+            FORMAT_5 => [flags == 1, false, true],
+            FORMAT_6 => [true, true, flags == 1],
+            _ => [1, 2, 4].map(|bit| flags & bit != 0),
+        };
         if !input.0.is_empty() {
             return Err(RingConfigError::Malformed("bytes after its end"));
         }
         let ring_config =
-            RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, logs, deletes_buckets };
+            RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, logs, deletes_buckets, types };
         // Later code relies on every step making a ring, so all steps are checked here.
         let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {

@@ -111,13 +111,14 @@ pub struct RingConfig {
     tables: bool,
     logs: bool,
     deletes_buckets: bool,
+    types: bool,
 }
 
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
-        let (incarnations, gone, barrier, leavers, tables, logs, deletes_buckets) = Default::default();
-        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables, logs, deletes_buckets }
+        let (incarnations, gone, barrier, leavers, tables, logs, deletes_buckets, types) = Default::default();
+        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables, logs, deletes_buckets, types }
     }
 
     /// The settled ring.
@@ -155,6 +156,17 @@ impl RingConfig {
     #[must_use]
     pub fn with_bucket_deletion(&self) -> RingConfig {
         RingConfig { deletes_buckets: true, ..self.clone() }
+    }
+
+    /// Whether the cluster may have sets, maps or counters. Once this is true, it stays so.
+    pub fn has_types(&self) -> bool {
+        self.types
+    }
+
+    /// Switches sets, maps and counters on. Every node must know them: an older one can't read the result.
+    #[must_use]
+    pub fn with_types(&self) -> RingConfig {
+        RingConfig { types: true, ..self.clone() }
     }
 
     /// The change that is under way.

@@ -338,3 +338,16 @@ fn logs_stay_on_with_or_without_the_deletion_of_buckets_in_a_format_that_older_n
         assert_eq!(next.deletes_buckets(), before.deletes_buckets());
     }
 }
+
+#[test]
+fn types_stay_on_beside_any_other_feature_in_a_format_that_older_nodes_refuse() {
+    let features = |config: &RingConfig| (config.has_tables(), config.has_logs(), config.deletes_buckets());
+    for plain in [first(5), first(5).with_bucket_deletion()] {
+        for before in [plain.with_tables().unwrap(), plain.with_logs().unwrap(), plain] {
+            assert!(!kept(&before).has_types());
+            let ring_config = kept(&before.with_types());
+            let next = kept(&ring_config.begin(2, join(&ring_config, &[3, 9], 1)).unwrap().switch_epoch().unwrap());
+            assert_eq!((next.has_types(), next.encode()[1], features(&next)), (true, 7, features(&before)));
+        }
+    }
+}

@@ -23,6 +23,7 @@ use crate::cluster::Cluster;
 const SLOPPY: &str = "default";
 const STRICT: &str = "strict";
 const LATEST: &str = "latest";
+const COUNTERS: &str = "counters";
 const PARTITION: Partition = Partition(3);
 /// What a call to a node without a connection costs.
 const TIMEOUT_US: u64 = 1_000_000;
@@ -73,7 +74,9 @@ impl Scene {
             |name: &str| BucketSettings::from_wire(&Bucket { name: name.into(), ..Bucket::default() }, 3).unwrap();
         let (mut strict, mut latest) = (named(STRICT), named(LATEST));
         (strict.strict, latest.mode) = (true, Mode::LastWriteWins);
-        let cluster = Cluster::new(ring, BucketTable::new([strict, latest, BucketSettings::table("table").unwrap()]));
+        let counters = BucketSettings { data_type: Some(dynamo_wire::DataType::Counter), ..named(COUNTERS) };
+        let cluster =
+            Cluster::new(ring, BucketTable::new([strict, latest, counters, BucketSettings::table("table").unwrap()]));
         Self { cluster, surveys: Surveys::default(), limits: Limits::default(), asked: Vec::new() }
     }
 

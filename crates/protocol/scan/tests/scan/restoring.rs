@@ -3,7 +3,10 @@
 use dynamo_request::{ClientRequest, ClientResponse, Standing};
 use dynamo_ring::Position;
 use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy};
-use dynamo_wire::v1::{ErrorCode, GetRequest, Record};
+use dynamo_wire::{
+    Typed,
+    v1::{ErrorCode, GetRequest, Record},
+};
 
 use super::*;
 
@@ -110,4 +113,24 @@ fn a_key_is_vacant_only_if_each_home_says_that_it_has_no_record() {
     assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, false, false, false]), "a home has stopped early");
     scene.node(2).standing = Standing::Down;
     assert_eq!(scene.vacant(&keys, None), None);
+}
+
+/// Neither restore has read what the other one wrote. The known-bad variant writes the counter as an increment.
+#[test]
+fn a_counter_that_is_restored_twice_counts_once() {
+    for (as_increment, sum) in [(false, 7), (true, 14)] {
+        let mut scene = Scene::new();
+        for _ in 0..2 {
+            let record = Record { values: vec![Typed::Counter(7).encode()], ..scene.record(&[]) };
+            let step =
+                Restore::new(COUNTERS, record, false, &scene.cluster).unwrap().step(Some(Restore::nothing_found()));
+            let RestoreStep::Request(ClientRequest::Restore(mut update)) = step else { panic!("{step:?}") };
+            if as_increment {
+                (update.increment, update.put) = (Some(7), [].into());
+            }
+            scene.call(ClientRequest::Restore(update)).unwrap().unwrap();
+        }
+        assert_eq!(scene.page(request(&[COUNTERS])).unwrap().records[0].values, [Typed::Counter(sum).encode()]);
+        assert!(Restore::new(COUNTERS, scene.record(&["7"]), false, &scene.cluster).is_err());
+    }
 }

@@ -10,3 +10,5 @@ mod minting;
 mod pruning;
 mod sealed_contexts;
 mod support;
+mod types;
+mod types_model;

@@ -166,7 +166,7 @@ pub fn values(state: &(Bytes, u64)) -> Vec<String> {
         .iter()
         .filter_map(|sibling| match &sibling.payload {
             Payload::Value(value) => Some(String::from_utf8_lossy(value).into_owned()),
-            Payload::Tombstone => None,
+            _ => None,
         })
         .collect();
     values.sort();

@@ -8,6 +8,7 @@ mod index;
 mod losses;
 mod seals;
 mod stream;
+pub mod types;
 
 pub use self::{
     archive::check_archive,

@@ -19,7 +19,8 @@ impl Node {
     pub(super) fn maintenance_stores(&mut self, ticket: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
         self.tell_of(&mut ask, kernel);
         let (_, tombstones, _) = self.store.load();
-        let (task, asked) = match Task::begin(ask, tombstones, |bucket| self.mode_of(bucket)) {
+        let may_be_spent = tombstones > 0 || self.shape.plan.typed;
+        let (task, asked) = match Task::begin(ask, may_be_spent, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
             Err(done) => return self.maintenance_stored(ticket, done, kernel),
         };
@@ -67,6 +68,13 @@ impl Node {
         let read = Read::State { key: record, hints: SmallVec::new(), mode, epoch: u64::MAX, digest_only: false };
         let Ok(Outcome::State(Some((set, digest)))) = self.read_now(&read) else { return };
         let Ok(set) = SiblingSet::decode(set) else { return };
+        if digest == item.digest && self.shape.plan.typed {
+            match (set.is_deleted(), set.has_pending_removals()) {
+                (true, _) => cover!("types.collected"),
+                (false, true) => cover!("types.removal_dropped"),
+                (false, false) => cover!("types.pruned"),
+            }
+        }
         if digest != item.digest || !set.is_deleted() {
             return;
         }

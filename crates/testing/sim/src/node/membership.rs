@@ -2,15 +2,18 @@
 
 use bytes::Bytes;
 use dynamo_gossip::{
-    Bucket as GossipBucket, BucketMode, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState,
-    Phase, Settings, Target,
+    Bucket as GossipBucket, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
+    Settings, Target,
 };
-use dynamo_request::{Class, Lost, Standing, buckets::BucketTable, hinted_handoff};
+use dynamo_request::{
+    Class, Lost, Standing,
+    buckets::{BucketSettings, BucketTable},
+    hinted_handoff,
+};
 use dynamo_storage::{
     DiskState, Op, Outcome, Read,
     engine::{Batch, Space},
 };
-use dynamo_version::Mode;
 
 use super::{Done, Identity, Node, store::Store};
 use crate::{
@@ -48,7 +51,8 @@ fn configured(node: u8, shape: &Shape) -> NodeInfo {
 
 fn as_gossip(at: usize, shape: &Shape) -> GossipBucket {
     let (bucket, settings) = (&shape.buckets[at], shape.plan.buckets[at]);
-    let mode = if bucket.mode == Mode::LastWriteWins { BucketMode::LastWriteWins } else { BucketMode::Siblings };
+    let mode = BucketSettings { mode: bucket.mode, data_type: bucket.data_type, ..BucketSettings::default_bucket() }
+        .gossip_mode();
     let created = (EPOCH_MS, id_of(0));
     GossipBucket {
         name: bucket.name.clone(),

@@ -24,6 +24,7 @@ mod requests;
 mod scans;
 mod store;
 mod tables;
+mod tamper;
 
 use std::{rc::Rc, sync::Arc};
 
@@ -271,7 +272,8 @@ impl Node {
     }
 
     /// Gives an operation to the store, which applies it together with others that wait.
-    fn submit(&mut self, op: Op, done: Done, kernel: &mut Kernel) {
+    fn submit(&mut self, mut op: Op, done: Done, kernel: &mut Kernel) {
+        self.tamper_with_op(&mut op, &done, kernel);
         if self.store.submit(op, done) {
             let after = APPLY_US * self.slow_disk;
             kernel.node_after(after, self.me, self.life, NodeEvent::Apply);

@@ -221,6 +221,7 @@ impl Store {
             result => {
                 match &result {
                     Err(StoreError::HintsFull { .. }) => cover!("store.hints_full"),
+                    Err(StoreError::Update(_)) => cover!("types.key_full"),
                     Err(StoreError::Sealed { .. }) => cover!("store.sealed"),
                     Err(StoreError::TooManySiblings { .. }) => cover!("put.too_many_siblings"),
                     _ => {}

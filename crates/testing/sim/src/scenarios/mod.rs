@@ -9,6 +9,7 @@ mod nodes;
 mod operator;
 mod ring;
 mod tables;
+mod types;
 mod workload;
 
 use crate::scenario::Scenario;
@@ -330,5 +331,26 @@ pub const ALL: &[Scenario] = &[
         name: "loss-borne",
         about: "a zone's disks are lost, or all disks one after the other: nothing may be reported",
         plan: losses::borne,
+    },
+    Scenario {
+        name: "types-faults",
+        about: "sets, maps and counters among crashes, cuts and wrong clocks",
+        plan: types::faults,
+    },
+    Scenario {
+        name: "types-apart",
+        about: "sets, maps and counters on both sides of long cuts, and at fallbacks that coordinate",
+        plan: types::apart,
+    },
+    Scenario { name: "types-full", about: "both sides of a cut fill sets and maps to their limit", plan: types::full },
+    Scenario {
+        name: "types-disks",
+        about: "sets, maps and counters on disks that are emptied, rolled back, full or damaged",
+        plan: types::lost_disks,
+    },
+    Scenario {
+        name: "types-ring",
+        about: "sets, maps and counters while nodes join, leave and are removed",
+        plan: types::ring_changes,
     },
 ];

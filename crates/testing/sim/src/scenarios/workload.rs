@@ -51,6 +51,7 @@ pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
             jitter_us: chance.between(20, 2_000) as u32,
         },
         buckets: vec![BucketPlan::DEFAULT, BucketPlan::STRICT, BucketPlan::LATEST],
+        typed: false,
         keys: chance.between(6, 40) as u16,
         value_bytes: 16,
         run_ms,

@@ -9,7 +9,8 @@ use std::{
 use dynamo_operator_planner::PodId;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, ring_config::RingConfig};
 use dynamo_storage::RecordKey;
-use dynamo_version::Mode;
+use dynamo_version::{Causality, Mode};
+use dynamo_wire::DataType;
 
 use super::{
     event::{Event, NodeEvent},
@@ -18,10 +19,10 @@ use super::{
 };
 use crate::{
     api_client::ApiClients,
-    check::{Losses, Seals},
+    check::{Losses, Seals, types::TypedKey},
     coverage::cover,
     fault::Fault,
-    history::{History, Violation, void_promises},
+    history::{History, Violation, WriteId, void_promises},
     known_bad::KnownBad,
     network::Network,
     operator::News,
@@ -69,6 +70,7 @@ pub struct Key {
 pub struct Bucket {
     pub name: String,
     pub mode: Mode,
+    pub data_type: Option<DataType>,
     pub r: u8,
     pub w: u8,
     pub strict: bool,
@@ -151,7 +153,8 @@ fn bucket(plan: &Plan, at: usize) -> Bucket {
     let settings = plan.buckets[at];
     let (r, w) = plan.quorums(at);
     let mode = if settings.last_write_wins { Mode::LastWriteWins } else { Mode::Siblings };
-    Bucket { name: format!("bucket-{at}"), mode, r, w, strict: settings.strict }
+    let data_type = plan.typed.then_some([DataType::Map, DataType::Counter, DataType::Set][at % 3]);
+    Bucket { name: format!("bucket-{at}"), mode, data_type, r, w, strict: settings.strict }
 }
 
 /// Whether a node runs.
@@ -171,6 +174,7 @@ pub struct Kernel {
     pub shape: std::rc::Rc<Shape>,
     pub network: Network,
     pub history: History,
+    pub typed_keys: BTreeMap<u16, TypedKey>,
     pub table_clients: TableClients,
     pub api_clients: ApiClients,
     pub trace: Trace,
@@ -212,6 +216,7 @@ impl Kernel {
             shape,
             network,
             history: History::default(),
+            typed_keys: BTreeMap::new(),
             trace,
             known_bad,
             clock_error_ms: vec![0; nodes],
@@ -304,6 +309,15 @@ impl Kernel {
     /// The newest ring configuration that any node uses.
     pub fn newest(&self) -> &Rc<View> {
         self.views.last_key_value().expect("there is a first").1
+    }
+
+    pub fn typed(&mut self, key: u16) -> &mut TypedKey {
+        self.typed_keys.entry(key).or_default()
+    }
+
+    /// The updates of a set, a map or a counter that a history covers.
+    pub fn covered(&self, key: u16, causality: &Causality) -> Vec<WriteId> {
+        self.typed_keys.get(&key).map(|typed| typed.covered(causality, &self.history)).unwrap_or_default()
     }
 
     /// Records a violation.

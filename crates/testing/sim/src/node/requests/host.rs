@@ -149,10 +149,13 @@ impl Host for SimHost<'_> {
             (Ok(ClientResponse::Written { context, .. }), Some(too_wide)) => *context = too_wide,
             _ => {}
         }
+        if let (Ok(ClientResponse::Fetched(fetched)), Some(set)) = (&mut answer, self.notes.found.take()) {
+            self.node.tamper_with_fetched(fetched, &set, self.notes.about.key, self.kernel);
+        }
         match caller {
             Caller::Peer { place, id } => self.reply(place, forwarded_reply(id, answer)),
             Caller::Client { client, attempt } => {
-                let answer = message::Answer { answer, deletes: std::mem::take(&mut self.notes.deletes) };
+                let answer = message::Answer { answer, covered: std::mem::take(&mut self.notes.covered) };
                 self.node.answer_client(client, attempt, answer, self.kernel);
             }
         }
@@ -161,7 +164,7 @@ impl Host for SimHost<'_> {
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {
         let (me, to, mut about) = (self.node.me, index_of(to), About::default());
         match &request.request {
-            Some(replica_request::Request::Put(_)) => {
+            Some(replica_request::Request::Put(_) | replica_request::Request::Update(_)) => {
                 about = self.notes.about;
                 say!(self.kernel, "node-{me} forwards {about} to node-{to}");
             }

@@ -58,7 +58,10 @@ impl Requests {
             DurabilityPlan::OneFsync => Durability::OneDurable,
             DurabilityPlan::Interval => Durability::Buffered,
         };
-        Self { settings: Settings { durability, ..Settings::default() }, ..Self::default() }
+        Self {
+            settings: Settings { durability, entries_max: crate::type_client::ENTRIES_MAX, ..Settings::default() },
+            ..Self::default()
+        }
     }
 
     pub fn len(&self) -> usize {

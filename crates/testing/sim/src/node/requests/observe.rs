@@ -21,8 +21,10 @@ use crate::{
 #[derive(Default)]
 pub struct Notes {
     pub about: About,
-    /// The deletes among the siblings that a get has found.
-    pub deletes: SmallVec<[WriteId; 1]>,
+    /// As in the answer to a client.
+    pub covered: SmallVec<[WriteId; 1]>,
+    /// Only in a known-bad variant: the state that a fetch has found.
+    pub found: Option<Box<SiblingSet>>,
     /// The nodes that the present attempt of a write was sent to.
     sent: SmallVec<[u8; 8]>,
     /// Only in a known-bad variant: the context that the writer gets in place of the right one.
@@ -39,10 +41,11 @@ impl SimHost<'_> {
         }
         match observation {
             Observation::Got { took_us, .. } => self.node.requests.got(took_us),
+            Observation::Found { set, bucket, .. } if bucket.data_type.is_some() => self.note_fetched(set),
             Observation::Found { set, .. } => {
                 let (history, key) = (&self.kernel.history, self.notes.about.key);
                 let tombstones = set.siblings().iter().filter(|one| one.payload == Payload::Tombstone);
-                self.notes.deletes = tombstones.filter_map(|one| history.write_of(key, &one.dot)).collect();
+                self.notes.covered = tombstones.filter_map(|one| history.write_of(key, &one.dot)).collect();
             }
             Observation::WriteSent { to, sync: true, .. } if self.notes.sent.contains(&index_of(to)) => {
                 cover!("put.resent_for_durability");
@@ -55,6 +58,22 @@ impl SimHost<'_> {
                 self.node.submit(Op::DropHint { target, key: record.clone(), digest }, Done::Nobody, self.kernel);
             }
             _ => {}
+        }
+    }
+
+    fn note_fetched(&mut self, set: &SiblingSet) {
+        let About { key, write } = self.notes.about;
+        let covered = self.kernel.covered(key, set.causality());
+        if set.entries().len() > crate::type_client::ENTRIES_MAX {
+            cover!("types.merged_beyond_limit");
+        }
+        self.notes.found = self.kernel.known_bad.map(|_| Box::new(set.clone()));
+        match write.and_then(|write| self.kernel.typed(key).attempts.get_mut(&write)) {
+            Some(attempt) => {
+                cover!("types.read_for_removal");
+                attempt.read = covered;
+            }
+            None => self.notes.covered = covered.into(),
         }
     }
 
@@ -81,6 +100,13 @@ impl SimHost<'_> {
             actor.key_epoch,
             dot.counter
         );
+        if kernel.shape.plan.typed {
+            let arrived = kernel.covered(key, set.causality());
+            kernel.typed(key).attempts.entry(write).or_default().arrived = arrived;
+            if set.has_pending_removals() {
+                cover!("types.removal_pending");
+            }
+        }
         kernel.history.minted(write, Minted { dot, timestamp: own.unwrap_or_default(), at_us: kernel.now });
         if kernel.known_bad == Some(KnownBad::ContextTooWide) {
             let (bucket, key) = (&kernel.shape.bucket_of(key).name, kernel.shape.key(key).name.as_bytes());

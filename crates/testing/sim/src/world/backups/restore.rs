@@ -87,11 +87,11 @@ impl World {
     }
 
     pub(super) fn restore_answered(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: message::Answer) {
-        let (message::Answer { mut answer, deletes }, About { key, write }) = (answer, storing.about);
+        let (message::Answer { mut answer, covered }, About { key, write }) = (answer, storing.about);
         match (&mut answer, write) {
             (Ok(ClientResponse::Get(found)), _) => {
                 let writes = found.values.iter().filter_map(|value| self.kernel.history.write_in(key, value));
-                storing.seen = writes.chain(deletes).collect();
+                storing.seen = writes.chain(covered).collect();
                 found.values.iter_mut().for_each(|value| *value = self.original(value));
             }
             (Ok(ClientResponse::Written { context, .. }), Some(write)) => {

@@ -1,4 +1,4 @@
-//! Bounds the memory of all requests together.
+//! Bounds the memory of all HTTP requests of a port together.
 //!
 //! A signature can be checked only after the whole body has arrived. So bodies have a pool of their own, and take from
 //! it as their bytes arrive. A client that stalls, or has no valid key, takes nothing from the calls that run.
@@ -6,7 +6,6 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dynamo_dynamodb::ApiError;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
@@ -18,7 +17,20 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The bytes of one permit.
 const UNIT: usize = 1024;
 
-pub(super) struct Budget {
+/// The limit that a request has met.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Overrun {
+    /// Its body is too large.
+    Size,
+    /// Its body did not arrive in time.
+    Time,
+    /// Its body is cut off, or is not valid HTTP.
+    Framing,
+    /// Other requests use the memory.
+    Memory,
+}
+
+pub struct Budget {
     /// For bodies, until their calls begin.
     pub bodies: Pool,
     /// For calls, until their answers are sent.
@@ -36,7 +48,7 @@ impl Budget {
 }
 
 #[derive(Clone)]
-pub(super) struct Pool {
+pub struct Pool {
     free: Arc<Semaphore>,
     units: usize,
 }
@@ -52,17 +64,17 @@ impl Pool {
     }
 
     /// Waits for memory, in the order of arrival.
-    pub async fn reserve(&self, bytes: usize) -> Result<Reservation, ApiError> {
+    pub async fn reserve(&self, bytes: usize) -> Result<Reservation, Overrun> {
         match timeout(PATIENCE, self.free.clone().acquire_many_owned(self.units_for(bytes))).await {
             Ok(Ok(permit)) => Ok(Reservation(Some(permit))),
-            _ => Err(throttled()),
+            _ => Err(Overrun::Memory),
         }
     }
 
     /// Enlarges a reservation to `bytes`. It does not wait, because growing reservations would wait for each other.
-    pub fn grow(&self, reservation: &mut Reservation, bytes: usize) -> Result<(), ApiError> {
+    pub fn grow(&self, reservation: &mut Reservation, bytes: usize) -> Result<(), Overrun> {
         let missing = self.units_for(bytes).saturating_sub(reservation.units() as u32);
-        let more = self.free.clone().try_acquire_many_owned(missing).map_err(|_| throttled())?;
+        let more = self.free.clone().try_acquire_many_owned(missing).map_err(|_| Overrun::Memory)?;
         match &mut reservation.0 {
             Some(permit) => permit.merge(more),
             none => *none = Some(more),
@@ -71,15 +83,9 @@ impl Pool {
     }
 }
 
-fn throttled() -> ApiError {
-    ApiError::throttling(
-        "the node's memory for requests is in use (dynamodb.memory_mib): nothing was read or written; try again later",
-    )
-}
-
 /// Memory that returns to its pool when this is dropped.
 #[derive(Default)]
-pub(super) struct Reservation(Option<OwnedSemaphorePermit>);
+pub struct Reservation(Option<OwnedSemaphorePermit>);
 
 impl Reservation {
     fn units(&self) -> usize {
@@ -125,7 +131,7 @@ mod tests {
         let (budget, mut first, mut second) = (Budget::new(1 << 20), Reservation::default(), Reservation::default());
         budget.bodies.grow(&mut first, 100 << 10).unwrap();
         budget.bodies.grow(&mut first, 16 << 20).unwrap();
-        assert_eq!(budget.bodies.grow(&mut second, 100 << 10).unwrap_err().name(), "ThrottlingException");
+        assert_eq!(budget.bodies.grow(&mut second, 100 << 10), Err(Overrun::Memory));
         assert!(budget.calls.reserve(16 << 20).await.is_ok());
         drop(first);
         budget.bodies.grow(&mut second, 100 << 10).unwrap();

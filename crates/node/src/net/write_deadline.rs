@@ -13,7 +13,7 @@ use tokio::{
 };
 
 /// A socket whose writes fail if too much time passes between the first one that blocks and the next complete flush.
-pub(super) struct WriteDeadline<S> {
+pub struct WriteDeadline<S> {
     socket: S,
     patience: Duration,
     timer: Option<Pin<Box<Sleep>>>,

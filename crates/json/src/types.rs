@@ -1,0 +1,108 @@
+//! Sets, maps and counters as JSON, and their updates.
+
+use std::{collections::BTreeMap, str::FromStr};
+
+use bytes::Bytes;
+use dynamo_wire::{Fetched, Typed, v1::UpdateRequest};
+use serde::{Deserialize, Deserializer, de::Error};
+use serde_json::Value;
+
+use crate::{Data, bytes_to_json, read};
+
+/// A value as a member of an object. Its name is the mode.
+pub fn typed(value: &Typed) -> (&'static str, Value) {
+    match value {
+        Typed::Set(members) => ("set", members.iter().map(|member| bytes_to_json(member)).collect()),
+        Typed::Map(entries) => ("map", entries.iter().map(|(name, value)| (name, bytes_to_json(value))).collect()),
+        Typed::Counter(sum) => ("counter", sum.to_string().into()),
+    }
+}
+
+/// What a fetch has found.
+pub fn fetched(key: &[u8], bucket: &str, fetched: &Fetched) -> Value {
+    read(key, bucket, typed(&fetched.value), &fetched.context)
+}
+
+/// A whole number, with or without quotes.
+pub struct Whole<T>(pub T);
+
+impl<'de, T: FromStr> Deserialize<'de> for Whole<T> {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        let number = Data::deserialize(input).ok().and_then(|Data(digits)| str::from_utf8(&digits).ok()?.parse().ok());
+        let bits = 8 * size_of::<T>();
+        number.map(Self).ok_or_else(|| Error::custom(format_args!("expected a whole number that fits {bits} bits")))
+    }
+}
+
+/// An update, such as `{"put": {"book": "2"}, "remove": ["pen"], "context": "..."}`.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+pub struct Changes {
+    add: Vec<Data>,
+    put: BTreeMap<String, Data>,
+    remove: Vec<Data>,
+    increment: Option<Whole<i64>>,
+    clear: bool,
+    /// As a get has printed it.
+    pub context: Option<String>,
+}
+
+impl Changes {
+    /// Reads an update that has about `names_max` names at most. Each takes far more memory than its text, so they are
+    /// counted first.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(json: &[u8], names_max: usize) -> Result<Self, String> {
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
+        if !json.trim_ascii_start().starts_with(b"{") {
+            return Err("it is no JSON object in UTF-8".to_owned());
+        }
+        if json.len() > names_max && commas(json) > names_max {
+            return Err("it has far more names than limits.entries_max".to_owned());
+        }
+        serde_json::from_slice(json).map_err(|error| format!("{:.300}", error.to_string()))
+    }
+
+    /// The request, without the context.
+    pub fn into_request(self, bucket: String, key: Bytes) -> UpdateRequest {
+        let [add, remove] = [self.add, self.remove].map(|names| names.into_iter().map(|name| name.0).collect());
+        let put = self.put.into_iter().map(|(name, value)| (name, value.0)).collect();
+        let (increment, clear) = (self.increment.map(|amount| amount.0), self.clear);
+        UpdateRequest { bucket, key, add, put, remove, increment, clear, ..UpdateRequest::default() }
+    }
+}
+
+/// Counts those outside of strings.
+fn commas(json: &[u8]) -> usize {
+    let (mut bytes, mut is_quoted, mut commas) = (json.iter(), false, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_quoted = !is_quoted,
+            b',' if !is_quoted => commas += 1,
+            _ => {}
+        }
+    }
+    commas
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_counted_and_the_commas_in_them_are_not() {
+        assert!(Changes::parse(br#"{"add": ["a,\",,,", "\\", ",,,"]}"#, 2).is_ok());
+        assert!(Changes::parse(br#"{"add": ["\\", 2, 3, 4]}"#, 2).is_err());
+    }
+
+    #[test]
+    fn no_body_causes_a_panic() {
+        bolero::check!().with_iterations(500).for_each(|rubbish: &[u8]| {
+            for begin in ["", "{", r#"{"increment":"#, r#"{"put":{"a":{"base64":""#] {
+                let _ = Changes::parse(&[begin.as_bytes(), rubbish].concat(), 10);
+            }
+        });
+    }
+}

@@ -1,0 +1,179 @@
+//! Carries the HTTP API over both versions of HTTP, and bounds the memory and the time of bodies and answers.
+//!
+//! HTTP/1.1 reaches only this API. With TLS, many clients choose HTTP/2, so the gRPC server routes to it too.
+
+use std::{convert::Infallible, io, pin::pin, sync::Arc, time::Duration};
+
+use axum::{body::Body, routing::any};
+use bytes::Bytes;
+use dynamo_wire::v1::ErrorCode;
+use futures_util::{FutureExt, stream};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use hyper::{
+    body::{Body as _, Incoming},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use metrics::counter;
+use serde_json::Value;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
+use tonic::{service::Routes, transport::server::Connected};
+
+use super::{HttpApi, REQUESTS, guard::Visitor, problem::Problem};
+use crate::net::{
+    body::{self, SMALL_BYTES},
+    budget::{Overrun, Reservation},
+    connections::{Connection, Http1},
+    write_deadline::WriteDeadline,
+};
+
+/// A connection ends after this time without the head of a request. Load balancers mostly wait a minute.
+const IDLE: Duration = Duration::from_secs(120);
+/// Room for a request's head beside its key.
+const HEAD_BYTES: usize = 24 << 10;
+/// An answer over HTTP/2 is handed on in such pieces.
+const PIECE_BYTES: usize = 16 << 10;
+
+pub(super) type Upload = body::Body<Body>;
+
+impl HttpApi {
+    /// Adds the API to the calls of gRPC. It checks its callers itself, so add it after their checks.
+    pub fn beside(self: Arc<Self>, routes: Routes) -> Routes {
+        let serve = move |mut request: Request<Body>| async move {
+            let speaker = request.extensions_mut().remove().unwrap_or_default();
+            // A browser speaks HTTP/2 only with TLS.
+            self.exchange(request, &Visitor { speaker, is_plain_loopback: false }).await
+        };
+        routes.into_axum_router().route("/v1/{*rest}", any(serve)).into()
+    }
+
+    /// Serves the connections of HTTP/1.1.
+    pub fn http1(self: Arc<Self>) -> Http1 {
+        Box::new(move |connection| self.clone().serve(connection).boxed())
+    }
+
+    async fn serve(self: Arc<Self>, connection: Connection) {
+        let visitor = Visitor { speaker: connection.connect_info(), is_plain_loopback: connection.is_plain_loopback() };
+        let service = service_fn(|request: Request<Incoming>| {
+            self.exchange(request.map(Body::new), &visitor).map(Ok::<_, Infallible>)
+        });
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(IDLE).half_close(true);
+        // Without `writev`, hyper may copy an answer into its own buffer, which the budget does not count.
+        http.max_buf_size(HEAD_BYTES + 3 * self.node.limits.key_bytes).writev(true);
+        let mut served =
+            pin!(http.serve_connection(TokioIo::new(WriteDeadline::new(connection, self.transfer)), service));
+        let ended = match self.closing.admit() {
+            // The node is stopping, which its first answer says.
+            Err(_) => served.await,
+            Ok(mut open) => tokio::select! {
+                biased;
+                ended = &mut served => ended,
+                () = open.until_ending() => {
+                    served.as_mut().graceful_shutdown();
+                    served.await
+                }
+            },
+        };
+        if let Err(error) = ended {
+            tracing::debug!(target: "dynamo_node::connections", %error, "a connection of the HTTP API has ended");
+        }
+    }
+
+    async fn exchange(&self, request: Request<Body>, visitor: &Visitor) -> Response<Body> {
+        let (head, incoming) = request.into_parts();
+        let mut upload = Upload { incoming, bytes_max: 0, deadline: Instant::now() + self.transfer };
+        let served = self.call(&head, visitor, &mut upload).await.and_then(|(status, document)| {
+            // The answer to a write is small. It must not fail, because the write has happened.
+            let json = if head.method.is_safe() { self.reserved(line(&document))? } else { line(&document) };
+            Ok((status, json, None))
+        });
+        let is_unread = served.is_err() && !upload.incoming.is_end_stream();
+        let (status, json, methods) = served.unwrap_or_else(|why| (why.status, line(&why.document()), why.methods));
+        match status {
+            StatusCode::OK => self.succeeded.increment(1),
+            _ => counter!(REQUESTS, "status" => status.as_str().to_owned()).increment(1),
+        }
+        if is_unread {
+            tokio::spawn(upload.discard());
+        }
+        let (length, is_http2) = (json.len(), head.version == Version::HTTP_2);
+        let is_large = is_http2 && length > SMALL_BYTES && head.method != Method::HEAD;
+        let mut answer = Response::new(if is_large { self.in_pieces(json) } else { json.into() });
+        *answer.status_mut() = status;
+        let closes = !is_http2 && (is_unread || !self.node.tables.is_serving());
+        let headers = [
+            (header::CONTENT_TYPE, Some("application/json")),
+            (header::CACHE_CONTROL, Some("no-store")),
+            (header::X_CONTENT_TYPE_OPTIONS, Some("nosniff")),
+            (header::ALLOW, methods),
+            (header::WWW_AUTHENTICATE, (status == StatusCode::UNAUTHORIZED).then_some("Bearer")),
+            (header::CONNECTION, closes.then_some("close")),
+        ];
+        let given = headers.into_iter().filter_map(|(name, value)| Some((name, HeaderValue::from_static(value?))));
+        answer.headers_mut().extend(given.chain([(header::CONTENT_LENGTH, length.into())]));
+        answer
+    }
+
+    pub(super) async fn receive(&self, body: &mut Upload, bytes_max: usize) -> Result<(Bytes, Reservation), Problem> {
+        body.bytes_max = bytes_max;
+        body.check_length().map_err(|overrun| self.refusal(overrun, bytes_max))?;
+        body.read(&self.budget.bodies).await.map_err(|overrun| self.refusal(overrun, bytes_max))
+    }
+
+    fn reserved(&self, answer: Bytes) -> Result<Bytes, Problem> {
+        if answer.len() <= SMALL_BYTES {
+            return Ok(answer);
+        }
+        let mut reservation = Reservation::default();
+        self.budget.calls.grow(&mut reservation, answer.len()).map_err(|overrun| self.refusal(overrun, 0))?;
+        Ok(reservation.attach(answer))
+    }
+
+    /// A client of HTTP/2 can stall one answer for ever. So a task holds the answer, and gives up in time.
+    fn in_pieces(&self, answer: Bytes) -> Body {
+        let ((sender, mut receiver), mut left) = (mpsc::channel(1), answer.len());
+        tokio::spawn(timeout(self.transfer, async move {
+            for piece in answer.chunks(PIECE_BYTES) {
+                sender.reserve().await.ok()?.send(Bytes::copy_from_slice(piece));
+            }
+            Some(())
+        }));
+        Body::from_stream(stream::poll_fn(move |cx| {
+            receiver.poll_recv(cx).map(|piece: Option<Bytes>| {
+                left -= piece.as_ref().map_or(0, Bytes::len);
+                piece.map(Ok).or_else(|| (left > 0).then(|| Err(io::Error::from(io::ErrorKind::TimedOut))))
+            })
+        }))
+    }
+
+    fn refusal(&self, overrun: Overrun, bytes_max: usize) -> Problem {
+        match overrun {
+            Overrun::Size => {
+                let what = format!("the body has more than the {bytes_max} bytes that limits.value_bytes allows");
+                Problem::invalid(what, "use several keys").with(StatusCode::PAYLOAD_TOO_LARGE)
+            }
+            Overrun::Time => {
+                let what = "the body did not arrive in time (timeouts.http_transfer_ms)";
+                Problem::invalid(what, "send it again").with(StatusCode::REQUEST_TIMEOUT)
+            }
+            Overrun::Framing => Problem::invalid("the body is cut off, or is not valid HTTP", "send it again"),
+            Overrun::Memory => {
+                self.node.metrics.refused(ErrorCode::Overloaded);
+                let what = "the node's memory for HTTP is in use (limits.http_memory_mib)";
+                Problem::new(ErrorCode::Overloaded, what, "try again later")
+            }
+        }
+    }
+}
+
+fn line(document: &Value) -> Bytes {
+    let mut line = serde_json::to_vec(document).expect("a vector takes any JSON");
+    line.push(b'\n');
+    line.shrink_to_fit();
+    line.into()
+}

@@ -28,7 +28,8 @@ pub fn observe(observation: Observation<'_>, node: &LocalNode) {
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {
             if node.sampler.is_on() {
-                let bytes = set.siblings().iter().map(|sibling| sibling.payload.len()).sum();
+                let entries = set.entries().into_iter().map(|(name, value)| name.len() + value.len());
+                let bytes = set.values().iter().map(|value| value.len()).chain(entries).sum();
                 node.sampler.count_in_bucket(bucket, key, Usage::Found(bytes));
             }
             metrics.version(context_bytes, if bucket.data_type.is_some() { 1 } else { set.siblings().len() });

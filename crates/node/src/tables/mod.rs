@@ -83,7 +83,10 @@ impl NodeTables {
 
     /// The same for a node that goes on to serve. It leads again after [`NodeTables::step_forward`].
     pub async fn step_aside(&self, until: Instant) {
+        /// Peers hear of it with their next ping, and a transfer to this node that they have begun may take a second.
+        const IN_TRANSIT: Duration = Duration::from_secs(2);
         if !self.stands_aside.swap(true, Ordering::Relaxed) {
+            sleep(IN_TRANSIT).await;
             self.until_transferred(until).await;
         }
     }

@@ -152,8 +152,7 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     assert_eq!(release.ok("cart show carol").trim(), "carol: book, pen");
     build.ok("cart add carol lamp --bucket maps");
     build.ok("backup create --to with-maps --bucket maps");
-    for (line, says) in
-        [("cart add carol pen --bucket maps", "the mode map"), ("backup verify --from with-maps", "format 2")]
+    for (line, says) in [("cart add carol pen --bucket maps", "the mode map"), ("backup verify with-maps", "format 2")]
     {
         let refused = release.run(line);
         assert!(String::from_utf8_lossy(&refused.stderr).contains(says), "{refused:?}");

@@ -277,8 +277,8 @@ fn accept_loss_is_part_of_the_change_and_of_its_format() {
     assert!(switched.change().unwrap().accept_loss, "for its other steps too");
     assert_eq!(switched.switch_epoch().unwrap().encode()[1], 1, "it ends with the change");
     let mut bytes = plain.encode();
-    bytes[1] = 7;
-    assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 7 }));
+    bytes[1] = 8;
+    assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 8 }));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_wire::v1::{ErrorCode, HotKey, NodeSample};
 use parking_lot::Mutex;
 use slab::Slab;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::sketch::Sketch;
 use crate::local_node::LocalNode;
@@ -83,7 +83,7 @@ impl Sampler {
 
     /// Counts for a bucket that is no table.
     pub fn count_in_bucket(&self, bucket: &BucketSettings, key: &[u8], usage: Usage) {
-        self.count(TableId::of_bucket(bucket.stored_name()), key, usage);
+        self.count(dataset_of(bucket), key, usage);
     }
 
     /// Counts each item of a request to a table. For a read, returns the key for [`Sampler::count_response`].
@@ -119,6 +119,13 @@ impl Sampler {
     }
 }
 
+/// A bucket's number in the sketches. That of a table takes an MD5, which costs about as much as the counting.
+fn dataset_of(bucket: &BucketSettings) -> TableId {
+    const BUCKET: u64 = 1 << 63;
+    let name = bucket.stored_name();
+    if bucket.table { TableId::of_bucket(name) } else { TableId(BUCKET | xxh3_64(name.as_bytes()) >> 2) }
+}
+
 /// Counts for a while.
 pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeSample, Refused> {
     let busy = format!("{SAMPLES_MAX} other samples are running: nothing was counted; try again in a minute");
@@ -127,7 +134,7 @@ pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeS
     let sketches = std::mem::take(&mut node.sampler.samples.lock()[running.1]);
     drop(running);
 
-    let buckets = node.buckets.all().into_iter().map(|bucket| (TableId::of_bucket(bucket.stored_name()), bucket));
+    let buckets = node.buckets.all().into_iter().map(|bucket| (dataset_of(&bucket), bucket));
     let buckets: HashMap<_, _> = buckets.collect();
     let tables: HashMap<_, _> = node.tables.api.key_spaces().into_iter().map(|space| (space.id, space)).collect();
     let partitions = node.cluster.view().ring().partitions();

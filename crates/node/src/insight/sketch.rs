@@ -10,6 +10,7 @@ use std::{
 
 use dynamo_item::TableId;
 use dynamo_wire::v1::{HotKey, Ranking};
+use smallvec::SmallVec;
 
 /// How many keys a sketch reports.
 pub const KEYS: usize = 256;
@@ -25,8 +26,9 @@ pub struct Sketch {
 
 struct Entry {
     dataset: TableId,
-    /// A copy, because a slice would keep its whole request in memory.
-    key: Box<[u8]>,
+    /// A copy, because a slice would keep its whole request in memory. Most entries are soon evicted, so a key of
+    /// a usual length takes no allocation.
+    key: SmallVec<[u8; 48]>,
     /// What was added since the entry exists, and the floor at that time.
     count: u64,
     error: u64,
@@ -35,7 +37,7 @@ struct Entry {
 impl Sketch {
     pub fn add(&mut self, hash: u64, dataset: TableId, key: &[u8], amount: u64) {
         self.total += amount;
-        let new = || Entry { dataset, key: key.into(), count: 0, error: self.floor };
+        let new = || Entry { dataset, key: SmallVec::from_slice(key), count: 0, error: self.floor };
         self.entries.entry(hash).or_insert_with(new).count += amount;
         if self.entries.len() >= 2 * KEYS {
             self.evict();

@@ -14,6 +14,7 @@ mod sample;
 mod stand_in;
 mod stored;
 mod strangers;
+mod types;
 mod upgrade;
 
 use std::{env, fs, path::PathBuf};

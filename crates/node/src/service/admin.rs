@@ -225,6 +225,13 @@ impl Admin for AdminService {
         request: Request<CreateBucketRequest>,
     ) -> Result<Response<CreateBucketResponse>, Status> {
         let asked = request.into_inner().bucket.unwrap_or_default();
+        if let Some(data_type) = asked.data_type() {
+            let why = format!(
+                "CreateBucket makes no bucket of {data_type}s, because an older node would make one with siblings \
+                 instead: nothing was created; call Types.Create"
+            );
+            return Err(status(Refused::new(ErrorCode::InvalidArgument, why)));
+        }
         let n = self.node.cluster.view().ring().n();
         let settings = BucketSettings::from_wire(&asked, n).map_err(status)?;
         create_bucket(&self.node, &self.membership, settings).await.map(Response::new).map_err(status)

@@ -2,7 +2,9 @@ openapi: 3.1.0
 info:
   title: Dynamo buckets
   version: "1"
-  description: Reads and writes the keys of buckets. Every node serves this on its clients' port.
+  description: >-
+    Reads and writes the keys of buckets. Every node serves this on its clients' port. Each answer has the header
+    `Dynamo-Request-Id`, which the node logs if the request for a key was slow.
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
   - url: http://localhost:7400

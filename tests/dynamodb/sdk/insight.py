@@ -1,5 +1,6 @@
 """Hot keys, timelines, the log of slow requests, and the measurement of staleness."""
 
+import functools
 import itertools
 import json
 import os
@@ -7,6 +8,7 @@ import random
 import re
 import signal
 import threading
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -159,11 +161,20 @@ def timelines():
         line = rf'"PutItem" dataset="things" partition=\d+ .*request_id="({"|".join(requests)})" trace_id="{trace}"'
         return re.search(line, log("node-1"))
 
+    def http_is_logged(bucket):
+        url = f"http://{NODES[0]['endpoint']}/v1/buckets/{bucket}/keys/{secret}"
+        put = urllib.request.Request(url, b"x" * 900_000, {"traceparent": parent}, method="PUT")
+        requests.append(urllib.request.urlopen(put).headers["Dynamo-Request-Id"])
+        return re.search(rf'dataset="{bucket}" .*request_id="({"|".join(requests)})" trace_id="{trace}"', log("node-1"))
+
     db, trace, requests = client(), "0123456789abcdef" * 2, []
     create(db)
     parent = f"00-{trace}-0123456789abcdef-01"
     db.meta.events.register("before-sign", lambda request, **_: request.headers.add_header("traceparent", parent))
     until("the call has its line", call_is_logged)
+    dynamo("bucket", "create", "newest", "--mode=last-write-wins")
+    for bucket in ["newest", "jobs"]:
+        until("the request over HTTP has its line", functools.partial(http_is_logged, bucket))
     until("the put has its line", bucket_is_logged)
     assert not any(secret in log(name) for name in BY_NAME)
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{compression::Compression, limits::BYTES_MAX, origins, port::Port};
 use crate::{
-    insight::slow_log::{self, SlowRequest, trace_id},
+    insight::slow_log::{self, RequestIds, SlowRequest},
     net::{body::Body, budget::Reservation},
     system::clock::Clock,
     tables::Trip,
@@ -103,8 +103,7 @@ impl Port {
                 partition: trip.map(|trip| trip.partition),
                 took_us,
                 late: trip.filter(|trip| trip.took_us >= took_us / 4).and_then(|trip| trip.late()).as_slice(),
-                request_id: answer.headers().get(REQUEST_ID).and_then(|id| id.to_str().ok()),
-                trace_id: trace_id(&head.headers),
+                ids: Some(&RequestIds::new(answer.headers()[REQUEST_ID].clone(), &head.headers)),
             });
         }
         answer

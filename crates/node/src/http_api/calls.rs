@@ -1,6 +1,6 @@
 //! Carries out the calls of the HTTP API.
 
-use std::{pin::pin, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_json::{Changes, bytes_to_json};
@@ -24,6 +24,7 @@ use super::{
     transport::Upload,
 };
 use crate::{
+    insight::slow_log::RequestIds,
     records::Listing,
     requests,
     tls::{Grant, Right},
@@ -34,9 +35,10 @@ const LISTED_KEYS: usize = 1000;
 const LISTING_TIME: Duration = Duration::from_secs(5);
 
 type Served = Result<(StatusCode, Value), Problem>;
+type Ids = Arc<RequestIds>;
 
 impl HttpApi {
-    pub(super) async fn call(&self, head: &Parts, visitor: &Visitor, body: &mut Upload) -> Served {
+    pub(super) async fn call(&self, head: &Parts, visitor: &Visitor, body: &mut Upload, ids: Ids) -> Served {
         let (operation, named) = route::parse(&head.method, &head.uri)?;
         let grant = self.admit(head, visitor, operation.right())?;
         let context = if operation.right() == Right::Write { context_of(&head.headers)? } else { Bytes::new() };
@@ -48,10 +50,10 @@ impl HttpApi {
             }
             Operation::DescribeBucket => dynamo_json::bucket(&self.node.buckets.get(&named.bucket)?.to_wire()),
             Operation::ListKeys => Box::pin(self.list(named, grant)).await?,
-            Operation::GetKey => return self.get(named).await,
-            Operation::PutKey => self.put(named, context, body).await?,
-            Operation::UpdateKey => self.update(named, context, body).await?,
-            Operation::DeleteKey => self.delete(named, context, body).await?,
+            Operation::GetKey => return self.get(named, ids).await,
+            Operation::PutKey => self.put(named, context, body, ids).await?,
+            Operation::UpdateKey => self.update(named, context, body, ids).await?,
+            Operation::DeleteKey => self.delete(named, context, body, ids).await?,
         };
         Ok((StatusCode::OK, document))
     }
@@ -60,12 +62,12 @@ impl HttpApi {
         self.node.buckets.get(bucket).is_ok_and(|bucket| bucket.data_type.is_some())
     }
 
-    async fn get(&self, Named { bucket, key, r, .. }: Named) -> Served {
+    async fn get(&self, Named { bucket, key, r, .. }: Named, ids: Ids) -> Served {
         let request = match self.is_typed(&bucket) {
             true => ClientRequest::Fetch(FetchRequest { bucket: bucket.clone(), key: key.clone(), r }),
             false => ClientRequest::Get(GetRequest { bucket: bucket.clone(), key: key.clone(), r }),
         };
-        Ok(match requests::call(&self.node, request).await? {
+        Ok(match requests::call_with_ids(&self.node, request, Some(ids)).await? {
             ClientResponse::Get(found) => {
                 let status = if found.values.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
                 (status, dynamo_json::found(&key, &bucket, &found.values, &found.context))
@@ -80,14 +82,15 @@ impl HttpApi {
         Named { bucket, key, w, .. }: Named,
         context: Bytes,
         body: &mut Upload,
+        ids: Ids,
     ) -> Result<Value, Problem> {
         let (value, reservation) = self.receive(body, self.node.limits.value_bytes).await?;
         let put = PutRequest { bucket, key, value: reservation.attach(value), context, w };
-        let (context, siblings) = self.write(ClientRequest::Put(put)).await?;
+        let (context, siblings) = self.write(ClientRequest::Put(put), ids).await?;
         Ok(json!({ "context": context, "siblings": siblings }))
     }
 
-    async fn update(&self, named: Named, in_header: Bytes, body: &mut Upload) -> Result<Value, Problem> {
+    async fn update(&self, named: Named, in_header: Bytes, body: &mut Upload, ids: Ids) -> Result<Value, Problem> {
         let (Named { bucket, key, r, w, .. }, limits) = (named, &self.node.limits);
         // With room for escapes, for the names to remove, and for the context.
         let (json, _reservation) = self.receive(body, 3 * limits.value_bytes + (64 << 10)).await?;
@@ -97,24 +100,24 @@ impl HttpApi {
         drop(json);
         let context = changes.context.as_deref().map_or(Ok(in_header), opened)?;
         let update = UpdateRequest { context, r, w, ..changes.into_request(bucket, key) };
-        self.write(ClientRequest::Update(Box::new(update))).await.map(|_| json!({}))
+        self.write(ClientRequest::Update(Box::new(update)), ids).await.map(|_| json!({}))
     }
 
-    async fn delete(&self, named: Named, context: Bytes, body: &mut Upload) -> Result<Value, Problem> {
+    async fn delete(&self, named: Named, context: Bytes, body: &mut Upload, ids: Ids) -> Result<Value, Problem> {
         let Named { bucket, key, r, w, .. } = named;
         // A body may hold a context or names, and the caller would lose more than it meant to.
         let advice = "send a context in the header Dynamo-Context, and remove single entries with POST";
         self.receive(body, 0).await.map_err(|_| Problem::invalid("a DELETE takes no body", advice))?;
         if self.is_typed(&bucket) {
             let update = UpdateRequest { bucket, key, context, r, w, clear: true, ..UpdateRequest::default() };
-            return self.write(ClientRequest::Update(Box::new(update))).await.map(|_| json!({}));
+            return self.write(ClientRequest::Update(Box::new(update)), ids).await.map(|_| json!({}));
         }
-        let (context, _) = self.write(ClientRequest::Delete(DeleteRequest { bucket, key, context, w })).await?;
+        let (context, _) = self.write(ClientRequest::Delete(DeleteRequest { bucket, key, context, w }), ids).await?;
         Ok(json!({ "context": context }))
     }
 
-    async fn write(&self, request: ClientRequest) -> Result<(String, u32), Problem> {
-        match requests::call(&self.node, request).await? {
+    async fn write(&self, request: ClientRequest, ids: Ids) -> Result<(String, u32), Problem> {
+        match requests::call_with_ids(&self.node, request, Some(ids)).await? {
             ClientResponse::Written { context, siblings } => Ok((text::encode(&context), siblings)),
             _ => unreachable!("a write is answered as a write"),
         }

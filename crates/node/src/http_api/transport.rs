@@ -8,7 +8,7 @@ use axum::{body::Body, routing::any};
 use bytes::Bytes;
 use dynamo_wire::v1::ErrorCode;
 use futures_util::{FutureExt, stream};
-use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use hyper::{
     body::{Body as _, Incoming},
     server::conn::http1,
@@ -24,11 +24,14 @@ use tokio::{
 use tonic::{service::Routes, transport::server::Connected};
 
 use super::{HttpApi, REQUESTS, guard::Visitor, problem::Problem};
-use crate::net::{
-    body::{self, SMALL_BYTES},
-    budget::{Overrun, Reservation},
-    connections::{Connection, Http1},
-    write_deadline::WriteDeadline,
+use crate::{
+    insight::slow_log::RequestIds,
+    net::{
+        body::{self, SMALL_BYTES},
+        budget::{Overrun, Reservation},
+        connections::{Connection, Http1},
+        write_deadline::WriteDeadline,
+    },
 };
 
 /// A connection ends after this time without the head of a request. Load balancers mostly wait a minute.
@@ -87,7 +90,8 @@ impl HttpApi {
     async fn exchange(&self, request: Request<Body>, visitor: &Visitor) -> Response<Body> {
         let (head, incoming) = request.into_parts();
         let mut upload = Upload { incoming, bytes_max: 0, deadline: Instant::now() + self.transfer };
-        let served = self.call(&head, visitor, &mut upload).await.and_then(|(status, document)| {
+        let ids = Arc::new(RequestIds::new(rand::random::<u64>().into(), &head.headers));
+        let served = self.call(&head, visitor, &mut upload, ids.clone()).await.and_then(|(status, document)| {
             // The answer to a write is small. It must not fail, because the write has happened.
             let json = if head.method.is_safe() { self.reserved(line(&document))? } else { line(&document) };
             Ok((status, json, None))
@@ -115,7 +119,8 @@ impl HttpApi {
             (header::CONNECTION, closes.then_some("close")),
         ];
         let given = headers.into_iter().filter_map(|(name, value)| Some((name, HeaderValue::from_static(value?))));
-        answer.headers_mut().extend(given.chain([(header::CONTENT_LENGTH, length.into())]));
+        let id = (const { HeaderName::from_static("dynamo-request-id") }, ids.request.clone());
+        answer.headers_mut().extend(given.chain([(header::CONTENT_LENGTH, length.into()), id]));
         answer
     }
 

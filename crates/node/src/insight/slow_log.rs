@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use dynamo_ring::NodeId;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use metrics::{Counter, counter, describe_counter};
 
 use crate::{local_node::LocalNode, maintenance};
@@ -12,7 +12,6 @@ use crate::{local_node::LocalNode, maintenance};
 const PAUSE_US: u64 = 1_000_000;
 
 /// What a line says.
-#[derive(Default)]
 pub struct SlowRequest<'a> {
     /// `get`, `put`, or an operation of the DynamoDB API.
     pub operation: &'a str,
@@ -24,10 +23,22 @@ pub struct SlowRequest<'a> {
     pub took_us: u64,
     /// The replicas that it has waited for.
     pub late: &'a [NodeId],
-    /// The answer's `x-amzn-requestid`.
-    pub request_id: Option<&'a str>,
-    /// See [`trace_id`].
-    pub trace_id: Option<&'a str>,
+    /// For a request over HTTP.
+    pub ids: Option<&'a RequestIds>,
+}
+
+/// What leads from a client's own log or trace to a line.
+pub struct RequestIds {
+    /// The answer has it in a header.
+    pub request: HeaderValue,
+    trace: Option<Box<str>>,
+}
+
+impl RequestIds {
+    /// Takes the trace's id from the request's headers.
+    pub fn new(request: HeaderValue, headers: &HeaderMap) -> Self {
+        Self { request, trace: trace_id(headers).map(Box::from) }
+    }
 }
 
 /// Limits the lines.
@@ -63,7 +74,9 @@ pub fn admit(node: &LocalNode) -> Option<impl FnOnce(&SlowRequest<'_>)> {
 }
 
 fn write(node: &LocalNode, request: &SlowRequest<'_>, skipped: u64) {
-    let &SlowRequest { operation, dataset, partition, took_us, late, request_id, trace_id } = request;
+    let &SlowRequest { operation, dataset, partition, took_us, late, ids } = request;
+    let request_id = ids.and_then(|ids| ids.request.to_str().ok());
+    let trace_id = ids.and_then(|ids| ids.trace.as_deref());
     let mut late = Vec::from_iter(late.iter().map(|id| maintenance::name(&node.cluster.view().config, *id)));
     late.sort();
     let (took_ms, late) = (took_us / 1000, late.join(","));
@@ -75,7 +88,7 @@ fn write(node: &LocalNode, request: &SlowRequest<'_>, skipped: u64) {
 }
 
 /// The id in `traceparent` or `X-Amzn-Trace-Id`. Only a well-formed one counts, so a client can't write into the log.
-pub fn trace_id(headers: &HeaderMap) -> Option<&str> {
+fn trace_id(headers: &HeaderMap) -> Option<&str> {
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let has_form = |text: &str, lengths: &[usize]| {
         text.split('-').map(str::len).eq(lengths.iter().copied())

@@ -19,7 +19,8 @@ use tokio::sync::mpsc::OwnedPermit;
 
 use super::{observe::observe, reply::ReplyTo};
 use crate::{
-    cluster::View, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done, system::clock::Clock, tables,
+    cluster::View, insight::slow_log::RequestIds, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done,
+    system::clock::Clock, tables,
 };
 
 /// The node during one call into the request path. It loads the view at most once, so make a new one for each call.
@@ -28,6 +29,8 @@ pub struct NodeHost<'a> {
     view: OnceCell<Guard<Arc<View>>>,
     /// The bucket of the request that begins, which saves its first step a second lookup.
     bucket: Cell<Option<Arc<BucketSettings>>>,
+    /// Of the request that this step has answered. The step reports after its answer that it was slow.
+    answered: Option<Arc<RequestIds>>,
 }
 
 impl<'a> NodeHost<'a> {
@@ -37,7 +40,7 @@ impl<'a> NodeHost<'a> {
     }
 
     pub(super) fn with_bucket(node: &'a Arc<LocalNode>, bucket: Option<Arc<BucketSettings>>) -> Self {
-        Self { node, view: OnceCell::new(), bucket: Cell::new(bucket) }
+        Self { node, view: OnceCell::new(), bucket: Cell::new(bucket), answered: None }
     }
 
     fn view(&self) -> &View {
@@ -140,10 +143,11 @@ impl Host for NodeHost<'_> {
         matches!(caller, ReplyTo::Explained(_))
     }
 
-    fn explain(&mut self, caller: ReplyTo, answer: Answer, timeline: Vec<TimelineEvent>) {
+    fn explain(&mut self, mut caller: ReplyTo, answer: Answer, timeline: Vec<TimelineEvent>) {
         if let Err(refused) = &answer {
             self.node.metrics.refused(refused.code);
         }
+        self.answered = caller.take_ids();
         caller.give(answer, || timeline);
     }
 
@@ -204,6 +208,6 @@ impl Host for NodeHost<'_> {
     }
 
     fn observe(&mut self, observation: Observation<'_>) {
-        observe(observation, self.node);
+        observe(observation, self.node, self.answered.as_deref());
     }
 }

@@ -29,7 +29,10 @@ pub use self::{
     items::{begin_write, refusal as table_refusal},
 };
 use self::{reply::ReplyTo, table::Table};
-use crate::{insight::Usage, local_node::LocalNode};
+use crate::{
+    insight::{Usage, slow_log::RequestIds},
+    local_node::LocalNode,
+};
 
 /// How often the ticker visits the requests.
 const TICK: Duration = Duration::from_millis(1);
@@ -101,8 +104,13 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
 
 /// The same for a caller that waits.
 pub async fn call(node: &Arc<LocalNode>, request: ClientRequest) -> Answer {
+    call_with_ids(node, request, None).await
+}
+
+/// If the request is slow, its line in the log has these ids.
+pub async fn call_with_ids(node: &Arc<LocalNode>, request: ClientRequest, ids: Option<Arc<RequestIds>>) -> Answer {
     let (caller, answer) = oneshot::channel();
-    begin(node, request, ReplyTo::Call(caller));
+    begin(node, request, ReplyTo::Call(caller, ids));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 

@@ -6,12 +6,12 @@ use dynamo_wire::DEFAULT_BUCKET;
 use crate::{
     insight::{
         Usage,
-        slow_log::{self, SlowRequest},
+        slow_log::{self, RequestIds, SlowRequest},
     },
     local_node::LocalNode,
 };
 
-pub fn observe(observation: Observation<'_>, node: &LocalNode) {
+pub fn observe(observation: Observation<'_>, node: &LocalNode, ids: Option<&RequestIds>) {
     let metrics = &node.metrics;
     match observation {
         Observation::Got { took_us, diverged } => {
@@ -23,7 +23,7 @@ pub fn observe(observation: Observation<'_>, node: &LocalNode) {
         Observation::Slow { operation, bucket, partition, took_us, late } => {
             let (dataset, partition) = (if bucket.is_empty() { DEFAULT_BUCKET } else { bucket }, Some(partition));
             if let Some(line) = slow_log::admit(node) {
-                line(&SlowRequest { operation, dataset, partition, took_us, late, ..Default::default() });
+                line(&SlowRequest { operation, dataset, partition, took_us, late, ids });
             }
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {

@@ -1,5 +1,7 @@
 //! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
 
+use std::sync::Arc;
+
 use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
     DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, UpdateResponse,
@@ -8,10 +10,12 @@ use dynamo_wire::v1::{
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 
+use crate::insight::slow_log::RequestIds;
+
 /// Where an answer goes. The place for it is reserved beforehand, so that giving the answer never waits.
 pub enum ReplyTo {
-    /// To a unary call, which waits for it.
-    Call(oneshot::Sender<Answer>),
+    /// To a unary call, which waits for it. One over HTTP has ids.
+    Call(oneshot::Sender<Answer>, Option<Arc<RequestIds>>),
     /// The same with the request's timeline.
     Explained(oneshot::Sender<(Answer, Vec<TimelineEvent>)>),
     /// To a client's session.
@@ -76,12 +80,17 @@ impl Drop for Place {
 }
 
 impl ReplyTo {
+    /// For the log of slow requests.
+    pub fn take_ids(&mut self) -> Option<Arc<RequestIds>> {
+        if let Self::Call(_, ids) = self { ids.take() } else { None }
+    }
+
     /// Gives the answer. It is dropped if the caller has closed its connection.
     /// The timeline is made only if the caller wants it.
     pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) {
         match self {
             Self::Explained(caller) => drop(caller.send((answer, timeline()))),
-            Self::Call(caller) => {
+            Self::Call(caller, _) => {
                 let _ = caller.send(answer);
             }
             Self::Session(place) => place.fill(answer),

@@ -23,7 +23,7 @@ use dynamo_wire::v1::{
 use self::version::Contexts;
 use super::{NodeHost, reply::ReplyTo};
 use crate::{
-    insight::slow_log::{self, SlowRequest},
+    insight::slow_log::{self, RequestIds, SlowRequest},
     local_node::LocalNode,
     tables::{self, Trip},
 };
@@ -32,9 +32,9 @@ use crate::{
 type Checked = Result<(Request, Contexts), Refused>;
 
 /// Begins a plain get, put or delete of a table.
-pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, request: ClientRequest, reply: ReplyTo) {
+pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, request: ClientRequest, mut reply: ReplyTo) {
     let checked = check_plain(bucket, request, &NodeHost::new(node));
-    run(node, checked, plain_answer, |answer, trip, node| {
+    run(node, checked, reply.take_ids(), plain_answer, |answer, trip, node| {
         let has_succeeded = answer.is_ok();
         reply.give(answer, || trip.map(|trip| trip.timeline(has_succeeded, node)).unwrap_or_default());
     });
@@ -48,12 +48,13 @@ pub fn begin_write(
 ) {
     let answer = if matches!(request.change, Some(Change::Add(_))) { add_answer } else { write_answer };
     let checked = check_write(request, &NodeHost::new(node));
-    run(node, checked, answer, |answer, _, _| reply(answer));
+    run(node, checked, None, answer, |answer, _, _| reply(answer));
 }
 
 fn run<T: 'static>(
     node: &Arc<LocalNode>,
     checked: Checked,
+    ids: Option<Arc<RequestIds>>,
     answer: fn(Response, Contexts) -> Result<T, Refused>,
     reply: impl FnOnce(Result<T, Refused>, Option<Trip>, &LocalNode) + Send + 'static,
 ) {
@@ -67,7 +68,7 @@ fn run<T: 'static>(
     let (shared, table, operation) = (node.clone(), request.table, if request.is_write() { "put" } else { "get" });
     tables::begin(node, request, move |result, trip| {
         if trip.took_us >= shared.requests.settings.slow_us {
-            log_slow(&shared, operation, table, trip);
+            log_slow(&shared, operation, table, trip, ids.as_deref());
         }
         // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
         let response = result.map_err(refusal).inspect_err(|refused| shared.metrics.refused(refused.code));
@@ -76,12 +77,12 @@ fn run<T: 'static>(
 }
 
 #[cold]
-fn log_slow(node: &LocalNode, operation: &str, table: TableId, trip: Trip) {
+fn log_slow(node: &LocalNode, operation: &str, table: TableId, trip: Trip, ids: Option<&RequestIds>) {
     let Some(line) = slow_log::admit(node) else { return };
     let bucket = node.buckets.all().into_iter().find(|its| TableId::of_bucket(its.stored_name()) == table);
     let (dataset, late) = (bucket.as_ref().map_or("", |its| &its.name), trip.late());
     let (partition, took_us, late) = (Some(trip.partition), trip.took_us, late.as_slice());
-    line(&SlowRequest { operation, dataset, partition, took_us, late, ..Default::default() });
+    line(&SlowRequest { operation, dataset, partition, took_us, late, ids });
 }
 
 /// A valid key of a table.

@@ -1,9 +1,9 @@
 //! `dynamo hot`: names the busiest keys of the whole cluster.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
-use dynamo_wire::v1::{HotKey, HotKeysResponse, Ranking};
+use dynamo_wire::v1::{HotKey, HotKeysResponse, MissingNode, Ranking};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -65,14 +65,25 @@ fn is_even(ranking: &Ranking) -> bool {
     ranking.keys.first().is_none_or(|first| first.count <= first.error)
 }
 
+/// One sentence for each reason, so that a lost zone does not push the keys off the screen.
+fn warnings(missing: &[MissingNode]) -> Vec<String> {
+    const NAMED: usize = 5;
+    let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+    missing.iter().for_each(|node| by_reason.entry(&node.why).or_default().push(node.name.as_str()));
+    let sentence = |(why, names): (_, Vec<_>)| {
+        let (named, others) = names.split_at(names.len().min(NAMED));
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        format!("The requests that reached {}{more} are missing: {why}.", named.join(", "))
+    };
+    by_reason.into_iter().map(sentence).collect()
+}
+
 fn print(report: &HotKeysResponse) -> Result<(), Failure> {
     let (seconds, nodes) = (seconds(report), counted(report.counted.len() as u64, "node"));
     output::line(format!("Counted for {seconds} s from {}, on {nodes}.", began(report)))?;
-    for node in &report.missing {
-        output::line(format!("The requests that reached {} are missing: {}.", node.name, node.why))?;
-    }
+    warnings(&report.missing).into_iter().try_for_each(output::line)?;
     if report.rankings.iter().all(|ranking| ranking.total == 0) {
-        return output::line("No client has read or written a key. Count again while your application runs.");
+        return output::line("No read or write was counted. Count again while your application runs.");
     }
     for ranking @ Ranking { measure, total, keys, others_at_most } in &report.rankings {
         let rate = |count: u64| match count as f64 / seconds {
@@ -137,6 +148,7 @@ pub fn document(report: &HotKeysResponse) -> Value {
     let missing: Value = report.missing.iter().map(|node| json!({ "id": node.name, "error": node.why })).collect();
     let mut document =
         json!({ "began": began(report), "seconds": seconds(report), "counted": report.counted, "missing": missing });
+    document["warnings"] = warnings(&report.missing).into();
     for ranking in &report.rankings {
         document[&ranking.measure] = json!({
             "per_s": rate(ranking.total),
@@ -146,4 +158,19 @@ pub fn document(report: &HotKeysResponse) -> Value {
         });
     }
     document
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_nodes_with_one_reason_share_a_sentence() {
+        let node = |at| MissingNode { name: format!("n{at}"), why: if at == 2 { "old" } else { "silent" }.into() };
+        let expected = [
+            "The requests that reached n2 are missing: old.",
+            "The requests that reached n1, n3, n4, n5, n6 and 93 more are missing: silent.",
+        ];
+        assert_eq!(warnings(&Vec::from_iter((1..100).map(node))), expected);
+    }
 }

@@ -31,7 +31,13 @@ impl Client {
     /// No node answers, or the numbers are outside their limits.
     pub async fn hot_keys(&self, duration: Duration, top: u32) -> Result<v1::HotKeysResponse, Error> {
         let request = v1::HotKeysRequest { duration_ms: duration.as_millis().try_into().unwrap_or(u32::MAX), top };
-        self.call_once(None, duration, |mut node| async move { node.hot_keys(request).await }).await
+        // The node also waits for its slowest peer.
+        self.call_once(
+            None,
+            duration.saturating_add(duration / 5),
+            |mut node| async move { node.hot_keys(request).await },
+        )
+        .await
     }
 
     /// The load of the nodes that answer. Empty if the asked node's release can't report it.

@@ -65,7 +65,8 @@ impl InsightService {
             return sample(&self.node, duration).await.map_err(status);
         }
         let call = async { self.peer(id)?.sample(self.peers.request(id, request)?).await };
-        self.peers.wait(id, duration + GRACE, call).await
+        // A longer sample also waits longer, for nodes that are overloaded.
+        self.peers.wait(id, duration + GRACE.max(duration / 5), call).await
     }
 
     async fn load_of(&self, id: NodeId) -> Result<NodeLoad, Status> {
@@ -112,9 +113,9 @@ fn homes(ring: &Ring, partition: u32) -> Vec<String> {
 
 fn why_missing(status: &Status) -> String {
     match status.code() {
-        Code::Unimplemented => "its release can't count keys".to_owned(),
+        Code::Unimplemented => "an older release can't count keys".to_owned(),
         Code::ResourceExhausted => status.message().to_owned(),
-        _ => "it does not answer".to_owned(),
+        _ => "no answer came in time".to_owned(),
     }
 }
 

@@ -8,7 +8,7 @@ import { bytes, counted, line, number } from "./format.js";
  * @typedef {{dataset: string, dynamodb: boolean, index: string | null, key: import("./api.js").Data | null,
  *   partition: number, homes: string[], per_s: number, error_per_s: number}} HotKey
  * @typedef {{per_s: number, even: boolean, keys: HotKey[]}} Ranking
- * @typedef {{began: string, seconds: number, counted: string[], missing: {id: string, error: string}[]}
+ * @typedef {{began: string, seconds: number, counted: string[], warnings: string[]}
  *   & Record<"reads" | "writes" | "bytes", Ranking>} Report
  */
 
@@ -44,7 +44,7 @@ function parts(report) {
   const [began, nodes] = [new Date(report.began).toLocaleString(), counted(report.counted.length, "node")];
   return [
     muted(`Counted for ${counted(report.seconds, "second")} from ${began}, on ${nodes}.`),
-    ...report.missing.map(({ id, error }) => notice("warn", `The requests that reached ${id} are missing: ${error}.`)),
+    ...report.warnings.map((warning) => notice("warn", warning)),
     rankingCard("Reads", report.reads, number),
     rankingCard("Writes", report.writes, number),
     rankingCard("Bytes", report.bytes, bytes),

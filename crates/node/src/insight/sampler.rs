@@ -1,9 +1,13 @@
 //! Counts the requests of this node's own clients by key, while a user asks for hot keys. At other times a request
 //! only reads a flag.
+//!
+//! A request only appends its key to its thread's batch. If it updated the sketches, it would wait for their lock, and
+//! for memory that the processor's cache has lost since the last request.
 
 use std::{
     collections::HashMap,
-    sync::atomic::{AtomicBool, Ordering},
+    mem::take,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
     time::Duration,
 };
 
@@ -21,6 +25,14 @@ use crate::local_node::LocalNode;
 pub(super) const MEASURES: [&str; 3] = ["reads", "writes", "bytes"];
 /// Each sample adds to the cost of every request.
 const SAMPLES_MAX: usize = 4;
+/// Further threads share the batches.
+const BATCHES: usize = 16;
+/// A batch is full with this many keys, or with this many bytes of them.
+const BATCH_KEYS: usize = 4096;
+const BATCH_BYTES: usize = 128 << 10;
+
+static THREADS: AtomicUsize = AtomicUsize::new(0);
+thread_local!(static OWN_BATCH: usize = THREADS.fetch_add(1, Ordering::Relaxed) % BATCHES);
 
 /// What a client does with a key.
 #[derive(Clone, Copy)]
@@ -37,14 +49,33 @@ pub enum Usage {
 #[derive(Default)]
 pub struct Sampler {
     is_on: AtomicBool,
+    /// Lock a batch before the samples.
+    batches: [Mutex<Batch>; BATCHES],
     samples: Mutex<Slab<[Sketch; MEASURES.len()]>>,
+}
+
+/// What the sketches have not counted yet. No two batches share a line of the cache.
+#[derive(Default)]
+#[repr(align(64))]
+struct Batch {
+    /// Each with the length of its key.
+    usages: Vec<(TableId, usize, Usage)>,
+    keys: Vec<u8>,
 }
 
 /// Ends its sample when it is dropped, also if the user has gone away.
 struct Running<'a>(&'a Sampler, usize);
 
+impl Running<'_> {
+    fn end(self) -> [Sketch; MEASURES.len()] {
+        self.0.empty_all();
+        take(&mut self.0.samples.lock()[self.1])
+    }
+}
+
 impl Drop for Running<'_> {
     fn drop(&mut self) {
+        self.0.empty_all();
         let mut samples = self.0.samples.lock();
         samples.remove(self.1);
         self.0.is_on.store(!samples.is_empty(), Ordering::Relaxed);
@@ -59,6 +90,7 @@ impl Sampler {
     }
 
     fn begin(&self) -> Option<Running<'_>> {
+        self.empty_all();
         let mut samples = self.samples.lock();
         self.is_on.store(true, Ordering::Relaxed);
         (samples.len() < SAMPLES_MAX).then(|| Running(self, samples.insert(Default::default())))
@@ -68,16 +100,39 @@ impl Sampler {
         if !dataset.is_bucket() && !dataset.is_dynamodb() && !dataset.is_index() {
             return;
         }
-        let amounts = match usage {
-            Usage::Read => [1, 0, 0],
-            Usage::Found(bytes) => [0, 0, bytes],
-            Usage::Write(bytes) => [0, 1, bytes],
-        };
-        let hash = xxh3_64_with_seed(key, dataset.0);
-        for (_, sketches) in self.samples.lock().iter_mut() {
-            for (sketch, amount) in sketches.iter_mut().zip(amounts).filter(|(_, amount)| *amount > 0) {
-                sketch.add(hash, dataset, key, amount as u64);
+        let mut batch = self.batches[OWN_BATCH.with(|own| *own)].lock();
+        batch.usages.push((dataset, key.len(), usage));
+        batch.keys.extend_from_slice(key);
+        if batch.usages.len() >= BATCH_KEYS || batch.keys.len() >= BATCH_BYTES {
+            self.empty(&mut batch);
+        }
+    }
+
+    /// Moves a batch into the sketches of each sample.
+    #[cold]
+    fn empty(&self, batch: &mut Batch) {
+        let (mut samples, mut keys) = (self.samples.lock(), &batch.keys[..]);
+        for (dataset, length, usage) in batch.usages.drain(..) {
+            let key = keys.split_off(..length).expect("each usage has its key");
+            let amounts = match usage {
+                Usage::Read => [1, 0, 0],
+                Usage::Found(bytes) => [0, 0, bytes],
+                Usage::Write(bytes) => [0, 1, bytes],
+            };
+            let hash = xxh3_64_with_seed(key, dataset.0);
+            for (_, sketches) in samples.iter_mut() {
+                for (sketch, amount) in sketches.iter_mut().zip(amounts).filter(|(_, amount)| *amount > 0) {
+                    sketch.add(hash, dataset, key, amount as u64);
+                }
             }
+        }
+        batch.keys.clear();
+    }
+
+    /// Also frees their memory.
+    fn empty_all(&self) {
+        for batch in &self.batches {
+            self.empty(&mut take(&mut batch.lock()));
         }
     }
 
@@ -131,8 +186,7 @@ pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeS
     let busy = format!("{SAMPLES_MAX} other samples are running: nothing was counted; try again in a minute");
     let running = node.sampler.begin().ok_or(Refused::new(ErrorCode::Overloaded, busy))?;
     tokio::time::sleep(duration).await;
-    let sketches = std::mem::take(&mut node.sampler.samples.lock()[running.1]);
-    drop(running);
+    let sketches = running.end();
 
     let buckets = node.buckets.all().into_iter().map(|bucket| (dataset_of(&bucket), bucket));
     let buckets: HashMap<_, _> = buckets.collect();
@@ -157,6 +211,26 @@ pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeS
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sample_has_exactly_the_requests_of_its_time_from_all_threads() {
+        let (sampler, bucket) = (Sampler::default(), BucketSettings::default_bucket());
+        let read =
+            |key: &str, times| (0..times).for_each(|_| sampler.count_in_bucket(&bucket, key.as_ref(), Usage::Read));
+        let reads = |running: Running| {
+            let [reads, ..] = running.end();
+            let ranking = reads.ranking("reads", |_, key| HotKey { key: key.to_vec().into(), ..HotKey::default() });
+            HashMap::<_, _>::from_iter(ranking.keys.into_iter().map(|its| (its.key, its.count as usize)))
+        };
+        let long = sampler.begin().unwrap();
+        read("before", 1);
+        let short = sampler.begin().unwrap();
+        std::thread::scope(|scope| (0..=BATCHES).for_each(|_| drop(scope.spawn(|| read("both", BATCH_KEYS + 1)))));
+        let both = (Bytes::from("both"), (BATCHES + 1) * (BATCH_KEYS + 1));
+        assert_eq!(reads(short), [both.clone()].into());
+        read("after", 2);
+        assert_eq!(reads(long), [("before".into(), 1), both, ("after".into(), 2)].into());
+    }
 
     #[test]
     fn the_samples_are_limited_and_counting_ends_with_the_last_one() {

@@ -10,7 +10,6 @@ use std::{
 
 use dynamo_item::TableId;
 use dynamo_wire::v1::{HotKey, Ranking};
-use smallvec::SmallVec;
 
 /// How many keys a sketch reports.
 pub const KEYS: usize = 256;
@@ -26,9 +25,8 @@ pub struct Sketch {
 
 struct Entry {
     dataset: TableId,
-    /// A copy, because a slice would keep its whole request in memory. Most entries are soon evicted, so a key of
-    /// a usual length takes no allocation.
-    key: SmallVec<[u8; 48]>,
+    /// A copy, because a slice would keep its whole request in memory.
+    key: Box<[u8]>,
     /// What was added since the entry exists, and the floor at that time.
     count: u64,
     error: u64,
@@ -37,7 +35,7 @@ struct Entry {
 impl Sketch {
     pub fn add(&mut self, hash: u64, dataset: TableId, key: &[u8], amount: u64) {
         self.total += amount;
-        let new = || Entry { dataset, key: SmallVec::from_slice(key), count: 0, error: self.floor };
+        let new = || Entry { dataset, key: key.into(), count: 0, error: self.floor };
         self.entries.entry(hash).or_insert_with(new).count += amount;
         if self.entries.len() >= 2 * KEYS {
             self.evict();

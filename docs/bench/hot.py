@@ -2,11 +2,14 @@
 """Measures `dynamo hot` and spread reads on local nodes, and prints lines of JSON.
 
     cargo build --profile dist -p dynamo-cli
-    docs/bench/hot.py [--pairs 10] [--seconds 3] [--dynamo PROGRAM]
+    docs/bench/hot.py [--pairs 200] [--seconds 0.25] [--dynamo PROGRAM]
 
-The cost of sampling is the throughput with a running sample over that without, in pairs of runs whose order
-alternates. The load is the worst for the sketches: only reads, of small values, and nearly each of a new key. Then a
-Zipf load shows the top ten. Last, five nodes each get the same number of eventually consistent reads of one item.
+The cost of sampling is the throughput with a running sample over that without. A shared machine's speed changes by more
+than that cost within seconds. So one load runs throughout, and the script counts its reads in many pairs of short
+windows, each pair in a random order. The load is the worst for the sketches: only reads, of small values, and nearly
+each of a new key.
+
+Then a Zipf load shows the top ten. Last, five nodes each get the same number of eventually consistent reads of an item.
 """
 
 import argparse
@@ -14,6 +17,7 @@ import asyncio
 import contextlib
 import json
 import os
+import random
 import statistics
 import subprocess
 import time
@@ -24,6 +28,8 @@ from features import KEYS, PORT, Connection, Json, attributes, local_cluster, re
 
 LOAD = ["bench", "--keys=20000", "--value-size=100", "--read-percent=100", "--warmup=500ms"]
 READS = 2000
+# A sample begins and ends about this far outside its window.
+MARGIN_S = 0.1
 
 
 @contextlib.contextmanager
@@ -42,20 +48,39 @@ def result(dynamo: str, *words: str) -> Json:
         return document
 
 
+def metric(node: int, name: str) -> int:
+    lines = urllib.request.urlopen(f"http://127.0.0.1:{PORT + 2000 + node}/metrics").read().decode().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(f"{name} "))
+
+
 def cost(chosen: argparse.Namespace, mode: str) -> None:
+    def counts() -> list[tuple[int, float]]:
+        return [(metric(node, 'dynamo_request_seconds_count{operation="get"}'), time.monotonic()) for node in range(3)]
+
     def rate(is_sampled: bool) -> float:
-        with running(chosen.dynamo, "hot", "--duration=60s") if is_sampled else contextlib.nullcontext() as sample:
-            measured = result(chosen.dynamo, *load, "--no-preload", f"--duration={chosen.seconds}")
-            assert not measured["errors"] and not (sample and sample.poll() is not None)
-            return float(measured["all"]["ops_per_s"])
+        hot = running(chosen.dynamo, "hot", f"--duration={chosen.seconds + 2 * MARGIN_S}")
+        with hot if is_sampled else contextlib.nullcontext() as sample:
+            time.sleep(MARGIN_S)
+            before = counts()
+            time.sleep(chosen.seconds)
+            after = counts()
+            assert not sample or len(json.loads(sample.communicate()[0])["counted"]) == 3
+        return sum((new - old) / (end - start) for (old, start), (new, end) in zip(before, after, strict=True))
+
+    def ratio(some: list[dict[bool, float]]) -> float:
+        return round(sum(pair[True] for pair in some) / sum(pair[False] for pair in some), 3)
 
     load = [*LOAD, f"--bucket={mode}"]
     result(chosen.dynamo, "bucket", "create", mode, f"--mode={mode}")
     result(chosen.dynamo, *load, "--duration=3s")
-    pairs = [{side: rate(side) for side in [pair % 2 == 0, pair % 2 == 1]} for pair in range(chosen.pairs)]
-    low, median, high = (round(cut, 3) for cut in statistics.quantiles(pair[True] / pair[False] for pair in pairs))
-    plain = round(statistics.median(pair[False] for pair in pairs))
-    report("sampling", mode=mode, ops_per_s=plain, ratio=median, lower_quartile=low, upper_quartile=high)
+    with running(chosen.dynamo, *load, "--no-preload", "--duration=3600s") as reader:
+        time.sleep(1)
+        pairs = [{side: rate(side) for side in random.sample([False, True], 2)} for _ in range(chosen.pairs)]
+        assert reader.poll() is None
+    # The 95 % confidence interval, by bootstrap.
+    drawn = sorted(ratio(random.choices(pairs, k=len(pairs))) for _ in range(2000))
+    plain = round(statistics.mean(pair[False] for pair in pairs))
+    report("sampling", mode=mode, ops_per_s=plain, ratio=ratio(pairs), low=drawn[50], high=drawn[-51])
 
 
 def top_ten(dynamo: str) -> None:
@@ -66,8 +91,7 @@ def top_ten(dynamo: str) -> None:
 
 
 def follower_reads(node: int) -> int:
-    lines = urllib.request.urlopen(f"http://127.0.0.1:{PORT + 2000 + node}/metrics").read().decode().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("dynamo_table_follower_reads_total "))
+    return metric(node, "dynamo_table_follower_reads_total")
 
 
 async def shares(nodes: list[Json]) -> None:
@@ -86,8 +110,8 @@ async def shares(nodes: list[Json]) -> None:
 
 def main() -> None:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    arguments.add_argument("--pairs", type=int, default=10)
-    arguments.add_argument("--seconds", type=float, default=3)
+    arguments.add_argument("--pairs", type=int, default=200)
+    arguments.add_argument("--seconds", type=float, default=0.25)
     arguments.add_argument("--dynamo", default=os.environ.get("CARGO_TARGET_DIR", "target") + "/dist/dynamo")
     chosen = arguments.parse_args()
     with local_cluster(chosen.dynamo):

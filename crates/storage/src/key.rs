@@ -92,7 +92,9 @@ impl RecordKey {
         let hash = placing_hash(&encoded[HEAD_BYTES..]);
         encoded[2..HEAD_BYTES].copy_from_slice(&hash);
         encoded.extend_from_slice(&[0, 1]);
-        encoded.extend_from_slice(sort);
+        if !sort.is_empty() {
+            encoded.extend_from_slice(sort);
+        }
         Ok(RecordKey(Bytes::from(encoded)))
     }
 

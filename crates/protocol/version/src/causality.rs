@@ -57,7 +57,7 @@ impl Causality {
     }
 
     /// Most keys have a few actors, for which a plain search is cheaper.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn index_of(&self, actor: &Actor) -> Option<usize> {
         match &self.vector[..] {
             few if few.len() <= 8 => few.iter().position(|(known, _)| known == actor),

@@ -353,7 +353,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a length, and as many bytes.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = usize::try_from(self.varint()?).map_err(|_| DecodeError::Truncated)?;
         let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Truncated)?;

@@ -71,10 +71,10 @@ impl Get {
     pub(super) fn enough(&self) -> bool {
         let resolved = self.peers.iter().filter(|peer| self.resolved(peer)).count();
         let homes = || self.peers.iter().filter(|peer| peer.home);
-        let expected = homes().filter(|peer| peer.phase == Phase::Idle || self.is_promising(peer)).count();
-        let answered = homes().filter(|peer| self.resolved(peer)).count();
+        let expected = || homes().filter(|peer| peer.phase == Phase::Idle || self.is_promising(peer)).count();
+        let answered = || homes().filter(|peer| self.resolved(peer)).count();
         let r = usize::from(self.r);
-        resolved >= r && answered >= expected.min(r)
+        resolved >= r && answered() >= expected().min(r)
     }
 
     /// How many nodes have an answer in the join, or are expected to in time.

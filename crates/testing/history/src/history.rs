@@ -150,6 +150,8 @@ pub struct History {
     pub failed_reads: u32,
     /// Tombstones that were confirmed for collection, by key.
     pub collected: BTreeMap<u16, Vec<Collected>>,
+    /// With `one-fsync`: when a power failure first took a home's unsynced copy of a write.
+    pub lost_copies: BTreeMap<WriteId, u64>,
 }
 
 /// The value of a write. It begins with the write's number.
@@ -161,6 +163,11 @@ pub fn value_of(write: WriteId, bytes: u32) -> Bytes {
 }
 
 impl History {
+    /// Whether fewer than W homes may have the write at this time. It has to survive, but a strict read may miss it.
+    pub fn has_lost_a_copy(&self, write: WriteId, at_us: u64) -> bool {
+        self.lost_copies.get(&write).is_some_and(|lost_us| *lost_us <= at_us)
+    }
+
     /// Records the beginning of an attempt to write. Returns its number.
     pub fn begin_write(&mut self, record: WriteRecord) -> WriteId {
         self.writes.push(record);

@@ -22,10 +22,11 @@ fn every_kept_run_passes() {
 /// The plans of these runs are too long to be saved.
 #[test]
 fn seeds_that_once_failed_pass() {
-    let seeds: [(&str, &[u64]); 6] = [
+    let seeds: [(&str, &[u64]); 7] = [
         ("archive-faults", &[7_000_198, 7_000_530]),
         ("loss-most-disks", &[1, 248, 790, 1478, 1650, 2504, 3758, 3880, 4906, 7971, 9606]),
         ("loss-old-copy", &[10, 110, 260, 310, 416, 524, 926, 1182, 1224, 1278]),
+        ("one-fsync", &[703_369_716_672_614]),
         ("operator-scale", &[1_033_347_001_502_568]),
         ("stream-losses", &[128_773_558_439_028]),
         ("transaction-faults", &[541_281_154_112_880, 541_281_154_113_008]),

@@ -16,9 +16,11 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
         bucket.strict && !bucket.last_write_wins && r + w > n
     };
     history.reads.iter().filter(|read| promises(read.key)).find_map(|read| {
-        let before = |write: &&u32| {
-            let write = history.write(**write);
-            !write.delete && write.is_acknowledged_before(read.began_us)
+        let before = |id: &&u32| {
+            let write = history.write(**id);
+            !write.delete
+                && write.is_acknowledged_before(read.began_us)
+                && !history.has_lost_a_copy(**id, read.ended_us)
         };
         let mut expected = evidence.writes(read.key).iter().filter(before).peekable();
         expected.peek()?;
@@ -66,5 +68,9 @@ mod tests {
         assert!(check(&Evidence::new(&strict, &history, &end)).unwrap().what.contains("write 1"));
         assert_eq!(check(&Evidence::new(&sloppy, &history, &end)), None);
         assert_eq!(check(&Evidence::new(&weak, &history, &end)), None);
+        for (write, lost_us, excuses) in [(0, 15, false), (1, 18, false), (1, 15, true)] {
+            history.lost_copies = [(write, lost_us)].into();
+            assert_eq!(check(&Evidence::new(&strict, &history, &end)).is_none(), excuses);
+        }
     }
 }

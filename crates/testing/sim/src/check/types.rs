@@ -68,8 +68,9 @@ impl TypedKey {
         let made = self.made(is_strict, history);
         self.sightings.iter().find_map(|sighting| {
             let is_end = sighting.ended_us == u64::MAX;
+            let overlaps = |one: &Made| is_strict && !history.has_lost_a_copy(one.id, sighting.ended_us);
             let is_owed =
-                |one: &Made| (is_strict || is_end) && one.acknowledged_us.is_some_and(|at| at < sighting.began_us);
+                |one: &Made| (overlaps(one) || is_end) && one.acknowledged_us.is_some_and(|at| at < sighting.began_us);
             let known =
                 Vec::from_iter(made.iter().map(|one| is_owed(one) || sighting.covered.binary_search(&one.id).is_ok()));
             let what = Judge { made: &made, known, until_us: sighting.ended_us }.fault(&sighting.value)?;
@@ -88,7 +89,10 @@ impl TypedKey {
             let (its, name) = (later.attempt, earlier.attempt.put);
             let [removes, puts] = [its.remove, its.put].map(|other| name.is_some() && other == name);
             // Without a context, the node reads for the client.
-            let reads_all = is_strict && !its.has_context && (its.clears || removes);
+            let reads_all = is_strict
+                && !its.has_context
+                && (its.clears || removes)
+                && !history.has_lost_a_copy(earlier.id, later.minted.at_us);
             (reads_all && earlier.acknowledged_us.is_some_and(|at| at < history.write(later.id).began_us))
                 || ((its.clears || removes || puts) && its.read.binary_search(&earlier.id).is_ok())
                 || (puts && its.arrived.binary_search(&earlier.id).is_ok())

@@ -1,23 +1,30 @@
 //! The hosts on which nodes run: their disks, how nodes start and end, and what arrives on streams.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use dynamo_request::{Class, Lost};
-use dynamo_storage::{HighWater, engine::Engine};
+use dynamo_storage::{
+    HighWater,
+    engine::{Engine, Reading, Space},
+    record::Record,
+};
+use dynamo_version::SiblingSet;
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use super::{
     World,
     event::{Event, NodeEvent},
-    kernel::{Power, say},
+    kernel::{Kernel, Power, say},
 };
 use crate::{
     chance::{Chance, For},
     coverage::cover,
     disk::{Image, SimDisk, new_disk},
+    history::WriteId,
     known_bad::KnownBad,
     message::{PeerRequest, Place},
     node::{Identity, Node, NotStarted, Outlived, stored_table},
+    plan::DurabilityPlan,
 };
 
 /// How long a stopping node waits for its requests, microseconds.
@@ -187,7 +194,14 @@ impl World {
         drop(gone);
         host.paused_until = 0;
         if power {
+            let may_lose_copies = matches!(self.kernel.shape.plan.cluster.durability, DurabilityPlan::OneFsync);
+            let before = may_lose_copies.then(|| writes_on(&host.disk, &self.kernel));
             let lost = host.disk.lose_power(&mut host.chance);
+            if let Some(before) = before {
+                for write in before.difference(&writes_on(&host.disk, &self.kernel)) {
+                    self.kernel.history.lost_copies.entry(*write).or_insert(self.kernel.now);
+                }
+            }
             if lost > 0 {
                 cover!("disk.lost_unsynced");
             }
@@ -396,4 +410,14 @@ impl World {
             self.stream_reply(stream, generation, reply);
         }
     }
+}
+
+/// The writes that the histories of a disk's records cover.
+fn writes_on(disk: &SimDisk, kernel: &Kernel) -> BTreeSet<WriteId> {
+    let covered = (0..).zip(&kernel.history.writes).filter_map(|(id, write)| {
+        let slot = kernel.shape.key(write.key).record.as_bytes();
+        let record = Record::decode(slot, disk.get(Space::Data, slot).ok()??).ok()?;
+        SiblingSet::decode(record.set).ok()?.causality().covers(&write.minted?.dot).then_some(id)
+    });
+    covered.collect()
 }

@@ -1,24 +1,11 @@
-//! The Kinesis Client Library and OpenTofu, against real local clusters. CI runs them by turns:
-//!
-//!     cargo test --workspace --test clients
+//! The suite `clients`: the Kinesis Client Library and OpenTofu, against real local clusters.
 //!
 //! The first run installs them under `~/.cache`, which needs Java 17, Maven and micromamba.
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
-#![allow(dead_code, reason = "tests/process and tests/dynamodb use the rest")]
-
-#[path = "../process/cluster.rs"]
-mod cluster;
-#[path = "../dynamodb/harness.rs"]
-mod harness;
-#[path = "../process/http.rs"]
-mod http;
-#[path = "../support/processes.rs"]
-mod processes;
-
 use std::{fs, os::unix::fs::symlink, process::Command};
 
-use harness::{check, client, cluster, endpoints, installed, ok, repository, run};
+use dynamo_test_cluster::sdk::{check, client, cluster, endpoints, installed, ok, run};
+use dynamo_test_support::files::repository;
 
 #[test]
 fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_killed() {
@@ -28,7 +15,6 @@ fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_kil
         let fetch = ["--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
         run(Command::new("mvn").args(fetch).current_dir(folder)).map(drop)
     });
-    let Some(libraries) = libraries else { return };
     check("kcl.workers", 3, &["--set=dynamodb.stream_shard_ms=8000"], |dir| {
         symlink(libraries.join("lib"), dir.join("lib")).unwrap();
         let mut javac = Command::new("javac");
@@ -45,7 +31,7 @@ fn opentofu_applies_the_example_and_then_plans_nothing() {
         install.args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"]);
         run(install.arg(folder.join("env")).args(packages)).map(drop)
     });
-    let Some(tofu) = tofu.map(|folder| folder.join("env")) else { return };
+    let tofu = tofu.join("env");
     let (cluster, dir) = (cluster(3, &[]), tempfile::tempdir().unwrap());
     let endpoint = &endpoints(&cluster)[0];
     let example = include_str!("../../docs/examples/terraform/main.tf");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{http, nodes::Nodes};
+use dynamo_test_cluster::{http, nodes::Nodes};
 
 const FILES: [&str; 3] = [
     include_str!("../../charts/dynamo-operator/alerts/rules.yaml"),

@@ -2,9 +2,8 @@
 //! and resolves no address for it, before it is ready. If nodes waited for each other, the cluster would never come
 //! back.
 
+use dynamo_test_cluster::{http, nodes::Nodes};
 use serde_json::json;
-
-use crate::{http, nodes::Nodes};
 
 #[test]
 fn a_node_that_reaches_nobody_is_ready_all_the_same_on_a_new_disk_and_on_its_own() {

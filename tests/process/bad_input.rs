@@ -2,7 +2,7 @@
 
 use std::{io::Write, net::TcpStream, process::Output, time::Duration};
 
-use crate::cluster::Cluster;
+use dynamo_test_cluster::cluster::Cluster;
 
 fn refused(output: &Output, code: i32, says: &str) {
     let stderr = String::from_utf8_lossy(&output.stderr);

@@ -8,9 +8,10 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::{
-    cluster::{Cluster, DYNAMO},
-    processes::{output_of, run_to_end},
+use dynamo_test_cluster::cluster::{Cluster, dynamo};
+use dynamo_test_support::{
+    files::copy_folder,
+    processes::{Signal, output_of, run_to_end, signal},
 };
 
 fn said(command: &mut Command) -> (Option<i32>, String) {
@@ -68,7 +69,7 @@ fn an_empty_variable_is_not_set() {
         "DYNAMO_TLS_SERVER_NAME",
         "DYNAMO_TOKEN_FILE",
     ];
-    let mut command = Command::new(DYNAMO);
+    let mut command = Command::new(dynamo());
     command.args(["put", "k", "v", "--endpoint", &cluster.endpoint]).envs(variables.map(|name| (name, "")));
     assert_eq!(said(&mut command).0, Some(0));
     command.env("DYNAMO_VIA_ENDPOINT", "1");
@@ -91,7 +92,7 @@ fn a_key_may_have_any_bytes_and_hints_lead_back_to_it() {
     assert_eq!(cluster.run(&["get", "--key-base64", "no base64"]).status.code(), Some(2));
     // The command in the note can be copied and run.
     let shown = hint.split('`').nth(1).unwrap_or_else(|| panic!("{hint}"));
-    let mut shell = Command::new("bash");
+    let mut shell = Command::new("/bin/bash");
     shell.args(["-c", shown]).env("DYNAMO_ENDPOINT", &cluster.endpoint);
     let output = run_to_end(&mut shell);
     assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), 2, "{shown}");
@@ -106,7 +107,7 @@ fn hints_name_the_command_that_was_called() {
     assert!(note.contains("`kubectl dynamo -n shop get k`"), "{note}");
     let (_, note) = said(cluster.command(&["get", "k"]).env("DYNAMO_CALLED_AS", called));
     assert!(note.contains("  kubectl dynamo -n shop put --context "), "{note}");
-    let mut command = Command::new(DYNAMO);
+    let mut command = Command::new(dynamo());
     let (_, note) = said(command.args(["get", "k", "--endpoint", &cluster.endpoint]));
     assert!(note.contains(&format!("dynamo put --endpoint {} --context ", cluster.endpoint)), "{note}");
 }
@@ -115,12 +116,11 @@ fn hints_name_the_command_that_was_called() {
 #[test]
 fn a_local_cluster_goes_on_without_its_terminal() {
     let cluster = Cluster::start_prepared(1, &[], |_| {
-        let mut command = Command::new("bash");
-        command.args(["-c", "trap '' HUP; exec \"$0\" \"$@\" >/dev/full 2>&1", DYNAMO]);
+        let mut command = Command::new("/bin/bash");
+        command.args(["-c", "trap '' HUP; exec \"$0\" \"$@\" >/dev/full 2>&1", dynamo()]);
         command
     });
-    let pid = cluster.supervisor_pid().to_string();
-    assert!(Command::new("kill").args(["-HUP", &pid]).status().unwrap().success());
+    signal(cluster.supervisor_pid(), Signal::HUP);
     cluster.kill("node-1");
     cluster.restart("node-1");
     cluster.ok(&["put", "k", "v"]);
@@ -129,7 +129,7 @@ fn a_local_cluster_goes_on_without_its_terminal() {
 #[test]
 fn a_folder_with_blanks_is_one_word_of_a_command_to_copy() {
     let dir = tempfile::tempdir().unwrap().path().join("two words");
-    let mut command = Command::new(DYNAMO);
+    let mut command = Command::new(dynamo());
     let (code, hint) = said(command.args(["local", "kill-node", "node-1", "--dir"]).arg(&dir));
     assert!(code == Some(2) && hint.contains(&format!("local --dir '{}'`", dir.display())), "{hint}");
 }
@@ -142,9 +142,9 @@ fn a_copy_of_a_folder_is_another_cluster_with_the_same_data() {
     // A copy that is made while nodes write may be incomplete.
     cluster.kill_at_once(&nodes);
     let copy = Cluster::start_prepared(3, &["--zones", "3"], |dir| {
-        assert!(Command::new("cp").arg("-r").args([&cluster.dir(), dir]).status().unwrap().success());
+        copy_folder(&cluster.dir(), dir);
         let _ = std::fs::remove_file(dir.join("cluster.json"));
-        Command::new(DYNAMO)
+        Command::new(dynamo())
     });
     nodes.iter().for_each(|node| cluster.restart(node));
     assert_eq!(copy.ok(&["get", "k"]), "before\n");

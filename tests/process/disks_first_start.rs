@@ -10,12 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
-    cluster::{DYNAMO, PATIENCE, ten_ports},
-    file_operations::library,
+use dynamo_test_cluster::{
+    cluster::{PATIENCE, dynamo},
     http,
-    processes::run_to_end,
 };
+use dynamo_test_support::{file_operations::library, ports::ten_ports, processes::run_to_end};
 
 /// A cluster of one node.
 struct Alone {
@@ -42,7 +41,7 @@ impl Alone {
         let file = self.dir.join("node.yaml");
         fs::write(&file, config).unwrap();
         let log = File::options().create(true).append(true).open(self.dir.join("log")).unwrap();
-        let mut node = Command::new(DYNAMO);
+        let mut node = Command::new(dynamo());
         node.args(["node", "--exit-with-stdin", "--config"]).arg(file);
         node.stdin(Stdio::piped()).stdout(log.try_clone().unwrap()).stderr(log);
         node
@@ -65,7 +64,7 @@ impl Alone {
     fn run(&self, command: &[&str]) -> String {
         let mut node = self.node().spawn().unwrap();
         assert!(self.is_ready(&mut node), "the node does not start: {}", self.log());
-        let output = run_to_end(Command::new(DYNAMO).args(command).args(["--endpoint", &self.address(0)]));
+        let output = run_to_end(Command::new(dynamo()).args(command).args(["--endpoint", &self.address(0)]));
         node.kill().unwrap();
         node.wait().unwrap();
         assert!(output.status.success(), "{}\n{}", String::from_utf8_lossy(&output.stderr), self.log());

@@ -9,8 +9,7 @@ use std::{
 };
 
 use dynamo_client::{Client, Config, Put};
-
-use crate::nodes::Nodes;
+use dynamo_test_cluster::nodes::Nodes;
 
 fn hints(nodes: &Nodes, name: &str) -> u64 {
     let status = nodes.json(&["status", "--endpoint", &nodes.endpoint(name)]).unwrap();

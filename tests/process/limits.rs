@@ -2,10 +2,9 @@
 
 use std::{net::TcpStream, time::Duration};
 
+use dynamo_test_cluster::cluster::{Cluster, dynamo};
 use dynamo_wire::v1::{GetRequest, PutRequest, kv_client::KvClient};
 use tonic::Code;
-
-use crate::cluster::{Cluster, DYNAMO};
 
 fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
@@ -63,8 +62,8 @@ fn a_connection_over_the_limit_is_closed_at_once_and_a_place_that_is_given_back_
 #[test]
 fn idle_connections_leave_the_engine_its_file_handles() {
     let few_files = |_: &std::path::Path| {
-        let mut command = std::process::Command::new("sh");
-        command.args(["-c", "ulimit -n 256 && exec \"$@\"", "sh", DYNAMO]);
+        let mut command = std::process::Command::new("/bin/sh");
+        command.args(["-c", "ulimit -n 256 && exec \"$@\"", "sh", dynamo()]);
         command
     };
     let cluster = Cluster::start_prepared(3, &["--zones", "3"], few_files);

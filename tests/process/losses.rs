@@ -2,13 +2,13 @@
 
 use std::{fs, ops::Range, process::Command};
 
-use serde_json::{Value, json};
-
-use crate::{
+use dynamo_test_cluster::{
     http,
     nodes::{Nodes, zone},
     tables::until_caught_up,
 };
+use dynamo_test_support::{files::copy_folder, processes::Signal};
+use serde_json::{Value, json};
 
 const ALL: [&str; 3] = ["node-1", "node-2", "node-3"];
 
@@ -144,7 +144,7 @@ fn roll_back() -> Nodes {
     let (data, old) = (nodes.data_dir("node-2"), nodes.data_dir("node-2").with_file_name("old"));
     nodes.kill("node-3");
     nodes.kill("node-2");
-    assert!(Command::new("cp").arg("-a").args([&data, &old]).status().unwrap().success());
+    copy_folder(&data, &old);
     nodes.restart("node-2");
     write(&nodes, 1..101);
     nodes.kill("node-1");
@@ -157,10 +157,10 @@ fn roll_back() -> Nodes {
     assert_eq!(counts(&nodes), [1, 1], "neither has the items");
     // The home with the highest ballot wins. Further elections lift the ballots of these two above those of node-1.
     for _ in 0..3 {
-        nodes.signal("node-3", "-STOP");
+        nodes.signal("node-3", Signal::STOP);
         let leaderless = || http::gauge(&nodes.http_address("node-2"), "dynamo_table_partitions_leaderless");
         nodes.until("no partition has a leader", || leaderless() == 64);
-        nodes.signal("node-3", "-CONT");
+        nodes.signal("node-3", Signal::CONT);
         until_caught_up(&nodes);
     }
     nodes

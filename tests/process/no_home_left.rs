@@ -1,6 +1,6 @@
 //! All homes of a key are down. Fallbacks take the write, and each home gets it when it is back (§4.6).
 
-use crate::cluster::Cluster;
+use dynamo_test_cluster::cluster::Cluster;
 
 fn homes(cluster: &Cluster, key: &str) -> Vec<String> {
     let ring = cluster.json(&["ring", "--key", key]);

@@ -6,14 +6,15 @@ use std::{
     process::Command,
 };
 
-use crate::{cluster::Cluster, http};
+use dynamo_test_cluster::{cluster::Cluster, http};
+use dynamo_test_support::files::copy_folder;
 
 fn node_dir(cluster: &Cluster, node: &str) -> PathBuf {
     cluster.dir().join("nodes").join(node)
 }
 
 fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+    copy_folder(from, to);
 }
 
 fn life(cluster: &Cluster, node: &str) -> String {

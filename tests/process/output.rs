@@ -11,13 +11,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
-
-use crate::{
-    cluster::{DYNAMO, PATIENCE, ten_ports},
+use dynamo_test_cluster::{
+    cluster::{PATIENCE, dynamo},
     http,
-    processes::{end_of, output_of, run_to_end, with_default_signals},
 };
+use dynamo_test_support::{
+    ports::ten_ports,
+    processes::{Signal, end_of, output_of, run_to_end, signal, with_default_signals},
+};
+use serde_json::{Value, json};
 
 /// The time between two checks.
 const LOOK: Duration = Duration::from_millis(20);
@@ -32,7 +34,7 @@ pub struct One {
 impl One {
     /// Starts a node with a very detailed log, and waits until it serves.
     pub fn start(log: impl Into<Stdio>, flags: &[&str]) -> Self {
-        Self::start_by(with_default_signals(DYNAMO), log, flags)
+        Self::start_by(with_default_signals(dynamo()), log, flags)
     }
 
     /// As [`One::start`], with another command that runs `dynamo` and takes its arguments.
@@ -87,7 +89,7 @@ impl One {
         let endpoint = format!("127.0.0.1:{}", self.port);
         let before = self.dropped();
         self.until("lines are dropped", |one| {
-            let put = run_to_end(Command::new(DYNAMO).args(["put", "k", "v", "--endpoint", &endpoint]));
+            let put = run_to_end(Command::new(dynamo()).args(["put", "k", "v", "--endpoint", &endpoint]));
             assert!(put.status.success(), "{}", String::from_utf8_lossy(&put.stderr));
             assert!(one.http("/healthz").ends_with("ok\n"));
             one.dropped() > before
@@ -99,8 +101,8 @@ impl One {
     }
 
     /// Sends a signal that stops the node, and waits until it has ended.
-    pub fn signal(&mut self, signal: &str) -> ExitStatus {
-        assert!(Command::new("kill").args([signal, &self.pid().to_string()]).status().unwrap().success());
+    pub fn signal(&mut self, which: Signal) -> ExitStatus {
+        signal(self.pid(), which);
         end_of(&mut self.process)
     }
 }
@@ -123,14 +125,14 @@ fn a_node_goes_on_when_the_reader_of_its_log_has_gone() {
     let mut node = One::start(write, &[]);
     assert!(reader.join().unwrap().contains("dynamo"), "the first line, as `head -1` prints it");
     node.serves_while_lines_are_dropped();
-    assert!(node.signal("-TERM").success());
+    assert!(node.signal(Signal::TERM).success());
 }
 
 #[test]
 fn a_node_goes_on_when_the_disk_under_its_log_is_full() {
     let mut node = One::start(File::options().write(true).open("/dev/full").unwrap(), &[]);
     node.serves_while_lines_are_dropped();
-    assert!(node.signal("-TERM").success());
+    assert!(node.signal(Signal::TERM).success());
 }
 
 #[test]
@@ -151,7 +153,7 @@ fn a_node_goes_on_while_its_log_is_not_read_and_tells_later_how_much_is_missing(
         lines.map(tell).last()
     });
     assert!(missing.recv_timeout(PATIENCE).unwrap() > 0);
-    assert!(node.signal("-TERM").success());
+    assert!(node.signal(Signal::TERM).success());
     assert_eq!(reader.join().unwrap().unwrap()["fields"]["message"], "stopped");
 }
 
@@ -160,7 +162,7 @@ fn a_node_whose_log_is_not_read_can_be_stopped() {
     let (_unread, write) = pipe().unwrap();
     let mut node = One::start(write, &[]);
     node.serves_while_lines_are_dropped();
-    assert!(node.signal("-TERM").success());
+    assert!(node.signal(Signal::TERM).success());
 }
 
 /// A pipe whose reader has ended.
@@ -192,7 +194,7 @@ fn commands_do_the_same_when_nothing_can_read_their_messages() {
     std::fs::write(records.path(), "{\"id\": \"a\"}\nno record\n{\"id\": \"b\"}\n").unwrap();
     let endpoint = format!("127.0.0.1:{}", node.port);
     let run = |args: &[&str], messages: Stdio| {
-        let mut command = Command::new(DYNAMO);
+        let mut command = Command::new(dynamo());
         command.args(args).args(["--endpoint", &endpoint]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(messages);
         let Output { status, stdout, .. } = output_of(command.spawn().unwrap());
         (status.code().unwrap_or_else(|| panic!("{args:?}: {status}")), stdout)
@@ -211,7 +213,7 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().join("c");
         let (at, port) = (at.to_str().unwrap(), ten_ports().to_string());
-        let mut cluster = with_default_signals(DYNAMO)
+        let mut cluster = with_default_signals(dynamo())
             .args(["local", "--nodes", "1", "--port", &port, "--dir", at])
             .stdin(Stdio::null())
             .stdout(output())
@@ -226,12 +228,13 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
                 sleep(LOOK);
             }
         };
-        let local =
-            |what: &str| run_to_end(Command::new(DYNAMO).args(["local", what, "node-1", "--dir", at])).status.success();
+        let local = |what: &str| {
+            run_to_end(Command::new(dynamo()).args(["local", what, "node-1", "--dir", at])).status.success()
+        };
         until("it is ready", &|| Path::new(at).join("cluster.json").exists());
         until("a node is killed", &|| local("kill-node"));
         until("it is brought back", &|| local("restart-node"));
-        assert!(Command::new("kill").arg(cluster.id().to_string()).status().unwrap().success());
+        signal(cluster.id(), Signal::TERM);
         end_of(&mut cluster);
     }
 }

@@ -2,9 +2,8 @@
 
 use std::process::Output;
 
+use dynamo_test_cluster::cluster::Cluster;
 use serde_json::Value;
-
-use crate::cluster::Cluster;
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()

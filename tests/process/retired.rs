@@ -1,7 +1,7 @@
 //! Disks of nodes that have left come back. They are refused, or emptied if the configuration says so
 //! (`node.retired`).
 
-use crate::nodes::{Nodes, zone};
+use dynamo_test_cluster::nodes::{Nodes, zone};
 
 /// A cluster of three nodes that node-4 has left. Its disk is still there. Also returns the disk's incarnation.
 fn one_has_left() -> (Nodes, u64) {

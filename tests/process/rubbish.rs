@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::{Buf, BufMut, Bytes};
 use dynamo_frames::Call;
+use dynamo_test_cluster::cluster::Cluster;
 use dynamo_wire::{CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PROTOCOL_METADATA, SESSION_PATH, v1};
 use http::HeaderMap;
 use prost::Message;
@@ -19,8 +20,6 @@ use tonic::{
     metadata::MetadataMap,
     transport::{Channel, Endpoint},
 };
-
-use crate::cluster::Cluster;
 
 const ROUNDS: usize = 400;
 

@@ -13,9 +13,8 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_client::{Client, Config, Put};
+use dynamo_test_cluster::cluster::Cluster;
 use rand::{Rng, SeedableRng, rngs::StdRng};
-
-use crate::cluster::Cluster;
 
 const SETS: usize = 8;
 const WRITERS: usize = 16;

@@ -10,6 +10,10 @@ use std::{
 };
 
 use dynamo_client::{Client, Code, Config, Put};
+use dynamo_test_cluster::{
+    cluster::{Cluster, dynamo},
+    nodes::Nodes,
+};
 use dynamo_version::text;
 use dynamo_wire::{
     CLUSTER_METADATA, CODE_METADATA, SESSION_PATH,
@@ -19,11 +23,6 @@ use dynamo_wire::{
     },
 };
 use tonic::{Request, Status, transport::Endpoint};
-
-use crate::{
-    cluster::{Cluster, DYNAMO},
-    nodes::Nodes,
-};
 
 fn refused(output: &Output, code: i32, says: &str) {
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -137,7 +136,7 @@ pub fn nothing_is_written_to_another_cluster(program: &Path) {
     assert_eq!(nodes.run(&["get", "k"]).status.code(), Some(1), "the other cluster has the key");
 
     nodes.replace_with("ours");
-    nodes.names().iter().for_each(|name| nodes.set_program(name, Path::new(DYNAMO)));
+    nodes.names().iter().for_each(|name| nodes.set_program(name, Path::new(dynamo())));
     nodes.start_all();
     let found = runtime.block_on(client.get("default", "k", None)).unwrap();
     assert_eq!(found.values, ["v"], "the client finds its own cluster again");
@@ -145,7 +144,7 @@ pub fn nothing_is_written_to_another_cluster(program: &Path) {
 
 #[test]
 fn a_client_writes_nothing_to_another_cluster_at_the_addresses_of_its_own() {
-    nothing_is_written_to_another_cluster(Path::new(DYNAMO));
+    nothing_is_written_to_another_cluster(Path::new(dynamo()));
 }
 
 /// The answers to calls and to a session that expect another cluster.

@@ -1,8 +1,7 @@
 //! `dynamo tasks` on a cluster with a table whose items expire, and which is then deleted.
 
+use dynamo_test_cluster::{api::call, cluster::Cluster};
 use serde_json::{Value, json};
-
-use crate::{cluster::Cluster, full_disk::call};
 
 /// The tasks of one kind at all nodes.
 fn tasks(cluster: &Cluster, kind: &str) -> Vec<Value> {

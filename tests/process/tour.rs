@@ -1,6 +1,6 @@
 //! What docs/using/TOUR.md shows, as a program sees it: exit codes, JSON, siblings, and carts.
 
-use crate::cluster::Cluster;
+use dynamo_test_cluster::cluster::Cluster;
 
 #[test]
 fn values_are_put_read_superseded_and_deleted() {

@@ -2,12 +2,11 @@
 
 use dynamo_client::{Client, Config};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ViewNode, ViewResponse};
-
-use crate::{
+use dynamo_test_cluster::{
     http,
     nodes::{Nodes, zone},
 };
+use dynamo_wire::v1::{ViewNode, ViewResponse};
 
 fn view(nodes: &Nodes, by: &str, confirm: bool) -> ViewResponse {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

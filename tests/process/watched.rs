@@ -6,11 +6,13 @@ use std::{
     process::{Command, Stdio},
 };
 
+use dynamo_test_cluster::{cluster::dynamo, http, nodes::Nodes};
+use dynamo_test_support::processes::Signal;
 use serde_json::json;
 use tonic::transport::Endpoint;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
-use crate::{cluster::DYNAMO, http, nodes::Nodes, output::One};
+use crate::output::One;
 
 /// The metrics of release 0.1. Dashboards and alerts use them.
 const RELEASED: &[&str] = &[
@@ -147,11 +149,11 @@ fn load_balancers_that_ask_over_grpc_send_nothing_to_a_node_that_starts_or_stops
 fn a_node_that_nohup_started_outlives_its_terminal_and_another_stops_in_order() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let mut node = One::start(log.reopen().unwrap(), &[]);
-    assert!(node.signal("-HUP").success());
+    assert!(node.signal(Signal::HUP).success());
     assert!(fs::read_to_string(log.path()).unwrap().trim_end().ends_with("stopped node=\"n1\""));
 
-    let mut command = Command::new("sh");
-    command.args(["-c", "trap '' HUP TERM INT; exec \"$0\" \"$@\"", DYNAMO]);
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", "trap '' HUP TERM INT; exec \"$0\" \"$@\"", dynamo()]);
     let mut node = One::start_by(command, Stdio::null(), &[]);
     let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
@@ -159,5 +161,5 @@ fn a_node_that_nohup_started_outlives_its_terminal_and_another_stops_in_order() 
     // SIGHUP is 1, SIGINT 2, and SIGTERM 15. Shells ignore SIGINT for a process that a script starts with `&`, but
     // scripts use it to stop the process. So the node must handle it.
     assert_eq!([1, 2, 15].map(|signal| ignored >> (signal - 1) & 1), [1, 0, 1]);
-    assert!(node.signal("-INT").success());
+    assert!(node.signal(Signal::INT).success());
 }

@@ -59,7 +59,7 @@ mod tests {
         for text in texts.map(|text| text.strip_suffix(b"\0").unwrap_or(text)) {
             let text: Vec<u8> = text.iter().copied().filter(|byte| *byte != 0).collect();
             let word = word(OsStr::from_bytes(&text));
-            let said = Command::new("bash").args(["-c", &format!("printf %s {word}")]).output().unwrap();
+            let said = Command::new("/bin/bash").args(["-c", &format!("printf %s {word}")]).output().unwrap();
             assert_eq!(said.stdout, text, "{word}");
         }
         assert_eq!(word("a/b.c"), "a/b.c");

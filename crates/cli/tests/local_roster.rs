@@ -1,9 +1,6 @@
 //! The nodes of a real local cluster. The test removes, replaces and adds nodes through the supervisor's socket, and
 //! opens the same directory again. It does not check the ring.
 
-#[path = "../../../tests/support/processes.rs"]
-mod processes;
-
 use std::{
     fs,
     io::{BufRead, BufReader, Write},
@@ -13,9 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_test_support::processes::{Signal, end_of, signal};
 use serde_json::{Value, json};
-
-use crate::processes::end_of;
 
 /// Long enough for anything that happens at all.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -81,7 +77,7 @@ impl Local {
     }
 
     fn stop(mut self) {
-        assert!(Command::new("kill").args(["-INT", &self.supervisor.id().to_string()]).status().unwrap().success());
+        signal(self.supervisor.id(), Signal::INT);
         assert!(end_of(&mut self.supervisor).success());
     }
 }

@@ -1,13 +1,12 @@
 //! Each version restores the backups of earlier ones. `fixtures/make` has written the backups that are restored here.
 
-use serde_json::{Value, json};
-
-use super::{
-    small_cluster,
+use dynamo_test_cluster::{
+    backups::{small_cluster, values},
+    cluster::Cluster,
     user::{Running, User},
-    values,
 };
-use crate::cluster::Cluster;
+use dynamo_test_support::files::copy_folder;
+use serde_json::{Value, json};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/process/backups/fixtures");
 
@@ -25,7 +24,7 @@ fn a_backup_of_format_1_is_restored() {
     let cluster = small_cluster();
     let user = User::new().at(&cluster);
     // A restore writes a lock, so it gets a copy.
-    Running::start(user.program("cp").args(["-r", &format!("{FIXTURES}/format-1"), "backups"])).ends(0, "");
+    copy_folder(format!("{FIXTURES}/format-1").as_ref(), &user.path("backups"));
     assert_eq!(user.backups("backups"), ["first good", "second good"]);
     assert_eq!(user.json("backup prune backups --keep-last 2")["objects"], 0);
     user.ok("backup verify backups");

@@ -2,17 +2,12 @@
 
 use std::{collections::BTreeSet, fs, path::PathBuf, time::SystemTime};
 
-use serde_json::{Value, json};
-
-use super::{
-    SMALL, fill, small_cluster,
+use dynamo_test_cluster::{
+    backups::{fill, small_cluster, values},
+    cluster::Cluster,
     user::{Running, User},
-    values,
 };
-use crate::{
-    cluster::{Cluster, DYNAMO},
-    full_disk::{self, can_mount},
-};
+use serde_json::{Value, json};
 
 const CREATE: &str = "backup create --to backups";
 const RESTORE: &str = "backup restore --from backups";
@@ -115,22 +110,4 @@ fn what_is_no_backup_or_a_newer_one_or_another_clusters_is_refused() {
     assert!(user.read_json("report").to_string().len() < 4096);
     user.at(&other).refused(CREATE, "--new-cluster");
     user.at(&other).ok(&format!("{CREATE} --new-cluster"));
-}
-
-#[test]
-fn a_disk_that_is_too_small_for_the_backup_or_the_restore_is_refused() {
-    if !can_mount() {
-        return;
-    }
-    let cluster = small_cluster();
-    let user = User::new().at(&cluster);
-    fill(&cluster, 10_000);
-    let script = format!("mkdir backups && mount -t tmpfs -o size=128k tmpfs backups && exec \"$0\" {CREATE}");
-    Running::start(user.program("unshare").args(["-rm", "sh", "-c", &script, DYNAMO])).ends(2, "room");
-
-    user.ok(CREATE);
-    let flags = [&SMALL[..], &["--set", "storage.reserve_mib=32"]].concat();
-    let tight = Cluster::start_prepared(1, &flags, full_disk::on_a_small_disk);
-    full_disk::fill_node_1(&tight);
-    user.at(&tight).refused(RESTORE, "enlarge the disks");
 }

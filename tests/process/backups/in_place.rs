@@ -2,18 +2,16 @@
 
 use std::{fs::File, io::Write};
 
+use dynamo_test_cluster::{
+    backups::{small_cluster, values},
+    cluster::{Cluster, dynamo},
+    user::{Running, User},
+};
 use rustix::{
     process::Signal,
     pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
 };
 use serde_json::json;
-
-use super::{
-    small_cluster,
-    user::{Running, User},
-    values,
-};
-use crate::cluster::{Cluster, DYNAMO};
 
 /// Each bucket is named after its mode.
 const MODES: [&str; 3] = ["siblings", "last-write-wins", "table"];
@@ -77,7 +75,7 @@ fn asked(user: &User) -> (Running, File) {
     grantpt(&terminal).unwrap();
     unlockpt(&terminal).unwrap();
     let input = File::open(ptsname(&terminal, Vec::new()).unwrap().to_str().unwrap()).unwrap();
-    let mut restore = Running::start(user.program(DYNAMO).args(RESTORE.split(' ')).stdin(input));
+    let mut restore = Running::start(user.program(dynamo()).args(RESTORE.split(' ')).stdin(input));
     restore.until_it_says("Which state wins?");
     (restore, terminal.into())
 }

@@ -6,8 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_test_cluster::cluster::PATIENCE;
+
 use super::{Shell, line, numbered, records};
-use crate::cluster::PATIENCE;
 
 /// The kernel kills a process in the write that passes this size, as abruptly as `kill -9` does.
 const KILLED: &str = "ulimit -c 0 -f 1000;";

@@ -11,12 +11,9 @@ use std::{
     process::{Command, Stdio},
 };
 
+use dynamo_test_cluster::cluster::{Cluster, dynamo};
+use dynamo_test_support::processes::run_to_end;
 use serde_json::{Value, json};
-
-use crate::{
-    cluster::{Cluster, DYNAMO},
-    processes::run_to_end,
-};
 
 /// A cluster, and a folder in which shell commands run.
 struct Shell {
@@ -40,8 +37,8 @@ impl Shell {
 
     /// The exit code, the output and the messages.
     fn run(&self, line: &str) -> (Option<i32>, String, String) {
-        let mut bash = Command::new("bash");
-        bash.args(["-o", "pipefail", "-c", &format!("dynamo() {{ \"$0\" \"$@\"; }}; {line}"), DYNAMO]);
+        let mut bash = Command::new("/bin/bash");
+        bash.args(["-o", "pipefail", "-c", &format!("dynamo() {{ \"$0\" \"$@\"; }}; {line}"), dynamo()]);
         bash.env("DYNAMO_ENDPOINT", self.cluster.endpoints().join(",")).current_dir(&self.dir).stdin(Stdio::null());
         let output = run_to_end(&mut bash);
         let [out, said] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());

@@ -1,11 +1,12 @@
 //! Deletes buckets, and creates them again.
 
 use dynamo_client::{Code, Delete};
+use dynamo_test_cluster::nodes::Nodes;
+use dynamo_test_support::processes::output_of;
 use dynamo_wire::v1::Bucket;
 use futures_util::{StreamExt, stream};
 
 use super::{MODES, command, create, ends, fill, listed, ok, only, run, says, typed, with_client};
-use crate::{nodes::Nodes, processes::output_of};
 
 /// Does what a command does that is interrupted before its first key.
 fn begin(nodes: &Nodes, generation: u64) {

@@ -6,13 +6,11 @@ use std::{
 };
 
 use dynamo_ring::{Partition, Ring};
+use dynamo_test_cluster::nodes::{Nodes, zone};
+use dynamo_test_support::processes::{end_of, in_time};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{MODES, command, create, ends, fill, run, sorted, with_client};
-use crate::{
-    nodes::{Nodes, zone},
-    processes::{end_of, in_time},
-};
 
 /// A `dynamo list` that is stopped after its first output. It is killed with the test.
 struct Paused {
@@ -52,7 +50,7 @@ fn a_listing_returns_each_key_once_although_all_nodes_crash_and_the_ring_changes
         fill(&nodes, mode, "k", 500)
     });
     nodes.until_settled();
-    crate::tables::until_caught_up(&nodes);
+    dynamo_test_cluster::tables::until_caught_up(&nodes);
 
     // Without these two the first partition can be listed, but not all. So no listing can get to its end.
     let ring = Ring::decode(&with_client(&nodes, async |client| client.describe_ring().await.unwrap()).ring).unwrap();

@@ -1,9 +1,10 @@
 //! What `list` prints, and what `delete --prefix` deletes.
 
+use dynamo_test_cluster::nodes::Nodes;
+use dynamo_test_support::processes::output_of;
 use serde_json::json;
 
 use super::{MODES, command, create, ends, fill, listed, ok, run, sorted, typed};
-use crate::{nodes::Nodes, processes::output_of};
 
 #[test]
 fn keys_of_any_bytes_are_listed_and_deleted_by_prefix_in_every_mode() {

@@ -11,15 +11,15 @@ use std::{
 };
 
 use dynamo_client::Client;
+use dynamo_test_cluster::{cluster::dynamo, nodes::Nodes};
+use dynamo_test_support::processes::output_of;
 use dynamo_wire::v1::Record;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
-
-use crate::{cluster::DYNAMO, nodes::Nodes, processes::output_of};
 
 const MODES: [&str; 3] = ["siblings", "last-write-wins", "table"];
 
 fn command(nodes: &Nodes, line: &str) -> Command {
-    let mut command = Command::new(DYNAMO);
+    let mut command = Command::new(dynamo());
     command.args(line.split(' ')).env("DYNAMO_ENDPOINT", nodes.endpoints().join(","));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command

@@ -1,8 +1,10 @@
 //! All nodes stop and come back at other addresses, as pods do. Only seeds have the new addresses. The configuration
 //! files of the first members keep the old ones.
 
-use super::load::Load;
-use crate::nodes::{Nodes, zone};
+use dynamo_test_cluster::{
+    load::Load,
+    nodes::{Nodes, zone},
+};
 
 #[test]
 fn all_addresses_change_at_once() {

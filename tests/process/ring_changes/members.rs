@@ -1,7 +1,9 @@
 //! Nodes join, leave, lose their disks and are replaced while clients read and write.
 
-use super::load::Load;
-use crate::nodes::{Nodes, zone};
+use dynamo_test_cluster::{
+    load::Load,
+    nodes::{Nodes, zone},
+};
 
 /// How many writes must be acknowledged after a change, to show that the cluster can still be used.
 const AFTER: usize = 200;

@@ -6,9 +6,6 @@
 //! go on for hours.
 
 mod addresses;
-mod history;
-pub mod load;
 mod members;
 mod refused;
-mod ring;
 mod under_way;

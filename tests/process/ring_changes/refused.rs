@@ -4,6 +4,7 @@
 use std::process::Output;
 
 use bytes::Bytes;
+use dynamo_test_cluster::nodes::{Nodes, zone};
 use dynamo_wire::{
     PEER_PROTOCOL, PEER_PROTOCOL_LOWEST,
     v1::{
@@ -12,8 +13,6 @@ use dynamo_wire::{
     },
 };
 use serde_json::json;
-
-use crate::nodes::{Nodes, zone};
 
 /// Checks that a command was refused with all of these words, and did not panic.
 fn refused(output: &Output, words: &[&str]) {

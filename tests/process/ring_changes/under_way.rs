@@ -10,10 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_test_cluster::{
+    load::Load,
+    nodes::{Nodes, zone},
+};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IteratorRandom};
-
-use super::load::Load;
-use crate::nodes::{Nodes, zone};
 
 /// The length of the test in CI. `DYNAMO_TEST_SECONDS` sets another one.
 const SECONDS: u64 = 40;

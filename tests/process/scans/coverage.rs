@@ -4,18 +4,19 @@ use std::{sync::Arc, time::Duration};
 
 use dynamo_client::Code;
 use dynamo_ring::Partition;
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    scans::{
+        bucket, connect, connect_to, contents, endpoint, first_page, impatient, in_first_partition, numbered, refused,
+        scan_all, store,
+    },
+};
 use dynamo_wire::v1::{
     Coverage, GossipBucket, GossipBuckets, GossipEnvelope, GossipMessage, ScanRequest, gossip_client::GossipClient,
     gossip_message::Message,
 };
 use serde_json::json;
 use tokio::sync::Notify;
-
-use super::{
-    bucket, connect, connect_to, contents, endpoint, first_page, impatient, in_first_partition, numbered, refused,
-    scan_all, store,
-};
-use crate::nodes::Nodes;
 
 const HOUR_MS: u64 = 3_600_000;
 

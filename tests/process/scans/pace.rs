@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use dynamo_test_cluster::{
+    cluster::PATIENCE,
+    http::gauge,
+    nodes::Nodes,
+    scans::{bucket, connect, connect_to, contents, first_page, in_first_partition, numbered, rest_of, store},
+};
 use dynamo_wire::v1::{Bucket, Dataset};
 use tokio::time::{sleep, timeout};
-
-use super::{bucket, connect, connect_to, contents, first_page, in_first_partition, numbered, rest_of, store};
-use crate::{cluster::PATIENCE, http::gauge, nodes::Nodes};
 
 const TAKEN: &str = r#"dynamo_background_bytes_total{class="scans"}"#;
 const GETS: &str = r#"dynamo_request_seconds_count{operation="get"}"#;

@@ -2,6 +2,10 @@
 
 use bytes::Bytes;
 use dynamo_client::{Code, Records, Stored};
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    scans::{bucket, connect, connect_to, endpoint, first_page, impatient, record, refused, rest_of},
+};
 use dynamo_wire::{
     CLUSTER_METADATA, KNOWN_MAX, NODE_METADATA, TARGET_METADATA,
     v1::{
@@ -10,9 +14,6 @@ use dynamo_wire::{
     },
 };
 use serde_json::json;
-
-use super::{bucket, connect, connect_to, endpoint, first_page, impatient, record, refused, rest_of};
-use crate::nodes::Nodes;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rubbish_is_refused_with_a_reason_and_the_node_goes_on() {

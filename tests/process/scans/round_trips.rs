@@ -3,16 +3,17 @@
 use bytes::Bytes;
 use dynamo_client::{Client, Code, Records, Stored};
 use dynamo_dynamodb::portable::{ItemFormat, with_keys};
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    scans::{
+        bucket, connect, contents, first_page, in_first_partition, numbered, record, refused, rest_of, scan_all, store,
+    },
+};
 use dynamo_wire::{
     fingerprint,
     v1::{Bucket, BucketMode, Coverage, Dataset, DynamoDbTable, Record, ScanRequest},
 };
 use serde_json::json;
-
-use super::{
-    bucket, connect, contents, first_page, in_first_partition, numbered, record, refused, rest_of, scan_all, store,
-};
-use crate::nodes::Nodes;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stored_records_come_back_from_each_kind_of_dataset() {

@@ -2,6 +2,10 @@
 
 use bytes::Bytes;
 use dynamo_client::Client;
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    tables::{CREATE, TABLE, create, ok, refused, stderr, words},
+};
 use dynamo_wire::v1::{
     BatchGetRequest, BatchPutRequest, Bucket, CreateBucketRequest, GetRequest, PutRequest, WriteRequest,
     admin_client::AdminClient,
@@ -12,9 +16,6 @@ use dynamo_wire::v1::{
 };
 use serde_json::{Value, json};
 use tonic::transport::{Channel, Endpoint};
-
-use super::{CREATE, TABLE, create, ok, refused, stderr, words};
-use crate::nodes::Nodes;
 
 #[test]
 fn a_table_keeps_one_value_and_checks_conditions_for_every_kind_of_client() {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use dynamo_client::{Client, Put};
-
-use super::{TABLE, counters::Counters, create, until_caught_up};
-use crate::{
+use dynamo_test_cluster::{
     cluster::PATIENCE,
+    counters::Counters,
     nodes::{Nodes, zone},
+    tables::{TABLE, create, until_caught_up},
 };
+use dynamo_test_support::processes::Signal;
 
 /// A write to a node that stands still waits for the client's whole timeout.
 const SHORT: Duration = Duration::from_secs(3);
@@ -47,9 +48,9 @@ fn no_write_is_lost_or_doubled_when_nodes_die_stand_still_or_lose_their_disks() 
     nodes.restart("node-1");
     until_caught_up(&nodes);
 
-    nodes.signal("node-2", "-STOP");
+    nodes.signal("node-2", Signal::STOP);
     counters.go_on(&nodes, "while a node stands still");
-    nodes.signal("node-2", "-CONT");
+    nodes.signal("node-2", Signal::CONT);
     counters.go_on(&nodes, "when the old leader wakes up");
 
     nodes.kill("node-3");

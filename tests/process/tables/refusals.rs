@@ -1,9 +1,10 @@
 //! What a client sees when a table has too few replicas, or too few disks that take writes.
 
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    tables::{CREATE, create, ok, refused, stderr, until_caught_up, words},
+};
 use serde_json::json;
-
-use super::{CREATE, create, ok, refused, stderr, until_caught_up, words};
-use crate::nodes::Nodes;
 
 const NO_MAJORITY: &str = "a table needs a majority of the item's replicas";
 

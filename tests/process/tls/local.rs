@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeSet, os::unix::fs::PermissionsExt};
 
+use dynamo_test_cluster::cluster::Cluster;
+
 use super::fails;
-use crate::cluster::Cluster;
 
 #[test]
 fn a_local_cluster_has_its_own_authority_and_lets_in_who_reads_its_directory() {

@@ -2,7 +2,6 @@
 //! change in a running cluster (docs/operating/SECURITY.md).
 
 mod local;
-pub mod pki;
 mod roles;
 mod rotation;
 mod signer;
@@ -11,7 +10,7 @@ mod tokens;
 
 use std::process::Output;
 
-use crate::nodes::Nodes;
+use dynamo_test_cluster::nodes::Nodes;
 
 /// Checks that a command has failed with this code and message.
 fn refused(output: &Output, code: i32, says: &str) {

@@ -2,16 +2,15 @@
 
 use bytes::Bytes;
 use dynamo_client::{CallerFiles, Client, Code, Config, Error, Put};
+use dynamo_test_cluster::{
+    cluster::PATIENCE,
+    nodes::Nodes,
+    pki::{Authority, CLUSTER, Life, Pki},
+    scans::{bucket, first_page, numbered, record, rest_of},
+};
 use dynamo_tls::{Name, Role};
 use dynamo_wire::v1::{Bucket, Coverage};
 use serde_json::json;
-
-use super::pki::{Authority, CLUSTER, Life, Pki};
-use crate::{
-    cluster::PATIENCE,
-    nodes::Nodes,
-    scans::{bucket, first_page, numbered, record, rest_of},
-};
 
 /// Each role of a token, the same role of a certificate, and the calls that they allow.
 const ROLES: [(&str, Option<Role>, &str); 6] = [

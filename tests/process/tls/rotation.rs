@@ -3,13 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::json;
-
-use super::{
-    fails,
+use dynamo_test_cluster::{
+    load::Load,
+    nodes::Nodes,
     pki::{self, Authority, Life, Pki},
 };
-use crate::{nodes::Nodes, ring_changes::load::Load};
+use dynamo_tls::fingerprint;
+use serde_json::json;
+
+use super::fails;
 
 /// What a node reports about its certificate.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,13 +65,13 @@ fn certificates_and_their_authority_are_replaced_under_load_and_nothing_fails() 
     load.go_on(200);
 
     pki.trust(&[&old, &new]);
-    until_said(&nodes, "both are trusted", |said| said.trusted.len() == 2 && said.signed_by == old.fingerprint);
+    until_said(&nodes, "both are trusted", |said| said.trusted.len() == 2 && said.signed_by == fingerprint(&old.der));
     load.go_on(200);
     pki.renew(3, &new);
-    until_said(&nodes, "the new one has signed", |said| said.signed_by == new.fingerprint);
+    until_said(&nodes, "the new one has signed", |said| said.signed_by == fingerprint(&new.der));
     load.go_on(200);
     pki.trust(&[&new]);
-    until_said(&nodes, "the new one alone is trusted", |said| said.trusted == [new.fingerprint.clone()]);
+    until_said(&nodes, "the new one alone is trusted", |said| said.trusted == [fingerprint(&new.der)]);
     load.go_on(200);
     assert!(load.failed().is_empty(), "{:?}", load.failed());
 

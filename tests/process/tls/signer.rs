@@ -5,18 +5,18 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use dynamo_tls::{Files, Material, server, tokio_rustls::TlsAcceptor};
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    pki::{Authority, Pki},
+};
+use dynamo_tls::{Files, Material, fingerprint, server, tokio_rustls::TlsAcceptor};
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     runtime::Runtime,
 };
 
-use super::{
-    pki::{Authority, Pki},
-    rotation::{all_say, said, until_said},
-};
-use crate::nodes::Nodes;
+use super::rotation::{all_say, said, until_said};
 
 const TOKEN: &str = "token-of-the-pod";
 
@@ -81,7 +81,7 @@ fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_aut
     let (own, old, new) = (Authority::new("signer"), Authority::new("old"), Arc::new(Authority::new("new")));
     let old = Arc::new(old);
     let pki = Pki::new(0, &old);
-    let port = dynamo_test_ports::reserve().port();
+    let port = dynamo_test_support::ports::reserve().port();
     let settings = pki.settings(&json!({
         "certificate_file": null, "key_file": null,
         "signer_url": format!("https://127.0.0.1:{port}/sign"),
@@ -92,7 +92,7 @@ fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_aut
     let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
     nodes.ok(&["put", "k", "v"]);
     let before = all_say(&nodes);
-    assert!(before.values().all(|said| said.signed_by == old.fingerprint), "{before:?}");
+    assert!(before.values().all(|said| said.signed_by == fingerprint(&old.der)), "{before:?}");
     let mine = nodes.data_dir("node-1").join("tls/node.pem");
     assert_eq!(std::fs::metadata(&mine).unwrap().permissions().mode() & 0o777, 0o600);
 
@@ -107,7 +107,7 @@ fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_aut
     until_said(&nodes, "both are trusted", |said| said.trusted.len() == 2);
     *signer.authority.lock().unwrap() = new.clone();
     pki.trust(&[&new, &old]);
-    until_said(&nodes, "the new one has signed", |said| said.signed_by == new.fingerprint);
+    until_said(&nodes, "the new one has signed", |said| said.signed_by == fingerprint(&new.der));
     pki.give("boss", new.sign(&super::pki::admin(), super::pki::Life::Now));
     pki.trust(&[&new]);
     until_said(&nodes, "the new one alone is trusted", |said| said.trusted.len() == 1);

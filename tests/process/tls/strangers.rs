@@ -5,18 +5,20 @@ use std::sync::Arc;
 use dynamo_client::CallerFiles;
 use dynamo_node::gossip_wire;
 use dynamo_ring::NodeId;
+use dynamo_test_cluster::{
+    http,
+    nodes::Nodes,
+    pki::{self, Authority, CLUSTER, Life, Pki, node},
+};
 use dynamo_tls::{Connector, Dial, Files, Material, Name, Role, client};
 use dynamo_wire::v1::{GossipEnvelope, gossip_client::GossipClient};
 use serde_json::json;
 use tonic::{Code, Status, transport::Endpoint};
 
 use super::{
-    fails,
-    pki::{self, Authority, CLUSTER, Life, Pki, node},
-    problem_of, refused,
+    fails, problem_of, refused,
     rotation::{all_say, said},
 };
-use crate::{http, nodes::Nodes};
 
 fn get(address: &str, path: &str) -> String {
     http::get(address, path).unwrap()

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use dynamo_client::{Client, Config};
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    pki::{Authority, Pki},
+};
 use serde_json::json;
 use tokio::runtime::Runtime;
 
-use super::{
-    pki::{Authority, Pki},
-    problem_of, refused,
-};
-use crate::nodes::Nodes;
+use super::{problem_of, refused};
 
 const CLIENT: &str = "client-token-0123456789";
 const NEXT: &str = "next-client-token-0123456789";

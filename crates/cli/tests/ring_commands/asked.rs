@@ -6,9 +6,13 @@ use std::{
     process::{Child, Stdio},
 };
 
+use dynamo_test_support::processes::output_of;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-use crate::{Ended, command, fake, fake::Fake, processes::output_of};
+use crate::{
+    Ended, command,
+    fake::{self, Fake},
+};
 
 /// Runs a command with a terminal as its input, and types an answer.
 fn typed(fake: &Fake, line: &str, answer: &str) -> Ended {

@@ -5,8 +5,6 @@ mod asked;
 mod fake;
 mod local;
 mod made;
-#[path = "../../../../tests/support/processes.rs"]
-mod processes;
 mod refused;
 mod seen;
 mod watched;

@@ -5,14 +5,13 @@ use std::{
     process::Command,
 };
 
+use dynamo_test_support::processes::{Signal, end_of, in_time, signal};
 use dynamo_wire::v1::RingChange;
 
 use crate::{
-    Ended, command, fake,
-    fake::at,
-    json, ok,
-    processes::{end_of, in_time},
-    run,
+    Ended, command,
+    fake::{self, at},
+    json, ok, run,
 };
 
 #[test]
@@ -37,7 +36,7 @@ fn ctrl_c_ends_the_waiting_and_not_the_change() {
     let mut line = String::new();
     in_time(child.id(), || err.read_line(&mut line).unwrap());
     assert!(line.contains("step 1 of 2"), "{line}");
-    assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
+    signal(child.id(), Signal::INT);
     let mut rest = String::new();
     in_time(child.id(), || err.read_to_string(&mut rest).unwrap());
     assert_eq!(end_of(&mut child).code(), Some(3));

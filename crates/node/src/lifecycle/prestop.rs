@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn a_node_that_is_not_there_and_one_that_refuses_are_told() {
-        let listener = std::net::TcpListener::bind(dynamo_test_ports::reserve()).unwrap();
+        let listener = std::net::TcpListener::bind(dynamo_test_support::ports::reserve()).unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();

@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_host_where_nothing_listens_refuses() {
-        let free = dynamo_test_ports::reserve();
+        let free = dynamo_test_support::ports::reserve();
         assert_eq!(dialled(&free.to_string()).await, [Lost::Refused; 2]);
     }
 

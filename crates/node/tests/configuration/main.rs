@@ -4,8 +4,6 @@
 mod newcomer;
 mod page;
 mod process;
-#[path = "../../../../tests/support/processes.rs"]
-mod processes;
 mod rubbish;
 mod sources;
 

@@ -6,9 +6,8 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
+use dynamo_test_support::processes::{Signal, end_of, in_time, run_to_end, signal, with_default_signals};
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::processes::{end_of, in_time, run_to_end, with_default_signals};
 
 const ONE_MEMBER: &str = "cluster.members=[{name: '7', zone: z, address: \"127.0.0.1:1\"}]";
 
@@ -129,7 +128,7 @@ fn what_is_printed_says_what_was_taken_by_the_limits_and_is_a_configuration() {
 #[test]
 fn a_node_that_is_not_there_can_not_be_asked_to_hand_over() {
     let dir = tempfile::tempdir().unwrap();
-    let free = dynamo_test_ports::reserve().to_string();
+    let free = dynamo_test_support::ports::reserve().to_string();
     let mut prestop = with_default_signals(env!("CARGO_BIN_EXE_dynamo-node"));
     prestop.env_clear().args(["prestop", "--name", "7", "--set", ONE_MEMBER, "--set", "cluster.replication=1"]);
     prestop.args(["--set", "tls.mode=plaintext"]);

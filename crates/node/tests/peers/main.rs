@@ -3,8 +3,6 @@
 
 mod node;
 mod other;
-#[path = "../../../../tests/support/processes.rs"]
-mod processes;
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 

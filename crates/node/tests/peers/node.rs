@@ -11,6 +11,7 @@ use dynamo_frames::{Call, Exchange, Incoming, Opened, Queue};
 use dynamo_maintenance::{Answer, Question};
 use dynamo_node::config::{Config, Setting, load};
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
+use dynamo_test_support::processes::{in_time, with_default_signals};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PEER_PROTOCOL, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA,
@@ -27,11 +28,7 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-use crate::{
-    other::LIMITS,
-    processes::{in_time, with_default_signals},
-    until,
-};
+use crate::{other::LIMITS, until};
 
 /// The running node "a". "b" is a member too, and this test plays it.
 pub struct One {
@@ -51,7 +48,7 @@ impl Drop for One {
 }
 
 pub fn free() -> String {
-    dynamo_test_ports::reserve().to_string()
+    dynamo_test_support::ports::reserve().to_string()
 }
 
 pub async fn channel(address: &str) -> Channel {

@@ -42,7 +42,7 @@ impl Drop for Operator {
 impl Operator {
     /// Starts an operator with the rights of an installation, and waits until it is ready.
     pub async fn start(stage: &Stage, log_level: &str) -> Operator {
-        let local = dynamo_test_ports::reserve;
+        let local = dynamo_test_support::ports::reserve;
         let (http, signer) = (local(), local());
         let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo-operator"));
         command

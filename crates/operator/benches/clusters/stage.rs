@@ -50,7 +50,7 @@ impl Stage {
         let ids: Vec<Id> = (1..=number).map(|net| Id::new(&format!("shop-{net}"), "c")).collect();
         let namespaces: Vec<&str> = ids.iter().map(|id| id.namespace.as_str()).collect();
         let plane = prepared(plane, &namespaces).await;
-        let port = dynamo_test_ports::reserve().port();
+        let port = dynamo_test_support::ports::reserve().port();
         let clusters: Vec<_> = (1..=number).zip(ids).map(|(net, id)| Cluster::new(id, (net, port), 3, 1)).collect();
         let mut tasks = JoinSet::new();
         let resources = hear(&plane.admin(), None, &mut tasks);

@@ -15,7 +15,7 @@ const THEIRS: &str = "shop/c/2";
 
 /// Founds a cluster of one node with the name `OURS`, and returns how to reach that node.
 async fn founded() -> (Arc<Cluster>, Target) {
-    let cluster = Cluster::new(Id::new("shop", "c"), (3, dynamo_test_ports::reserve().port()), 1, 1);
+    let cluster = Cluster::new(Id::new("shop", "c"), (3, dynamo_test_support::ports::reserve().port()), 1, 1);
     cluster.call_it(OURS);
     cluster.found(&Founders { zones: [("a".to_owned(), 1)].into() });
     let pod = PodId::new("c-a", 0);

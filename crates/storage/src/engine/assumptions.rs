@@ -13,15 +13,13 @@
 //! (`journal::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
 //! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
 
-#[path = "../../../../tests/support/file_operations.rs"]
-mod file_operations;
-
 use std::{
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
 };
 
+use dynamo_test_support::file_operations;
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, Readable,
     compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict},

@@ -91,7 +91,7 @@ fn child_converts() {
 #[test]
 fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later() {
     let (original, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let library = crate::file_operations::library(work.path());
+    let library = dynamo_test_support::file_operations::library(work.path());
     let (store, _) = open(original.path(), settings());
     (0..20).for_each(|number| drop(applied(&store, put(key(&number.to_string()), &text(number, 10_000)))));
     drop(store);
@@ -107,7 +107,7 @@ fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later()
         let mut child = Command::new(std::env::current_exe().unwrap());
         child.args(["--exact", "conversion::child_converts"]).env(CHILD, &dir).env("LD_PRELOAD", &library);
         child.env("FILES_IN", &dir).env("FILES_LOG", &log).env("FILES_STOP_AT", step.to_string());
-        crate::processes::run_to_end(&mut child).status.success()
+        dynamo_test_support::processes::run_to_end(&mut child).status.success()
     };
     assert!(convert_until(0));
     let steps = fs::read_to_string(&log).unwrap();

@@ -105,7 +105,7 @@ fn a_real_disk_that_fills_up_loses_nothing_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
     let script = "mount -t tmpfs -o size=64m tmpfs \"$0\" && exec \"$1\" --exact full_disk::child_fills_a_small_disk \
         --nocapture";
-    let output = crate::processes::run_tool(
+    let output = dynamo_test_support::processes::run_tool(
         Command::new("unshare")
             .args(["-rm", "sh", "-c", script])
             .args([dir.path(), std::env::current_exe().unwrap().as_path()])

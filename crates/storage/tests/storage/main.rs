@@ -9,15 +9,11 @@ mod core_behaviour;
 mod deleted_keys;
 mod engine_suite;
 mod equal_values;
-#[path = "../../../../tests/support/file_operations.rs"]
-mod file_operations;
 mod full_disk;
 mod kept_in_step;
 mod layout;
 mod many_records;
 mod memtable_size;
-#[path = "../../../../tests/support/processes.rs"]
-mod processes;
 mod recovery;
 mod removing_and_mending;
 mod store_behaviour;

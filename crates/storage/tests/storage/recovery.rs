@@ -80,7 +80,7 @@ fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknow
         .unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut seen = 0;
-    crate::processes::in_time(child.id(), || {
+    dynamo_test_support::processes::in_time(child.id(), || {
         for line in lines {
             let Some(n) = line.unwrap().strip_prefix("ack ").map(|n| n.parse().unwrap()) else { continue };
             acknowledged.insert(n);

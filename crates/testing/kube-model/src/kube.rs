@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{Founders, HostView, Mark, PodId, Uid, Version, disruption_slot::SlotRecord};
+use dynamo_test_support::chance::Chance;
 
-use crate::{chance::Chance, sets::Set};
+use crate::sets::Set;
 
 /// The objects of one Kubernetes cluster.
 #[derive(Debug, Clone, Default)]

@@ -17,7 +17,6 @@
 #![forbid(unsafe_code)]
 
 mod bad;
-mod chance;
 mod judge;
 mod kube;
 mod leader;
@@ -31,7 +30,7 @@ use std::collections::BTreeMap;
 use dynamo_operator_planner::{Action, HostView, Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted, plan};
 
 pub use bad::Bad;
-pub use chance::Chance;
+pub use dynamo_test_support::chance::Chance;
 pub use kube::{Claim, Done, Kube, Pod};
 pub use leader::Leader;
 pub use sets::{Set, SetStatus};

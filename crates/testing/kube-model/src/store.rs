@@ -7,8 +7,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_operator_planner::{Edit, PodId, ReceiptView, RingView, Uid};
-
-use crate::chance::Chance;
+use dynamo_test_support::chance::Chance;
 
 /// The nodes' answer to an operator.
 #[derive(Debug, Clone, Default)]

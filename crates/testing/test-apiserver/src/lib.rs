@@ -209,7 +209,7 @@ async fn start_server(
     dir: &Path,
     controllers: Controllers,
 ) -> (String, Process, Process) {
-    let [etcd_port, peer_port, port] = [(); 3].map(|()| dynamo_test_ports::reserve().port());
+    let [etcd_port, peer_port, port] = [(); 3].map(|()| dynamo_test_support::ports::reserve().port());
     let url = format!("https://127.0.0.1:{port}");
     let mut etcd = Process::start(&binaries.etcd, &flags::etcd(dir, etcd_port, peer_port), &dir.join("etcd.log"));
     let flags = flags::server(dir, etcd_port, port, controllers != Controllers::None);

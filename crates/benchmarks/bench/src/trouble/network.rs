@@ -123,7 +123,7 @@ mod tests {
                 });
             }
         });
-        let free = dynamo_test_ports::reserve().to_string();
+        let free = dynamo_test_support::ports::reserve().to_string();
         let detour = Detour::open(&[(free.clone(), to)]).await.unwrap();
         let sent: Vec<u8> = (0..300_000u32).map(|byte| byte as u8).collect();
         for delay_ms in [0, 50] {

@@ -168,7 +168,7 @@ impl World {
         if let Some(tls) = &tls {
             certificates.spawn(Arc::clone(tls).run(plane.admin(), id.clone()));
         }
-        let cluster = Cluster::shown(id, (1, dynamo_test_ports::reserve().port()), (3, SPEED), tls);
+        let cluster = Cluster::shown(id, (1, dynamo_test_support::ports::reserve().port()), (3, SPEED), tls);
         let (kubelet, _) = Kubelet::start(plane.admin(), vec![Arc::clone(&cluster)]);
         Some(World { plane, cluster, _kubelet: kubelet, _certificates: certificates })
     }

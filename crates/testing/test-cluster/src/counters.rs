@@ -1,0 +1,143 @@
+//! Clients that raise shared counters, by adds and by conditional writes, and check each answer.
+//!
+//! No two writes may reach the same value, no answer may be older than one that came before its request, and no counter
+//! may exceed the number of writes that can have happened.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use dynamo_client::{Client, Config, Error, Routing, Version};
+use tokio::{runtime::Runtime, task::JoinHandle};
+
+use crate::nodes::Nodes;
+use crate::tables::TABLE;
+
+const KEYS: usize = 16;
+/// Leaves the processor to other tests.
+const PAUSE: Duration = Duration::from_millis(60);
+
+#[derive(Default)]
+struct Seen {
+    /// The highest value in any answer.
+    highest: i64,
+    /// The writes that were begun, and are not known to have changed nothing.
+    possible: i64,
+    acknowledged: BTreeSet<i64>,
+    errors: Vec<Error>,
+}
+
+struct Counter {
+    key: String,
+    seen: Mutex<Seen>,
+}
+
+impl Counter {
+    fn with<T>(&self, act: impl FnOnce(&mut Seen) -> T) -> T {
+        act(&mut self.seen.lock().unwrap())
+    }
+
+    fn check(&self, value: i64, at_least: i64) {
+        self.with(|seen| {
+            let allowed = at_least..=seen.possible;
+            assert!(allowed.contains(&value), "{} is {value}, which is not in {allowed:?}", self.key);
+            seen.highest = seen.highest.max(value);
+        });
+    }
+
+    async fn read(&self, client: &Client) -> Result<(i64, Option<Version>), Error> {
+        let before = self.with(|seen| seen.highest);
+        let found = client.get(TABLE, self.key.clone(), None).await?;
+        let value = found.values.first().map_or(0, |value| std::str::from_utf8(value).unwrap().parse().unwrap());
+        self.check(value, before);
+        Ok((value, found.version()))
+    }
+
+    /// `write` returns the new value, or `None` if its condition did not hold.
+    async fn raise(&self, write: impl Future<Output = Result<Option<i64>, Error>>) -> Result<(), Error> {
+        let before = self.with(|seen| seen.highest);
+        self.with(|seen| seen.possible += 1);
+        let result = write.await;
+        match &result {
+            Ok(Some(value)) => {
+                self.check(*value, before + 1);
+                assert!(self.with(|seen| seen.acknowledged.insert(*value)), "{} became {value} twice", self.key);
+            }
+            Err(error) if error.may_have_happened() => {}
+            Ok(None) | Err(_) => self.with(|seen| seen.possible -= 1),
+        }
+        result.map(drop)
+    }
+
+    async fn add(&self, client: &Client) -> Result<(), Error> {
+        self.raise(async { Ok(Some(client.add(TABLE, self.key.clone(), 1).await?.value)) }).await
+    }
+
+    async fn compare_and_set(&self, client: &Client) -> Result<(), Error> {
+        let (value, version) = self.read(client).await?;
+        let (key, next) = (self.key.clone(), (value + 1).to_string());
+        let write = async {
+            let result = match version {
+                Some(version) => client.put_if_version(TABLE, key, next, version).await?,
+                None => client.put_if_absent(TABLE, key, next).await?,
+            };
+            Ok(result.applied.then_some(value + 1))
+        };
+        self.raise(write).await
+    }
+
+    async fn work(self: Arc<Self>, client: Client, stop: Arc<AtomicBool>) {
+        while !stop.load(Ordering::Relaxed) {
+            let result = if rand::random() { self.add(&client).await } else { self.compare_and_set(&client).await };
+            self.with(|seen| seen.errors.extend(result.err()));
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Two clients for each counter. One sends to the key's homes, and the other through any node.
+pub struct Counters {
+    runtime: Runtime,
+    counters: Vec<Arc<Counter>>,
+    workers: Vec<JoinHandle<()>>,
+    stop: Arc<AtomicBool>,
+}
+
+impl Counters {
+    pub fn start(nodes: &Nodes, timeout: Duration) -> Self {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let counter = |number| Arc::new(Counter { key: format!("counter-{number}"), seen: Mutex::default() });
+        let counters: Vec<_> = (0..KEYS).map(counter).collect();
+        let (mut workers, stop) = (Vec::new(), Arc::new(AtomicBool::new(false)));
+        for routing in [Routing::Coordinator, Routing::Server] {
+            let config = Config { routing, timeout, ..nodes.client_config() };
+            let client = runtime.block_on(Client::connect(config)).unwrap();
+            workers.extend(counters.iter().map(|its| runtime.spawn(its.clone().work(client.clone(), stop.clone()))));
+        }
+        let started = Self { runtime, counters, workers, stop };
+        started.go_on(nodes, "at the start");
+        started
+    }
+
+    /// Waits until each counter has taken more writes than were under way.
+    pub fn go_on(&self, nodes: &Nodes, when: &str) {
+        let writes = || self.counters.iter().map(|counter| counter.with(|seen| seen.acknowledged.len()));
+        let before: Vec<usize> = writes().collect();
+        nodes.until(&format!("writes go on {when}"), || {
+            assert!(!self.workers.iter().any(JoinHandle::is_finished), "a client got a wrong answer {when}");
+            writes().zip(&before).all(|(now, before)| now > before + 2)
+        });
+    }
+
+    /// Stops the clients, and returns the errors that they got.
+    pub fn end(self) -> Vec<Error> {
+        self.stop.store(true, Ordering::Relaxed);
+        self.workers.into_iter().for_each(|worker| self.runtime.block_on(worker).unwrap());
+        self.counters.iter().flat_map(|counter| counter.with(|seen| seen.errors.clone())).collect()
+    }
+}

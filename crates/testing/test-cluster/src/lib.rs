@@ -1,0 +1,22 @@
+//! Starts clusters of real processes for the suites in `tests/`, and uses them as people do.
+//!
+//! Each cluster has its own folder and ports. It is stopped with its test, even if the test fails.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
+#![allow(missing_docs, reason = "only tests use it, and most names say enough")]
+
+pub mod api;
+pub mod backups;
+pub mod cluster;
+pub mod counters;
+mod history;
+pub mod http;
+pub mod load;
+pub mod nodes;
+pub mod packages;
+pub mod pki;
+mod ring;
+pub mod scans;
+pub mod sdk;
+pub mod tables;
+pub mod user;

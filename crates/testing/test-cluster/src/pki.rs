@@ -1,0 +1,137 @@
+//! The certificates of a test's nodes and clients. The files are laid out like a mounted Secret.
+
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+};
+
+use dynamo_client::CallerFiles;
+pub use dynamo_test_support::authority::{Authority, Life};
+use dynamo_tls::{Name, Role};
+use serde_json::{Value, json};
+
+/// The name of the cluster that `Nodes` starts.
+pub const CLUSTER: &str = "ours";
+
+/// The name in a node's certificate.
+pub fn node(name: &str) -> Name {
+    Name::new(CLUSTER, Role::Node, name)
+}
+
+/// The name of an administrator.
+pub fn admin() -> Name {
+    Name::new(CLUSTER, Role::Admin, "boss")
+}
+
+/// The name of a client that reads and writes.
+pub fn client() -> Name {
+    Name::new(CLUSTER, Role::Client, "shop")
+}
+
+/// The folder with all files.
+pub struct Pki {
+    dir: tempfile::TempDir,
+}
+
+impl Pki {
+    /// Creates certificates for this many nodes and an administrator, signed by one authority.
+    pub fn new(nodes: usize, authority: &Authority) -> Self {
+        let pki = Self { dir: tempfile::tempdir().unwrap() };
+        pki.trust(&[authority]);
+        pki.renew(nodes, authority);
+        pki
+    }
+
+    /// Replaces all of these certificates.
+    pub fn renew(&self, nodes: usize, authority: &Authority) {
+        for number in 1..=nodes {
+            let name = format!("node-{number}");
+            self.give(&name, authority.sign(&node(&name), Life::Now));
+        }
+        self.give("boss", authority.sign(&admin(), Life::Now));
+    }
+
+    /// Writes a certificate and its key to their files, one after the other.
+    pub fn give(&self, who: &str, (certificate, key): (String, String)) {
+        let dir = self.path(who);
+        fs::create_dir_all(&dir).unwrap();
+        put(&dir.join("certificate"), &certificate);
+        put(&dir.join("key"), &key);
+    }
+
+    /// Sets the authorities that all trust. The first one signs.
+    pub fn trust(&self, authorities: &[&Authority]) {
+        let bundle: String = authorities.iter().map(|authority| authority.pem.as_str()).collect();
+        put(&self.path("trust"), &bundle);
+    }
+
+    /// Creates a folder as kubelet mounts a Secret: links lead to the files of a version, and one link changes all of
+    /// them.
+    pub fn mount(&self, name: &str, files: &[(&str, &str)]) -> PathBuf {
+        let dir = self.path(name);
+        fs::create_dir_all(&dir).unwrap();
+        let entries = || fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let old: Vec<String> = entries().filter(|entry| entry.starts_with("..version")).collect();
+        let version = format!("..version{}", if old.contains(&"..version0".to_owned()) { 1 } else { 0 });
+        fs::create_dir(dir.join(&version)).unwrap();
+        files.iter().for_each(|(file, text)| fs::write(dir.join(&version).join(file), text).unwrap());
+        symlink(&version, dir.join("..data_tmp")).unwrap();
+        fs::rename(dir.join("..data_tmp"), dir.join("..data")).unwrap();
+        for (file, _) in files.iter().filter(|(file, _)| dir.join(file).symlink_metadata().is_err()) {
+            symlink(Path::new("..data").join(file), dir.join(file)).unwrap();
+        }
+        let gone = entries().filter(|entry| !entry.starts_with('.') && !files.iter().any(|(file, _)| file == entry));
+        gone.for_each(|file| fs::remove_file(dir.join(file)).unwrap());
+        old.iter().for_each(|version| fs::remove_dir_all(dir.join(version)).unwrap());
+        dir
+    }
+
+    /// Writes a single file.
+    pub fn write(&self, name: &str, text: &str) -> PathBuf {
+        let path = self.path(name);
+        put(&path, text);
+        path
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// The nodes' configuration for these files, with additional keys.
+    pub fn settings(&self, more: &Value) -> Value {
+        let mut tls = json!({
+            "mode": "tls", "reload_ms": 50, "trust_file": self.path("trust"),
+            "certificate_file": self.path("$NODE/certificate"), "key_file": self.path("$NODE/key"),
+        });
+        for (key, value) in more.as_object().unwrap() {
+            match value {
+                Value::Null => {
+                    tls.as_object_mut().unwrap().remove(key);
+                }
+                value => tls[key] = value.clone(),
+            }
+        }
+        json!({ "tls": tls })
+    }
+
+    /// The files of a client with this certificate.
+    pub fn caller(&self, who: &str) -> CallerFiles {
+        let dir = self.path(who);
+        let certificate = Some((dir.join("certificate"), dir.join("key")));
+        CallerFiles { trust: self.path("trust"), certificate, token: None, server_name: None }
+    }
+
+    /// The files of a client with a token, or without any credentials.
+    pub fn bearer(&self, token: Option<&str>) -> CallerFiles {
+        let token = token.map(|token| self.write(&format!("token-of-{}", &token[..3]), token));
+        CallerFiles { trust: self.path("trust"), certificate: None, token, server_name: None }
+    }
+}
+
+/// Replaces a file atomically, as kubelet does.
+fn put(path: &Path, text: &str) {
+    let new = path.with_file_name(format!(".{}.new", path.file_name().unwrap().display()));
+    fs::write(&new, text).unwrap();
+    fs::rename(new, path).unwrap();
+}

@@ -1,0 +1,79 @@
+//! Starts processes with known signals, and waits for them with a deadline.
+
+use std::{
+    ffi::OsStr,
+    io,
+    process::{Child, Command, ExitStatus, Output, Stdio},
+    sync::mpsc::{RecvTimeoutError, channel},
+    thread,
+    time::Duration,
+};
+
+pub use rustix::process::Signal;
+use rustix::process::{Pid, kill_process};
+
+/// It only turns a hang into a failure. `DYNAMO_TEST_SECONDS` adds to it.
+const DEADLINE: Duration = Duration::from_secs(300);
+
+/// A command for a process that the test will send signals to. Otherwise the process would ignore those that the test
+/// ignores, for example under `nohup`.
+pub fn with_default_signals(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new("/usr/bin/env");
+    command.arg("--default-signal").arg(program);
+    command
+}
+
+/// Sends a signal to a process, which has to exist.
+#[track_caller]
+pub fn signal(pid: u32, signal: Signal) {
+    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
+}
+
+/// Waits for something that ends with a process at the latest, such as a line of its output. At the deadline the
+/// process is killed, and the test fails.
+#[track_caller]
+pub fn in_time<T>(pid: u32, wait: impl FnOnce() -> T) -> T {
+    within(DEADLINE, pid, wait)
+}
+
+#[track_caller]
+fn within<T>(deadline: Duration, pid: u32, wait: impl FnOnce() -> T) -> T {
+    let more = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
+    let (waiting, over) = channel::<()>();
+    let watchdog = thread::spawn(move || {
+        let is_late = over.recv_timeout(deadline + Duration::from_secs(more)) == Err(RecvTimeoutError::Timeout);
+        if is_late {
+            let _ = kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL);
+        }
+        is_late
+    });
+    let result = wait();
+    drop(waiting);
+    assert!(!watchdog.join().unwrap() || thread::panicking(), "process {pid} took too long, and was killed");
+    result
+}
+
+/// Waits for the end of a process.
+#[track_caller]
+pub fn end_of(child: &mut Child) -> ExitStatus {
+    in_time(child.id(), || child.wait().unwrap())
+}
+
+/// Waits for the end of a process, and reads what it has written to pipes.
+#[track_caller]
+pub fn output_of(child: Child) -> Output {
+    in_time(child.id(), || child.wait_with_output().unwrap())
+}
+
+/// Runs a command without input, and returns all that it has written.
+#[track_caller]
+pub fn run_to_end(command: &mut Command) -> Output {
+    output_of(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+}
+
+/// Runs a program that may be missing, with the input that the caller has set. It has time to install or compile.
+#[track_caller]
+pub fn run_tool(command: &mut Command) -> io::Result<Output> {
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    within(4 * DEADLINE, child.id(), || child.wait_with_output())
+}

@@ -1,0 +1,194 @@
+//! The clients of an upgrade: of buckets, of a table and of the DynamoDB API, and the released command. None of their
+//! requests may fail.
+
+use std::{
+    path::Path,
+    process::Output,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    thread::JoinHandle,
+    time::Duration,
+};
+
+use dynamo_client::{Client, Config, Put};
+use dynamo_test_cluster::{cluster::PATIENCE, counters::Counters, nodes::Nodes};
+use dynamo_test_support::processes::run_to_end;
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use super::sample::Api;
+
+/// How many more writes must be acknowledged in each state of the cluster.
+const ENOUGH: usize = 40;
+
+/// Leaves the processor to the nodes that restart, and keeps the backups small.
+const PAUSE: Duration = Duration::from_millis(20);
+
+const STRICT: &str = "strict";
+/// The DynamoDB table.
+const ITEMS: &str = "Items";
+
+/// Shared by the test and the clients.
+#[derive(Default)]
+struct Going {
+    stop: AtomicBool,
+    written: AtomicUsize,
+    items: AtomicUsize,
+}
+
+/// What a client has written, and which of its requests failed. Each key's value is its own name.
+#[derive(Default)]
+struct Told {
+    written: Vec<String>,
+    failed: Vec<String>,
+}
+
+/// Writes one key after the other. After each write, reads the first key and one from the middle again.
+async fn write_and_read(config: Config, bucket: &'static str, name: String, going: Arc<Going>) -> Told {
+    let client = Client::connect(config).await.expect("the nodes are up");
+    let mut told = Told::default();
+    for number in 0.. {
+        if going.stop.load(Ordering::Relaxed) {
+            break;
+        }
+        let key = format!("{name}-{number}");
+        if let Err(error) = client.put(Put::new(bucket, key.clone(), key.clone())).await {
+            told.failed.push(format!("put {key}: {error}"));
+            continue;
+        }
+        told.written.push(key);
+        going.written.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(PAUSE).await;
+        for key in [&told.written[0], &told.written[told.written.len() / 2]] {
+            match client.get(bucket, key.clone(), None).await {
+                // Only a strict bucket promises that a read finds each acknowledged write at once.
+                Ok(found) if found.values == [key.as_bytes()] || bucket != STRICT => {}
+                Ok(found) => told.failed.push(format!("get {key}: found {:?}", found.values)),
+                Err(error) => told.failed.push(format!("get {key}: {error}")),
+            }
+        }
+    }
+    told
+}
+
+/// The same with the released command, one process after the other.
+fn write_and_read_with(program: &Path, endpoints: &str, going: &Going) -> Told {
+    let run = |args: &[&str]| -> Output {
+        run_to_end(std::process::Command::new(program).args(args).env("DYNAMO_ENDPOINT", endpoints))
+    };
+    let mut told = Told::default();
+    for number in 0.. {
+        if going.stop.load(Ordering::Relaxed) {
+            break;
+        }
+        let key = format!("released-{number}");
+        for args in [&["put", &key, &key][..], &["get", &key]] {
+            let output = run(args);
+            if !output.status.success() {
+                told.failed.push(format!("{args:?}: {}", String::from_utf8_lossy(&output.stderr)));
+            }
+        }
+        told.written.push(key);
+    }
+    told
+}
+
+/// Writes items through each node in turn, and reads them through the next. Returns how many it has written.
+fn write_and_read_items(api: &Api, going: &Going) -> usize {
+    let mut number = 0;
+    while !going.stop.load(Ordering::Relaxed) {
+        api.call(number, "PutItem", &json!({ "TableName": ITEMS, "Item": item(number) }));
+        for read in [number, number / 2] {
+            check_item(api, number + 1, read);
+        }
+        number += 1;
+        going.items.store(number, Ordering::Relaxed);
+    }
+    number
+}
+
+fn item(number: usize) -> Value {
+    json!({ "id": { "N": number.to_string() } })
+}
+
+fn check_item(api: &Api, node: usize, number: usize) {
+    let request = json!({ "TableName": ITEMS, "Key": item(number), "ConsistentRead": true });
+    assert_eq!(api.call(node, "GetItem", &request)["Item"], item(number));
+}
+
+/// The running clients.
+pub struct Load {
+    runtime: Runtime,
+    going: Arc<Going>,
+    clients: Vec<(&'static str, tokio::task::JoinHandle<Told>)>,
+    released: JoinHandle<Told>,
+    counters: Counters,
+    api: Api,
+    items: JoinHandle<usize>,
+}
+
+impl Load {
+    /// Creates what the clients use, and starts them. `program` is the released command.
+    pub fn start(nodes: &Nodes, program: &Path, api: Api) -> Self {
+        nodes.ok(&["bucket", "create", STRICT, "--strict"]);
+        let table = json!({
+            "TableName": ITEMS, "BillingMode": "PAY_PER_REQUEST",
+            "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "N" }],
+            "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
+        });
+        api.call(0, "CreateTable", &table);
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let going = Arc::new(Going::default());
+        let client = |(number, bucket): (usize, &'static str)| {
+            let work = write_and_read(nodes.client_config(), bucket, format!("{bucket}-{number}"), going.clone());
+            (bucket, runtime.spawn(work))
+        };
+        let clients = ["default", STRICT, "default", STRICT].into_iter().enumerate().map(client).collect();
+        let (program, endpoints, told) = (program.to_owned(), nodes.endpoints().join(","), going.clone());
+        let released = std::thread::spawn(move || write_and_read_with(&program, &endpoints, &told));
+        let (its_api, told) = (api.clone(), going.clone());
+        let items = std::thread::spawn(move || write_and_read_items(&its_api, &told));
+        Self { runtime, going, clients, released, counters: Counters::start(nodes, PATIENCE), api, items }
+    }
+
+    /// Waits until the clients have gone on for a while, and each node has taken an item.
+    pub fn go_on(&self, nodes: &Nodes) {
+        let progress = || [&self.going.written, &self.going.items].map(|count| count.load(Ordering::Relaxed));
+        let [written, items] = progress();
+        nodes.until("clients go on", || {
+            assert!(!self.items.is_finished(), "the client of the DynamoDB API has failed");
+            let now = progress();
+            now[0] >= written + ENOUGH && now[1] > items + nodes.names().len()
+        });
+        self.counters.go_on(nodes, "in an upgrade");
+    }
+
+    /// Stops the clients. No request may have failed, and all that they have written must be there.
+    pub fn end(self, nodes: &Nodes) {
+        self.going.stop.store(true, Ordering::Relaxed);
+        assert_eq!(self.counters.end(), []);
+        let mut told: Vec<(&str, Told)> = Vec::new();
+        for (bucket, client) in self.clients {
+            told.push((bucket, self.runtime.block_on(client).unwrap()));
+        }
+        told.push(("default", self.released.join().unwrap()));
+        let failed: Vec<&String> = told.iter().flat_map(|(_, told)| &told.failed).collect();
+        assert!(failed.is_empty(), "{} failed: {failed:#?}", failed.len());
+
+        let items = self.items.join().unwrap();
+        let count = json!({ "TableName": ITEMS, "Select": "COUNT", "ConsistentRead": true });
+        assert_eq!(self.api.call(0, "Scan", &count)["Count"], items);
+        nodes.until_hints_drained();
+        self.runtime.block_on(async {
+            let client = Client::connect(nodes.client_config()).await.unwrap();
+            for (bucket, told) in told {
+                for key in told.written {
+                    let found = client.get(bucket, key.clone(), None).await.unwrap();
+                    assert_eq!(found.values, [key.as_bytes()], "{bucket} {key}");
+                }
+            }
+        });
+    }
+}

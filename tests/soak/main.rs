@@ -1,0 +1,9 @@
+//! The suite `soak`: real clusters with much data, long loads or small disks. It needs Debian's package index, and user
+//! namespaces in which it can mount a file system.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
+
+mod compaction;
+mod full_disk;
+mod packages;
+mod power_cut;

@@ -23,7 +23,7 @@ use super::{features::members, gossip_wire::id_to_wire, membership::Membership, 
 const TICK: Duration = Duration::from_millis(250);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a conversion waits for other nodes to lead this node's partitions.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Membership {
     /// Runs until `stop` turns true.
@@ -70,7 +70,7 @@ impl Membership {
         };
         let is_held = claim.is_some_and(|claim| claim.is_held);
         // A leader whose store stands still is replaced, and can't tell its clients what became of their writes.
-        if is_held && status.converts {
+        if is_held && status.converts && !self.rivals_not_down().is_empty() {
             node.tables.step_aside(Instant::now() + HANDOVER_TIMEOUT).await;
         } else {
             node.tables.step_forward();

@@ -78,16 +78,18 @@ impl NodeTables {
     /// Passes this node's partitions to other leaders, as far as there are any, until the deadline.
     pub async fn hand_over(&self, until: Instant) {
         self.serving.store(false, Ordering::Relaxed);
-        self.until_transferred(until).await;
+        self.wait_for(|summary| summary.transferable == 0, until).await;
     }
 
-    /// The same for a node that goes on to serve. It leads again after [`NodeTables::step_forward`].
+    /// Waits until other nodes lead all partitions of this one, or until the deadline. The node goes on to serve, and
+    /// leads again after [`NodeTables::step_forward`].
     pub async fn step_aside(&self, until: Instant) {
         /// Peers hear of it with their next ping, and a transfer to this node that they have begun may take a second.
         const IN_TRANSIT: Duration = Duration::from_secs(2);
         if !self.stands_aside.swap(true, Ordering::Relaxed) {
             sleep(IN_TRANSIT).await;
-            self.until_transferred(until).await;
+            // A partition is not transferable while its followers catch up, or while this node is being elected.
+            self.wait_for(|summary| summary.led.is_empty() && summary.leaderless == 0, until).await;
         }
     }
 
@@ -96,8 +98,8 @@ impl NodeTables {
         self.stands_aside.store(false, Ordering::Relaxed);
     }
 
-    async fn until_transferred(&self, until: Instant) {
-        while self.summary().transferable > 0 && Instant::now() < until {
+    async fn wait_for(&self, holds: fn(&Summary) -> bool, until: Instant) {
+        while !holds(&self.summary()) && Instant::now() < until {
             sleep(Duration::from_millis(10)).await;
         }
     }

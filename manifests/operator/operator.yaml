@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   podSelector:
@@ -39,7 +39,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 ---
 # To verify the tokens of nodes. This right exists only cluster-wide.
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 rules:
   - apiGroups: [authentication.k8s.io]
@@ -64,7 +64,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 rules:
   - apiGroups: [dynamo-k8s.io]
@@ -151,7 +151,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -171,7 +171,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -191,7 +191,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -209,7 +209,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -229,7 +229,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 rules:
   - apiGroups: [coordination.k8s.io]
@@ -247,7 +247,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -266,7 +266,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   selector:
@@ -291,7 +291,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dynamo-operator
     app.kubernetes.io/instance: dynamo-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   replicas: 2
@@ -304,7 +304,7 @@ spec:
       labels:
         app.kubernetes.io/name: dynamo-operator
         app.kubernetes.io/instance: dynamo-operator
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: kustomize
     spec:
       serviceAccountName: dynamo-operator
@@ -317,7 +317,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "dynamo-k8s/operator:0.3.0"
+          image: "dynamo-k8s/operator:0.4.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: DYNAMO_OPERATOR_NAMESPACE
@@ -327,7 +327,7 @@ spec:
             - name: DYNAMO_OPERATOR_IMAGE_REPOSITORY
               value: "dynamo-k8s/node"
             - name: DYNAMO_OPERATOR_NODE_VERSION
-              value: "0.3.0"
+              value: "0.4.0"
             - name: DYNAMO_OPERATOR_SIGNER_URL
               value: https://dynamo-operator.dynamo-system.svc:9443/sign
             - name: DYNAMO_OPERATOR_LEASE_NAME

@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use dynamo_crd::{
-    DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterStatus, backup_definitions, definition,
+    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterStatus, DynamoTable, definition,
     definition_yaml_value, names, rules,
 };
 use dynamo_test_apiserver::{ControlPlane, Controllers};
@@ -38,7 +38,7 @@ fn has_all(now: &Value, old: &Value) -> bool {
 /// Stores an object as it is written. Our types would drop a key that they no longer know, and hide the loss.
 async fn is_kept_whole(client: Client, name: &str, old: &Value) {
     let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, old["kind"].as_str().unwrap());
-    let api = Api::<DynamicObject>::namespaced_with(client, "default", &ApiResource::from_gvk(&kind));
+    let api = Api::<DynamicObject>::default_namespaced_with(client, &ApiResource::from_gvk(&kind));
     server::until("the kind is served", async || api.list(&Default::default()).await.is_ok()).await;
     let mut old = old.clone();
     old["metadata"]["name"] = json!(name);
@@ -49,6 +49,8 @@ async fn is_kept_whole(client: Client, name: &str, old: &Value) {
     match kind.kind.as_str() {
         "DynamoBackup" => drop(serde_json::from_value::<DynamoBackup>(now).unwrap()),
         "DynamoBackupSchedule" => drop(serde_json::from_value::<DynamoBackupSchedule>(now).unwrap()),
+        "DynamoTable" => drop(serde_json::from_value::<DynamoTable>(now).unwrap()),
+        "DynamoAccessKey" => drop(serde_json::from_value::<DynamoAccessKey>(now).unwrap()),
         _ => drop(serde_json::from_value::<DynamoCluster>(now).unwrap()),
     }
 }
@@ -60,10 +62,7 @@ async fn merge(clusters: &Api<DynamoCluster>, name: &str, change: &Value) -> Res
 
 #[tokio::test]
 async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
-    let Some((plane, clusters)) = server::start("what older versions stored").await else { return };
-    for definition in backup_definitions() {
-        server::install(&plane.admin(), &serde_json::from_value(definition).unwrap()).await;
-    }
+    let (plane, clusters) = server::start().await;
     let all = stored();
     assert!(all.len() >= 4, "{all:?}");
     for (number, old) in all.into_iter().enumerate() {
@@ -90,7 +89,7 @@ async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
         for change in [
             json!({ "replicas": 7 }),
             json!({ "storage": { "size": "30Gi" } }),
-            json!({ "version": "0.3.0" }),
+            json!({ "version": "0.4.0" }),
             json!({ "maintenance": { "restartRequestedAt": "2026-02-01T12:00:00Z" } }),
             json!({ "tls": { "clientAuth": "None", "tokensSecretName": null } }),
         ] {
@@ -121,9 +120,7 @@ fn without_rules() -> CustomResourceDefinition {
 
 #[tokio::test]
 async fn what_a_new_rule_refuses_is_still_told_of_and_can_be_mended() {
-    let Some(plane) = ControlPlane::start("new rules", Controllers::None).await else {
-        return;
-    };
+    let plane = ControlPlane::start(Controllers::None).await;
     let clusters = server::install(&plane.admin(), &without_rules()).await;
     let wrong = json!({ "image": "dynamo-node:1", "version": "0.1.0" });
     apply(&clusters, "shop", &wrong).await.unwrap();

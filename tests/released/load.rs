@@ -1,9 +1,6 @@
-//! The clients of an upgrade: of buckets, of a table and of the DynamoDB API, and the released command. None of their
-//! requests may fail.
+//! The clients of an upgrade: of buckets, of a table and of the DynamoDB API. None of their requests may fail.
 
 use std::{
-    path::Path,
-    process::Output,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -13,18 +10,15 @@ use std::{
 };
 
 use dynamo_client::{Client, Config, Put};
-use dynamo_test_cluster::{cluster::PATIENCE, counters::Counters, nodes::Nodes};
-use dynamo_test_support::processes::run_to_end;
+use dynamo_test_cluster::{cluster::PATIENCE, counters::Counters, nodes::Nodes, released::api::Api};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
-
-use super::sample::Api;
 
 /// How many more writes must be acknowledged in each state of the cluster.
 const ENOUGH: usize = 40;
 
 /// Leaves the processor to the nodes that restart, and keeps the backups small.
-const PAUSE: Duration = Duration::from_millis(20);
+pub const PAUSE: Duration = Duration::from_millis(50);
 
 const STRICT: &str = "strict";
 /// The DynamoDB table.
@@ -73,28 +67,6 @@ async fn write_and_read(config: Config, bucket: &'static str, name: String, goin
     told
 }
 
-/// The same with the released command, one process after the other.
-fn write_and_read_with(program: &Path, endpoints: &str, going: &Going) -> Told {
-    let run = |args: &[&str]| -> Output {
-        run_to_end(std::process::Command::new(program).args(args).env("DYNAMO_ENDPOINT", endpoints))
-    };
-    let mut told = Told::default();
-    for number in 0.. {
-        if going.stop.load(Ordering::Relaxed) {
-            break;
-        }
-        let key = format!("released-{number}");
-        for args in [&["put", &key, &key][..], &["get", &key]] {
-            let output = run(args);
-            if !output.status.success() {
-                told.failed.push(format!("{args:?}: {}", String::from_utf8_lossy(&output.stderr)));
-            }
-        }
-        told.written.push(key);
-    }
-    told
-}
-
 /// Writes items through each node in turn, and reads them through the next. Returns how many it has written.
 fn write_and_read_items(api: &Api, going: &Going) -> usize {
     let mut number = 0;
@@ -104,6 +76,7 @@ fn write_and_read_items(api: &Api, going: &Going) -> usize {
             check_item(api, number + 1, read);
         }
         number += 1;
+        std::thread::sleep(PAUSE);
         going.items.store(number, Ordering::Relaxed);
     }
     number
@@ -123,15 +96,14 @@ pub struct Load {
     runtime: Runtime,
     going: Arc<Going>,
     clients: Vec<(&'static str, tokio::task::JoinHandle<Told>)>,
-    released: JoinHandle<Told>,
-    counters: Counters,
+    pub counters: Counters,
     api: Api,
     items: JoinHandle<usize>,
 }
 
 impl Load {
-    /// Creates what the clients use, and starts them. `program` is the released command.
-    pub fn start(nodes: &Nodes, program: &Path, api: Api) -> Self {
+    /// Creates what the clients use, and starts them.
+    pub fn start(nodes: &Nodes, api: Api) -> Self {
         nodes.ok(&["bucket", "create", STRICT, "--strict"]);
         let table = json!({
             "TableName": ITEMS, "BillingMode": "PAY_PER_REQUEST",
@@ -142,15 +114,14 @@ impl Load {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let going = Arc::new(Going::default());
         let client = |(number, bucket): (usize, &'static str)| {
-            let work = write_and_read(nodes.client_config(), bucket, format!("{bucket}-{number}"), going.clone());
+            let config = Config { timeout: PATIENCE, ..nodes.client_config() };
+            let work = write_and_read(config, bucket, format!("{bucket}-{number}"), going.clone());
             (bucket, runtime.spawn(work))
         };
         let clients = ["default", STRICT, "default", STRICT].into_iter().enumerate().map(client).collect();
-        let (program, endpoints, told) = (program.to_owned(), nodes.endpoints().join(","), going.clone());
-        let released = std::thread::spawn(move || write_and_read_with(&program, &endpoints, &told));
         let (its_api, told) = (api.clone(), going.clone());
         let items = std::thread::spawn(move || write_and_read_items(&its_api, &told));
-        Self { runtime, going, clients, released, counters: Counters::start(nodes, PATIENCE), api, items }
+        Self { runtime, going, clients, counters: Counters::start(nodes, PATIENCE), api, items }
     }
 
     /// Waits until the clients have gone on for a while, and each node has taken an item.
@@ -173,7 +144,6 @@ impl Load {
         for (bucket, client) in self.clients {
             told.push((bucket, self.runtime.block_on(client).unwrap()));
         }
-        told.push(("default", self.released.join().unwrap()));
         let failed: Vec<&String> = told.iter().flat_map(|(_, told)| &told.failed).collect();
         assert!(failed.is_empty(), "{} failed: {failed:#?}", failed.len());
 

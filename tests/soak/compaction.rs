@@ -7,11 +7,10 @@ use dynamo_test_cluster::{
     http,
     nodes::Nodes,
     pki::{Authority, Pki},
+    released::{fixtures, peer},
     tables,
 };
 use serde_json::{Value, json};
-
-use crate::released::released;
 
 const MIB: u64 = 1 << 20;
 const ALL: [&str; 3] = ["node-1", "node-2", "node-3"];
@@ -162,21 +161,17 @@ fn replicas_take_turns_under_tls_to_give_back_the_space_of_a_deleted_bucket() {
 }
 
 #[test]
-fn nodes_compact_beside_one_of_the_release_and_can_still_go_back() {
-    let Some(old) = released("compactions beside the release") else { return };
-    let (nodes, upgraded) = (Nodes::put_down_with(3, &settings()), ["node-1", "node-2"]);
-    nodes.set_program("node-3", &old);
-    nodes.start_all();
+fn nodes_compact_beside_one_of_0_2_0_and_keep_its_format() {
+    let (nodes, upgraded) = (fixtures::nodes_of_0_2_0(&settings()), ["node-1", "node-2"]);
+    let _old = peer::start_beside_0_2_0(&nodes);
     fill_two_tables(&nodes);
     until_in_files(&nodes, &upgraded);
     call(&nodes, "DeleteTable", &json!({ "TableName": "deleted" }));
     until_compacted(&nodes, &upgraded);
-    // Without node-3, the items have to come from the compacted stores.
-    nodes.kill("node-3");
     for name in upgraded {
         assert!(nodes.terminate(name).0.success());
-        nodes.set_program(name, &old);
         nodes.restart(name);
+        assert_eq!(nodes.storage_format(name), 3);
     }
     check_kept(&nodes);
 }

@@ -13,11 +13,14 @@ pub fn call(cluster: &Cluster, operation: &str, mut parameters: Value) -> String
 
 /// Calls the DynamoDB API of a node that takes any signature of the right form.
 pub fn call_at(address: &str, operation: &str, parameters: &Value) -> String {
-    let headers = format!(
+    http::post(address, &headers(operation), &parameters.to_string()).unwrap()
+}
+
+pub(crate) fn headers(operation: &str) -> String {
+    format!(
         "X-Amz-Target: DynamoDB_20120810.{operation}\r\nX-Amz-Date: 20260101T000000Z\r\nAuthorization: \
          AWS4-HMAC-SHA256 Credential=local/20260101/us-east-1/dynamodb/aws4_request, \
          SignedHeaders=host;x-amz-date;x-amz-target, Signature={:064}\r\n",
         0
-    );
-    http::post(address, &headers, &parameters.to_string()).unwrap()
+    )
 }

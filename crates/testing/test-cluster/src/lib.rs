@@ -15,6 +15,7 @@ pub mod load;
 pub mod nodes;
 pub mod packages;
 pub mod pki;
+pub mod released;
 mod ring;
 pub mod scans;
 pub mod sdk;

@@ -1,8 +1,8 @@
 // A library for LD_PRELOAD. It watches what a tested process does to files below the folder FILES_IN, in order.
 //
 // FILES_STOP_AT=N kills the process before its Nth change, as kill -9 does. FILES_LOG names a file that gets a line for
-// each change and each sync. FILES_SLOW=NAME makes each change of a path that ends with NAME take three seconds.
-// Calls that do not go through the C library are not seen.
+// each change and each sync. FILES_HOLD=NAME holds up each change of a PATH that ends with NAME: the library creates
+// PATH.held, and waits until the test has deleted that file. Calls that do not go through the C library are not seen.
 #define _GNU_SOURCE
 #define _LARGEFILE64_SOURCE
 #include <dlfcn.h>
@@ -21,11 +21,18 @@
 
 static atomic_long changes;
 
+static void hold(const char *path) {
+  char marker[4200];
+  snprintf(marker, sizeof marker, "%s.held", path);
+  syscall(SYS_close, syscall(SYS_openat, AT_FDCWD, marker, O_WRONLY | O_CREAT, 0600));
+  while (!access(marker, F_OK)) usleep(10000);
+}
+
 static void seen(const char *what, const char *path, int is_change) {
   const char *folder = getenv("FILES_IN"), *log = getenv("FILES_LOG"), *stop = getenv("FILES_STOP_AT");
   if (!folder || strncmp(path, folder, strlen(folder))) return;
-  const char *slow = getenv("FILES_SLOW"), *found = slow ? strstr(path, slow) : NULL;
-  if (is_change && found && !strcmp(found, slow)) sleep(3);
+  const char *held = getenv("FILES_HOLD"), *found = held ? strstr(path, held) : NULL;
+  if (is_change && found && !strcmp(found, held)) hold(path);
   if (log) {
     char line[4200];
     int length = snprintf(line, sizeof line, "%s %s\n", what, path + strlen(folder));

@@ -1,4 +1,4 @@
-//! Builds `file_operations.c`, which logs a process's steps on disk, and can slow or kill it at one of them.
+//! Builds `file_operations.c`, which logs a process's steps on disk, and can hold or kill it at one of them.
 
 use std::{
     path::{Path, PathBuf},

@@ -1,14 +1,27 @@
-//! Tables, scans and the deletion of buckets beside release 0.1.0, which knows none of them.
+//! New features beside nodes and clients of the releases that do not know them.
 
-use std::process::Output;
+use std::{fs, process::Output};
 
 use dynamo_client::{Client, Code, Config, Routing};
 use dynamo_test_cluster::{
     nodes::Nodes,
+    released::{
+        api::Api,
+        fixtures,
+        peer::{self, Release},
+        sample::indexed_table,
+    },
     scans::{bucket, first_page, record},
     tables::{self, TABLE},
 };
-use dynamo_wire::v1::{Coverage, DeleteRequest, GetRequest, PutRequest, kv_client::KvClient};
+use dynamo_wire::{
+    DataType,
+    v1::{
+        Coverage, CreateBucketRequest, DeleteRequest, GetRequest, PutRequest, admin_client::AdminClient,
+        kv_client::KvClient,
+    },
+};
+use serde_json::json;
 use tokio::runtime::Runtime;
 
 use super::stand_in;
@@ -46,7 +59,7 @@ fn features_begin_when_all_nodes_know_them_and_keep_older_nodes_out_from_then_on
     // With a majority of new nodes, and without one.
     for (number, names) in [(3, "node-3"), (2, "node-2, node-3")] {
         nodes.kill(&format!("node-{number}"));
-        stand_in::introduce(&runtime, &nodes, number);
+        peer::introduce(&runtime, &nodes, number, Release::V0_1_0);
         for asked in [&nodes.endpoint("node-1"), &old] {
             let says = format!("upgrade {names} first");
             for line in ["bucket create t --mode table", "bucket delete b --yes"] {
@@ -67,12 +80,12 @@ fn features_begin_when_all_nodes_know_them_and_keep_older_nodes_out_from_then_on
     runtime.block_on(an_old_client_loses_no_update(&nodes));
     let with_tables = ring_version(&nodes);
     assert!(with_tables > before);
-    stand_in::introduce(&runtime, &nodes, 4);
+    peer::introduce(&runtime, &nodes, 4, Release::V0_1_0);
     until_refused(&nodes, "node join node-4 --yes", "node-4 runs a release without tables");
 
     nodes.until("the bucket is deleted", || run(&nodes, "bucket delete b --yes").status.success());
     assert!(ring_version(&nodes) > with_tables);
-    stand_in::introduce(&runtime, &nodes, 5);
+    peer::introduce(&runtime, &nodes, 5, Release::V0_1_0);
     until_refused(&nodes, "node join node-5 --yes", "node-5 runs a release that can't delete buckets");
     nodes.ok(&["bucket", "create", "b", "--mode", "last-write-wins"]);
     runtime.block_on(an_old_client_uses_a_bucket_that_was_created_again(&nodes));
@@ -95,7 +108,7 @@ async fn scans_are_refused_at_once(endpoint: &str, says: &str) {
 
 /// A client of 0.1.0 has only gets, puts and deletes, and passes on the contexts that it got.
 async fn an_old_client_loses_no_update(nodes: &Nodes) {
-    let mut kv = KvClient::new(stand_in::channel(&nodes.endpoint("node-1")));
+    let mut kv = KvClient::new(peer::channel(&nodes.endpoint("node-1")));
     let (bucket, key) = (TABLE.to_owned(), bytes::Bytes::from("k"));
     let get = GetRequest { bucket: bucket.clone(), key: key.clone(), ..GetRequest::default() };
     let put = |value: &'static str, context| PutRequest {
@@ -118,10 +131,66 @@ async fn an_old_client_loses_no_update(nodes: &Nodes) {
 }
 
 async fn an_old_client_uses_a_bucket_that_was_created_again(nodes: &Nodes) {
-    let mut kv = KvClient::new(stand_in::channel(&nodes.endpoint("node-3")));
+    let mut kv = KvClient::new(peer::channel(&nodes.endpoint("node-3")));
     let get = GetRequest { bucket: "b".into(), key: "k".into(), ..GetRequest::default() };
     assert!(kv.get(get.clone()).await.unwrap().into_inner().values.is_empty());
     let put = PutRequest { bucket: "b".into(), key: "k".into(), value: "new".into(), ..PutRequest::default() };
     kv.put(put).await.unwrap();
     assert_eq!(kv.get(get).await.unwrap().into_inner().values, ["new"]);
+}
+
+#[test]
+fn a_node_of_0_2_0_holds_up_indexes_transactions_maps_and_the_conversion_and_is_kept_out_afterwards() {
+    let nodes = fixtures::nodes_of_0_2_0(&json!({ "dynamodb": { "listen": "$DYNAMODB", "auth": "none" } }));
+    let old = peer::start_beside_0_2_0(&nodes);
+    let api = Api::of_nodes(&nodes);
+    // Statements become requests that 0.2.0 knows, unless they form a transaction.
+    let statement = json!({ "Statement": "DELETE FROM Music WHERE Artist = 'a' AND Song = 'b'" });
+    assert_eq!(api.call(0, "ExecuteStatement", &statement), json!({ "Items": [] }));
+    let delete = json!({ "Delete": { "TableName": "Music", "Key": { "Artist": { "S": "a" }, "Song": { "S": "b" } } } });
+    for (operation, request) in [
+        ("CreateTable", indexed_table("Indexed")),
+        ("TransactWriteItems", json!({ "TransactItems": [delete] })),
+        ("ExecuteTransaction", json!({ "TransactStatements": [statement] })),
+    ] {
+        let refusal = api.try_call(0, operation, &request).unwrap_err();
+        assert!(refusal.contains("ValidationException") && refusal.contains("upgrade node-3 first"), "{refusal}");
+    }
+    until_refused(&nodes, "bucket create maps --mode map", "counters: nothing was created; upgrade node-3 first");
+    for name in nodes.running() {
+        assert!(nodes.storage_format(&name) == 3 && !nodes.log(&name).contains("the turn to compact"), "{name}");
+    }
+
+    drop(old);
+    nodes.restart("node-3");
+    let runtime = Runtime::new().unwrap();
+    nodes.until("the index is created", || api.try_call(0, "CreateTable", &indexed_table("Indexed")).is_ok());
+    peer::introduce(&runtime, &nodes, 4, Release::V0_2_0);
+    until_refused(&nodes, "node join node-4 --yes", "node-4 runs a release without global indexes");
+    nodes.until("the map is created", || run(&nodes, "bucket create maps --mode map").status.success());
+    peer::introduce(&runtime, &nodes, 5, Release::V0_2_0);
+    until_refused(&nodes, "node join node-5 --yes", "node-5 runs a release without sets");
+    runtime.block_on(the_calls_of_0_2_0_take_no_map(&nodes));
+    copies_have_what_0_2_0_refuses(&nodes);
+}
+
+async fn the_calls_of_0_2_0_take_no_map(nodes: &Nodes) {
+    let channel = peer::channel(&nodes.endpoint("node-1"));
+    let put = PutRequest { bucket: "maps".into(), key: "k".into(), value: "v".into(), ..PutRequest::default() };
+    let refusal = KvClient::new(channel.clone()).put(put).await.unwrap_err();
+    assert!(refusal.message().contains("the mode map"), "{refusal}");
+    // A node of 0.2.0 would create a bucket with siblings (rule 13 of docs/internals/TYPES.md).
+    let create = CreateBucketRequest { bucket: Some(DataType::Map.bucket("bad")) };
+    assert_eq!(AdminClient::new(channel).create_bucket(create).await.unwrap_err().code(), tonic::Code::InvalidArgument);
+}
+
+/// Otherwise it would restore a map as plain values, and import a table without its index.
+fn copies_have_what_0_2_0_refuses(nodes: &Nodes) {
+    let dir = tempfile::tempdir().unwrap();
+    let [backups, export] = ["backups", "indexed.jsonl"].map(|name| dir.path().join(name));
+    nodes.ok(&["backup", "create", "--to", backups.to_str().unwrap(), "--bucket", "maps"]);
+    let manifest = fs::read_dir(backups.join("manifests")).unwrap().next().unwrap().unwrap();
+    assert!(fs::read(manifest.path()).unwrap().starts_with(b"dynamo-backup 2 "));
+    nodes.ok(&["export", "--table", "Indexed", export.to_str().unwrap()]);
+    assert!(fs::read_to_string(export).unwrap().contains("\"GlobalSecondaryIndexes\""));
 }

@@ -7,17 +7,7 @@ use dynamo_client::{Client, Code, Config, Put, Routing};
 use dynamo_test_cluster::nodes::Nodes;
 use dynamo_wire::v1::Bucket;
 
-use super::{
-    released,
-    stand_in::{self, carry, listen},
-};
-use crate::strangers::nothing_is_written_to_another_cluster;
-
-#[test]
-fn a_client_notices_another_cluster_whose_nodes_are_of_the_release() {
-    let Some(old) = released("another cluster, of the release") else { return };
-    nothing_is_written_to_another_cluster(&old);
-}
+use super::stand_in::{self, carry, listen};
 
 /// An address whose connections lead to these nodes, one after the other. All further ones lead to the last node.
 fn leads_to(nodes: &[String]) -> String {

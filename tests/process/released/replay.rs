@@ -12,7 +12,7 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::{Buf, BufMut, Bytes};
-use dynamo_test_cluster::cluster::PATIENCE;
+use dynamo_test_cluster::{cluster::PATIENCE, released::peer::channel};
 use dynamo_wire::v1::{
     CreateBucketResponse, DescribeBucketResponse, DescribeRingResponse, GetResponse, ListBucketsResponse, PutResponse,
     SessionResponse, session_response::Response,
@@ -25,7 +25,7 @@ use tonic::{
     codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
 };
 
-use super::stand_in::{channel, frame, next_frame};
+use super::stand_in::{frame, next_frame};
 
 /// Bytes in base64.
 #[derive(Deserialize)]
@@ -120,9 +120,10 @@ fn session(endpoint: &str, preface: &Encoded, requests: &[Encoded], answers: &[E
             Response::Get(found) => format!("{}: found {:?}", answer.id, sorted(found)),
             Response::Put(put) => format!("{}: put with {} siblings", answer.id, put.siblings),
             Response::Delete(_) => format!("{}: deleted", answer.id),
+            Response::Write(write) => format!("{}: applied {}, counter {}", answer.id, write.applied, write.counter),
             Response::Failure(failure) => format!("{}: {:?}", answer.id, failure.code()),
             Response::End(_) => "the end".to_owned(),
-            other => panic!("a client of 0.1.0 does not expect {other:?}"),
+            other => panic!("an earlier client does not expect {other:?}"),
         });
     }
 }

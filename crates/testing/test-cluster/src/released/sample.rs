@@ -1,4 +1,4 @@
-//! Data of each kind that the last release stores: a bucket with siblings, a table, a DynamoDB table with an index and
+//! Data of each kind that release 0.2.0 stores: a bucket with siblings, a table, a DynamoDB table with an index and
 //! TTL, large values, and a deleted bucket. One program writes it, and another checks it, in place or in a copy.
 
 use std::{
@@ -7,9 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_test_cluster::cluster::PATIENCE;
 use dynamo_test_support::processes::run_to_end;
 use serde_json::{Value, json};
+
+use super::api::Api;
+use crate::cluster::PATIENCE;
 
 /// A `dynamo` program with a cluster's endpoints.
 pub struct Caller<'a> {
@@ -47,50 +49,12 @@ impl Caller<'_> {
     }
 
     /// Repeats a command that needs all nodes. On a busy machine a node may seem to be down.
-    fn insist(&self, line: &str) {
+    pub fn insist(&self, line: &str) {
         let until = Instant::now() + PATIENCE;
         while let Some(failed) = Some(self.run(line)).filter(|output| !output.status.success()) {
             assert!(failed.status.code() == Some(3) && Instant::now() < until, "{line}: {failed:?}");
             std::thread::sleep(Duration::from_millis(200));
         }
-    }
-}
-
-/// The DynamoDB API of a cluster's nodes.
-#[derive(Clone)]
-pub struct Api {
-    pub urls: Vec<String>,
-    /// The certificate of the authority, for HTTPS.
-    pub trust: Option<PathBuf>,
-}
-
-impl Api {
-    /// Sends a request to the node with this number. As an SDK behind a load balancer does, it tries the next node
-    /// after a broken connection or a server's error, up to ten times.
-    #[track_caller]
-    pub fn call(&self, node: usize, operation: &str, request: &Value) -> Value {
-        self.try_call(node, operation, request).unwrap_or_else(|body| panic!("{operation} {request}: {body}"))
-    }
-
-    /// The same, but it returns the body of a refusal.
-    pub fn try_call(&self, node: usize, operation: &str, request: &Value) -> Result<Value, String> {
-        let mut failures = Vec::new();
-        for url in self.urls.iter().cycle().skip(node % self.urls.len()).take(10) {
-            let mut curl = Command::new("curl");
-            curl.args(["-qsS", "--noproxy", "*", "--max-time", "60", "--write-out", "\n%{http_code}"]);
-            curl.args(["--aws-sigv4", "aws:amz:us-east-1:dynamodb", "--user", "local:local"]);
-            curl.args(["-H", "content-type: application/x-amz-json-1.0", "-d", &request.to_string()]);
-            curl.args(["-H", &format!("x-amz-target: DynamoDB_20120810.{operation}")]);
-            curl.args(self.trust.iter().flat_map(|file| ["--cacert", file.to_str().unwrap()]));
-            let output = run_to_end(curl.arg(url));
-            match String::from_utf8_lossy(&output.stdout).rsplit_once('\n') {
-                Some((body, "200")) if output.status.success() => return Ok(body.parse().unwrap()),
-                Some((body, code)) if code.starts_with('4') => return Err(format!("at {url}: {body}")),
-                _ => failures.push(output),
-            }
-            std::thread::sleep(Duration::from_millis(25 << (failures.len() - 1)));
-        }
-        panic!("{operation} {request}: {failures:#?}");
     }
 }
 
@@ -111,7 +75,7 @@ fn ttl() -> Value {
     json!({ "TimeToLiveStatus": "ENABLED", "AttributeName": "Expires" })
 }
 
-/// Writes the data into a cluster.
+/// Writes the data into a cluster. `write_sample` in `fixtures/make.py` writes the same.
 pub fn write(caller: &Caller, api: &Api) {
     caller.insist("bucket create accounts --mode table");
     caller.ok("put alice --bucket accounts --add 42");
@@ -198,4 +162,17 @@ pub fn import(caller: &Caller, api: &Api) {
         caller.ok(&format!("import {file} {flag} {name}-imported"));
     }
     check_copy(caller, api, "-imported");
+}
+
+/// The definition of a table with the key `k`, and the global index `keys`. It needs release 0.3.0.
+pub fn indexed_table(name: &str) -> Value {
+    let keys = json!([{ "AttributeName": "k", "KeyType": "HASH" }]);
+    let index = json!({ "IndexName": "keys", "KeySchema": keys, "Projection": { "ProjectionType": "ALL" } });
+    json!({
+        "TableName": name,
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [{ "AttributeName": "k", "AttributeType": "S" }],
+        "KeySchema": keys,
+        "GlobalSecondaryIndexes": [index],
+    })
 }

@@ -1,4 +1,4 @@
-//! Plays a node of release 0.1.0 without its program: [`before`] towards clients, and [`introduce`] towards nodes.
+//! Plays a node of release 0.1.0 towards clients, without its program.
 
 use std::{
     convert::Infallible,
@@ -7,17 +7,10 @@ use std::{
     thread,
 };
 
-use dynamo_ring::NodeId;
-use dynamo_test_cluster::{
-    cluster::PATIENCE,
-    nodes::{Nodes, zone},
-};
+use dynamo_test_cluster::released::peer::channel;
 use dynamo_wire::{
     CLUSTER_METADATA,
-    v1::{
-        GossipDelta, GossipEnvelope, GossipMessage, GossipNode, GossipVersion, SessionRequest,
-        gossip_client::GossipClient, gossip_message, session_request::Request,
-    },
+    v1::{SessionRequest, session_request::Request},
 };
 use prost::Message;
 use tokio::runtime::Runtime;
@@ -25,48 +18,11 @@ use tonic::{
     Status,
     body::Body,
     codegen::{BoxFuture, Context, Poll, Service},
-    transport::{Channel, Endpoint, Server, server::TcpIncoming},
+    transport::{Server, server::TcpIncoming},
 };
 
 /// The fields and calls of 0.1.0.
 const KNOWN: &str = include_str!("../../../crates/wire/tests/released-0.1.0.txt");
-/// The only version of the protocol between nodes that 0.1.0 speaks.
-const PROTOCOL: u32 = 2;
-
-/// Tells the running nodes by gossip that the node with this number runs 0.1.0. The node itself must not run. When it
-/// starts again, it corrects the news.
-pub fn introduce(runtime: &Runtime, nodes: &Nodes, number: usize) {
-    let name = format!("node-{number}");
-    let id = bytes::Bytes::copy_from_slice(&NodeId::initial("ours", &name).0.to_be_bytes());
-    let is_member = nodes.names().contains(&name);
-    let node = GossipNode {
-        id: id.clone(),
-        version: Some(GossipVersion { generation: 1000, number: 1 }),
-        zone: zone(number),
-        weight: 1,
-        incarnation: if is_member { nodes.life(&name) } else { 1 },
-        peer_address: if is_member { nodes.peer_address(&name) } else { String::new() },
-        client_address: if is_member { nodes.endpoint(&name) } else { String::new() },
-        phase: 1,
-        protocol: PROTOCOL,
-        name,
-        ..GossipNode::default()
-    };
-    let delta = gossip_message::Message::Delta(GossipDelta { nodes: vec![node], digest: None });
-    let message = Some(GossipMessage { message: Some(delta) });
-    let envelope = GossipEnvelope { cluster: "ours".into(), from: id, message, ..GossipEnvelope::default() };
-    for member in nodes.running() {
-        runtime.block_on(async {
-            let mut gossip = GossipClient::new(channel(&nodes.peer_address(&member)));
-            gossip.tell(envelope.clone()).await.unwrap();
-        });
-    }
-}
-
-/// A connection for gRPC calls without the client library.
-pub fn channel(address: &str) -> Channel {
-    Endpoint::from_shared(format!("http://{address}")).unwrap().timeout(PATIENCE).connect_lazy()
-}
 
 /// A listener on a free port, and its address.
 pub fn listen() -> (TcpListener, String) {

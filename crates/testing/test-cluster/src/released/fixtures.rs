@@ -1,0 +1,70 @@
+//! Reads the files that `tests/released/fixtures/make.py` has made with earlier releases.
+
+use std::{
+    fs::{self, File},
+    io::Read,
+    os::unix::fs::{FileExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+};
+
+use dynamo_test_support::files::repository;
+use flate2::read::GzDecoder;
+use serde_json::Value;
+
+use crate::nodes::Nodes;
+
+/// The size of a block of a tar archive.
+const BLOCK: usize = 512;
+
+pub fn path(release: &str, name: &str) -> PathBuf {
+    repository("tests/released/fixtures").join(release).join(name)
+}
+
+pub fn text(release: &str, name: &str) -> String {
+    fs::read_to_string(path(release, name)).unwrap()
+}
+
+/// Prepares three nodes with the disks of 0.2.0, which have the [sample](super::sample). It starts none.
+pub fn nodes_of_0_2_0(settings: &Value) -> Nodes {
+    let nodes = Nodes::put_down_with(3, settings);
+    unpack(&path("0.2.0", "nodes.tar.gz"), nodes.data_dir("node-1").ancestors().nth(2).unwrap());
+    nodes
+}
+
+/// Unpacks a compressed archive of GNU tar that has only folders, plain files and sparse files.
+pub fn unpack(archive: &Path, into: &Path) {
+    fs::create_dir_all(into).unwrap();
+    let mut bytes = Vec::new();
+    GzDecoder::new(File::open(archive).unwrap()).read_to_end(&mut bytes).unwrap();
+    let mut rest = &bytes[..];
+    let mut take = |length: usize| &rest.split_off(..length.next_multiple_of(BLOCK)).unwrap()[..length];
+    while let header @ [1..=u8::MAX, ..] = take(BLOCK) {
+        let (path, size) = (into.join(field(&header[..100])), octal(&header[124..136]));
+        let (length, pieces) = match header[156] {
+            b'5' => {
+                fs::create_dir_all(path).unwrap();
+                continue;
+            }
+            b'0' => (size, vec![(0, size)]),
+            b'S' if header[482] == 0 => {
+                let pieces = header[386..482].chunks(24).filter(|piece| piece[0] != 0);
+                (octal(&header[483..495]), pieces.map(|piece| (octal(&piece[..12]), octal(&piece[12..]))).collect())
+            }
+            _ => panic!("{} is a link, or has a long name or many holes", path.display()),
+        };
+        let mode = octal(&header[100..108]) as u32;
+        let file = File::options().write(true).create_new(true).mode(mode).open(path).unwrap();
+        file.set_len(length).unwrap();
+        for (offset, length) in pieces {
+            file.write_all_at(take(length as usize), offset).unwrap();
+        }
+    }
+}
+
+fn field(bytes: &[u8]) -> &str {
+    std::str::from_utf8(bytes).unwrap().trim_end_matches('\0')
+}
+
+fn octal(bytes: &[u8]) -> u64 {
+    u64::from_str_radix(field(bytes), 8).unwrap()
+}

@@ -1,0 +1,35 @@
+//! What the tests of compatibility share. `tests/released` runs the last release, and `tests/process/released` reads
+//! what earlier ones have left.
+
+pub mod api;
+pub mod commands;
+pub mod fixtures;
+pub mod folders;
+pub mod peer;
+pub mod sample;
+pub mod strangers;
+
+use std::path::PathBuf;
+
+use dynamo_test_support::tools;
+use serde_json::{Value, json};
+
+use crate::cluster::PATIENCE;
+
+/// The `dynamo` of the last release, 0.3.0. `.ci/released` has the commit, too.
+pub fn program() -> PathBuf {
+    let folder = tools::named("DYNAMO_RELEASED").unwrap_or_else(|| tools::cache("dynamo-released/6d93ba5"));
+    tools::find("dynamo", &[folder], "released")
+}
+
+/// For nodes with the DynamoDB API, of which no request may fail. Neither a busy machine nor a test that holds up a
+/// store makes a request time out, or a node count as down.
+pub fn patient_settings() -> Value {
+    let ms = PATIENCE.as_secs() * 1000;
+    json!({
+        "dynamodb": { "listen": "$DYNAMODB", "auth": "none" },
+        "timeouts": { "request_ms": ms },
+        "gossip": { "interval_ms": 200, "down_after_ms": ms },
+        "background": { "compare_ms": 500 },
+    })
+}

@@ -8,7 +8,6 @@
 
 mod commands;
 mod conversion;
-mod ledger;
 mod load;
 mod stored;
 mod upgrade;

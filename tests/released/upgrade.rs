@@ -10,7 +10,9 @@ use std::{
 };
 
 use dynamo_test_cluster::{
+    backups::until,
     cluster::dynamo,
+    ledger::{self, Group},
     nodes::{Nodes, zone},
     released::{
         self,
@@ -24,18 +26,26 @@ use dynamo_test_cluster::{
 use dynamo_test_support::processes::Signal;
 use serde_json::json;
 
-use crate::{
-    ledger::{self, Group},
-    load::{Load, PAUSE},
-};
+use crate::load::{Load, PAUSE};
 
 /// Hands over, stops the node, and starts it with another program, as an operator or an administrator would.
-fn restart_as(nodes: &Nodes, name: &str, program: &Path) {
+fn restart_as(nodes: &Nodes, name: &str, program: &Path, load: Option<&Load>) {
     // The command uses all its time here, because some clients keep to their node.
     assert!(nodes.run_beside(name, &["prestop", "--seconds", "1"]).status.success());
     assert!(nodes.terminate(name).0.success());
     nodes.set_program(name, program);
-    nodes.restart(name);
+    let openings = || nodes.log(name).matches("store opened").count();
+    let before = openings();
+    if let Some(load) = load {
+        load.counters.go_on(nodes, "while a node is down");
+    }
+    nodes.launch_with(name, &[]);
+    // A store reads its whole journal when it opens. If the busiest clients went on meanwhile, each start on a slow
+    // machine would make the next one longer.
+    if let Some(load) = load {
+        load.counters.pause_for(|| until("the store opens", || openings() > before));
+    }
+    until("the node serves", || nodes.is_ready(name));
     nodes.running().iter().for_each(|other| until_up_for(nodes, name, other));
 }
 
@@ -83,7 +93,7 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     let rounds = repeating(round, |next_round| {
         let take = |steps: &[(&str, &Path)]| {
             for (name, program) in steps {
-                restart_as(&nodes, name, program);
+                restart_as(&nodes, name, program, Some(&load));
                 tables::until_caught_up(&nodes);
                 load.go_on(&nodes);
                 next_round();
@@ -93,8 +103,10 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
         // The second node goes back while some nodes are new and some are old.
         take(&[("node-1", new), ("node-2", new), ("node-2", old), ("node-3", new)]);
         release.ok("put added meanwhile --bucket carts");
-        release.ok("backup create --to backups --id mixed");
-        sample::export(&release);
+        load.counters.pause_for(|| {
+            release.ok("backup create --to backups --id mixed");
+            sample::export(&release);
+        });
         // The way back stays open after the last node.
         take(&[("node-2", new), ("node-4", new), ("node-1", old), ("node-1", new)]);
     });
@@ -180,7 +192,7 @@ fn transactions_that_stay_open_through_an_upgrade_or_the_way_back_end_whole() {
     let mut groups: Vec<Group> = (0..48).map(Group::new).collect();
     for program in [new, old] {
         abandon_transactions(&nodes, &api, &mut groups);
-        OTHERS.iter().for_each(|name| restart_as(&nodes, name, program));
+        OTHERS.iter().for_each(|name| restart_as(&nodes, name, program, None));
         // No client has called since, so the other program has written these locks.
         nodes.until("the restarted nodes find the locks", || has_locks(&nodes, &OTHERS));
         for name in KILLED {

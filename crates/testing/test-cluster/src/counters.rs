@@ -30,6 +30,8 @@ struct Seen {
     possible: i64,
     acknowledged: BTreeSet<i64>,
     errors: Vec<Error>,
+    /// Its clients begin no request.
+    is_paused: bool,
 }
 
 struct Counter {
@@ -93,8 +95,10 @@ impl Counter {
 
     async fn work(self: Arc<Self>, client: Client, stop: Arc<AtomicBool>) {
         while !stop.load(Ordering::Relaxed) {
-            let result = if rand::random() { self.add(&client).await } else { self.compare_and_set(&client).await };
-            self.with(|seen| seen.errors.extend(result.err()));
+            if !self.with(|seen| seen.is_paused) {
+                let result = if rand::random() { self.add(&client).await } else { self.compare_and_set(&client).await };
+                self.with(|seen| seen.errors.extend(result.err()));
+            }
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -132,6 +136,14 @@ impl Counters {
             assert!(!self.workers.iter().any(JoinHandle::is_finished), "a client got a wrong answer {when}");
             writes().zip(&before).all(|(now, before)| now > before + 2)
         });
+    }
+
+    /// Lets the clients rest during `work`.
+    pub fn pause_for(&self, work: impl FnOnce()) {
+        let set = |is_paused| self.counters.iter().for_each(|counter| counter.with(|seen| seen.is_paused = is_paused));
+        set(true);
+        work();
+        set(false);
     }
 
     /// Stops the clients, and returns the errors that they got.

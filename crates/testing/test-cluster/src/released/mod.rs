@@ -28,7 +28,7 @@ pub fn patient_settings() -> Value {
     let ms = PATIENCE.as_secs() * 1000;
     json!({
         "dynamodb": { "listen": "$DYNAMODB", "auth": "none" },
-        "timeouts": { "request_ms": ms },
+        "timeouts": { "request_ms": ms, "drain_ms": ms / 4 },
         "gossip": { "interval_ms": 200, "down_after_ms": ms },
         "background": { "compare_ms": 500 },
     })

@@ -97,15 +97,21 @@ impl Costs {
         other.0.iter().for_each(|(counter, &more)| self.count(counter.clone(), more));
     }
 
+    /// The name and the CPU time of each thread.
+    pub fn threads(&self) -> impl Iterator<Item = (&str, f64)> {
+        self.0.iter().filter_map(|(counter, &time)| match counter {
+            Counter::Thread(_, name) => Some((name.as_str(), time)),
+            _ => None,
+        })
+    }
+
     /// The share of the servers' CPU time for each kind of thread, in percent. A kind is a name without its number.
     pub fn thread_percents(&self) -> BTreeMap<String, f64> {
         let all = self.of(&Counter::User) + self.of(&Counter::System);
         let mut kinds = BTreeMap::new();
-        for (counter, time) in &self.0 {
-            if let Counter::Thread(_, name) = counter {
-                let kind = name.trim_end_matches(|letter: char| !letter.is_alphabetic());
-                *kinds.entry(kind.to_owned()).or_default() += if all > 0.0 { 100.0 * time / all } else { 0.0 };
-            }
+        for (name, time) in self.threads() {
+            let kind = name.trim_end_matches(|letter: char| !letter.is_alphabetic());
+            *kinds.entry(kind.to_owned()).or_default() += if all > 0.0 { 100.0 * time / all } else { 0.0 };
         }
         kinds
     }

@@ -56,6 +56,8 @@ enum Command {
     Scale(commands::scale::Command),
     Table(commands::table::Command),
     Trouble(commands::trouble::Command),
+    #[command(flatten)]
+    Subject(commands::subjects::Command),
 }
 
 fn main() -> ExitCode {
@@ -94,6 +96,7 @@ impl Cli {
                 Command::Latency(command) => command.run().await,
                 Command::Paper(command) => command.run().await,
                 Command::Scale(command) => command.run().await,
+                Command::Subject(command) => Box::pin(command.run()).await,
                 Command::Table(command) => command.run(),
                 Command::Trouble(command) => command.run().await,
             }

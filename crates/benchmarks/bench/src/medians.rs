@@ -83,12 +83,16 @@ fn of(runs: &[&Row]) -> Median {
 
 /// The median. For an even number of values, it is the mean of the middle two.
 pub fn median(numbers: impl Iterator<Item = f64>) -> f64 {
+    quantile(numbers, 0.5)
+}
+
+/// The value below which this share of the numbers lies. It interpolates between two neighbours.
+pub fn quantile(numbers: impl Iterator<Item = f64>, share: f64) -> f64 {
     let mut numbers: Vec<f64> = numbers.collect();
     numbers.sort_by(f64::total_cmp);
-    match numbers.len() {
-        0 => f64::NAN,
-        length => f64::midpoint(numbers[(length - 1) / 2], numbers[length / 2]),
-    }
+    let Some(last) = numbers.len().checked_sub(1) else { return f64::NAN };
+    let place = last as f64 * share;
+    numbers[place as usize] * (1.0 - place.fract()) + numbers[place.ceil() as usize] * place.fract()
 }
 
 /// Compares our store with each peer, our store with TLS with the one without, and our store with its earlier build.

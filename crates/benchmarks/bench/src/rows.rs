@@ -163,6 +163,11 @@ pub fn rounded(number: f64) -> f64 {
     (number * 10.0).round() / 10.0
 }
 
+/// Rounds a ratio or a short time to three decimals.
+pub fn thousandths(number: f64) -> f64 {
+    (number * 1e3).round() / 1e3
+}
+
 /// Appends a row to a file. Creates the file and its folder if needed.
 ///
 /// # Errors

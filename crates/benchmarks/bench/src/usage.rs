@@ -93,6 +93,41 @@ impl Snapshot {
     }
 }
 
+/// Measures the time since its start, and the CPU time of some processes.
+pub struct Stopwatch(Snapshot, Vec<u32>);
+
+impl Stopwatch {
+    /// Starts now.
+    pub fn start(servers: Vec<u32>) -> Self {
+        Self(Snapshot::take(&servers), servers)
+    }
+
+    /// Also counts a process that was started later.
+    pub fn add_new(&mut self, server: u32) {
+        self.1.push(server);
+    }
+
+    /// The time so far, to a millisecond.
+    pub fn seconds(&self) -> f64 {
+        self.0.at.elapsed().as_millis() as f64 / 1e3
+    }
+
+    /// The CPU time so far, to a millisecond.
+    pub fn cpu_seconds(&self) -> f64 {
+        self.cpu_us_each(1000) / 1e3
+    }
+
+    /// The CPU time so far for each of this many operations, in whole microseconds.
+    pub fn cpu_us_each(&self, operations: u64) -> f64 {
+        Snapshot::take(&self.1).since(&self.0, operations).server_us_per_op.round()
+    }
+}
+
+/// The anonymous memory of the server that has most, in whole MiB.
+pub fn anonymous_mib(servers: &[u32]) -> u64 {
+    servers.iter().map(|pid| status_mib(&read(&format!("/proc/{pid}/status")), "RssAnon:") as u64).max().unwrap_or(0)
+}
+
 fn read(path: &str) -> String {
     read_to_string(path).unwrap_or_default()
 }

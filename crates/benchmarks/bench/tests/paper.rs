@@ -1,14 +1,13 @@
 //! Runs `dynamo-bench paper` as a person would. The computed experiments run completely, and those with real nodes for
 //! a moment. The tests do not judge the figures.
 
-mod ports;
-
 use std::{
     fs,
     path::Path,
     process::{Command, Output},
 };
 
+use dynamo_test_support::ports::ten_ports;
 use serde_json::Value;
 
 fn paper(arguments: &str, out: &Path) -> Output {
@@ -60,7 +59,7 @@ fn what_is_computed_is_the_same_again_kept_and_drawn_beside_the_papers_numbers()
 fn all_of_them_load_real_nodes_crash_them_and_keep_and_draw_what_they_counted() {
     let out = tempfile::tempdir().unwrap();
     let few = "--seconds 2 --warmup 0 --keys 500 --check-keys 400 --value-bytes 100 --rate 100 --busy -o json";
-    let nodes = format!("--port {} --dir {}", ports::free(6), env!("CARGO_TARGET_TMPDIR"));
+    let nodes = format!("--port {} --dir {}", ten_ports(), env!("CARGO_TARGET_TMPDIR"));
     let output = paper(&format!("all {few} {nodes}"), out.path());
     let rows = rows(&output);
     let of = |figure: &str| rows.iter().filter(|row| row["figure"] == figure).collect::<Vec<_>>();
@@ -100,7 +99,7 @@ fn all_of_them_load_real_nodes_crash_them_and_keep_and_draw_what_they_counted() 
 #[test]
 fn a_store_that_keeps_nothing_is_found_out_by_editors_too() {
     let out = tempfile::tempdir().unwrap();
-    let nodes = format!("--port {} --dir {}", ports::free(3), env!("CARGO_TARGET_TMPDIR"));
+    let nodes = format!("--port {} --dir {}", ten_ports(), env!("CARGO_TARGET_TMPDIR"));
     let few = "--seconds 1 --warmup 0 --keys 200 --skew 0 --busy --set storage.engine=memory";
     let output = paper(&format!("versions {few} {nodes}"), out.path());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));

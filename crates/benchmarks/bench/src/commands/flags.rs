@@ -32,6 +32,16 @@ pub struct Loading {
     /// Keys that are read after each of our runs' crash
     #[arg(long, default_value_t = 10_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub check_keys: u64,
+    #[command(flatten)]
+    pub launch: Launch,
+    /// Don't wait until others leave the machine alone: to try it out, not for figures
+    #[arg(long)]
+    pub busy: bool,
+}
+
+/// Of all that start nodes.
+#[derive(Debug, Clone, Args)]
+pub struct Launch {
     /// Folder on a disk for our nodes' files [default: the system's for temporary files]
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
@@ -46,9 +56,6 @@ pub struct Loading {
     /// Configuration of our nodes, as `dynamo-node --set` takes it
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     pub sets: Vec<String>,
-    /// Don't wait until others leave the machine alone: to try it out, not for figures
-    #[arg(long)]
-    pub busy: bool,
 }
 
 /// Of those that load one number of keys.
@@ -100,7 +107,7 @@ pub struct Output {
     pub output: Format,
 }
 
-impl Loading {
+impl Launch {
     /// Settings for three nodes that sync each write, and for clients that send requests as the client library does by
     /// default.
     pub fn settings(&self) -> Settings {
@@ -133,7 +140,7 @@ impl Beside {
     /// # Errors
     /// A peer was not found.
     pub fn session_through(&self, interface: Interface) -> Result<Session> {
-        let settings = Settings { interface, ..self.loading.settings() };
+        let settings = Settings { interface, ..self.loading.launch.settings() };
         let stores = stores::all(&settings, &self.durability, &self.tls, self.before.as_deref(), &self.peers)?;
         Ok(Session::new(self.loading.clone(), self.keys.count, self.heat, stores))
     }

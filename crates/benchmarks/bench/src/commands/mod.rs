@@ -10,5 +10,6 @@ pub mod latency;
 pub mod paper;
 pub mod scale;
 mod session;
+pub mod subjects;
 pub mod table;
 pub mod trouble;

@@ -146,7 +146,7 @@ impl Command {
     }
 
     fn session(&self, keys: u64, nodes: &[u32]) -> Session {
-        let settings = |&nodes: &u32| Settings { nodes: nodes as usize, ..self.loading.settings() };
+        let settings = |&nodes: &u32| Settings { nodes: nodes as usize, ..self.loading.launch.settings() };
         Session::new(self.loading.clone(), keys, None, nodes.iter().map(settings).map(Store::ours).collect())
     }
 

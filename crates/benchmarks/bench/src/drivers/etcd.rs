@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use tonic::transport::{Channel, Endpoint};
 
-use self::api::{PutRequest, RangeRequest, kv_client::KvClient};
+use self::api::{PutRequest, RangeRequest, RequestOp, TxnRequest, kv_client::KvClient};
 use crate::workload::{Driver, draw::key};
 
 /// The messages and the client, generated from proto/etcd.proto.
@@ -45,6 +45,20 @@ impl Etcd {
             }
         }
         Ok(Self { clients, reads })
+    }
+
+    /// Writes several keys in one transaction, or a single one without.
+    ///
+    /// # Errors
+    /// etcd refuses.
+    pub async fn put_together(&self, client: usize, entries: Vec<(u64, Bytes)>) -> Result<()> {
+        if let [(number, value)] = &entries[..] {
+            return self.put(client, *number, value.clone()).await;
+        }
+        let put = |(number, value)| PutRequest { key: Bytes::copy_from_slice(&key(number)), value };
+        let success = entries.into_iter().map(|entry| RequestOp { request_put: Some(put(entry)) }).collect();
+        self.client(client).txn(TxnRequest { success }).await?;
+        Ok(())
     }
 
     fn client(&self, number: usize) -> KvClient<Channel> {

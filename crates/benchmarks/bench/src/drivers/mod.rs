@@ -31,9 +31,9 @@ impl Interface {
     /// The store's name in the rows.
     pub fn store(self) -> &'static str {
         match self {
-            Self::Client(Bucket::Default) => "dynamo",
+            Self::Client(Bucket::Default | Bucket::LastWriteWins) => "dynamo",
             Self::Client(Bucket::Strict) => "dynamo-strict",
-            Self::Client(Bucket::Table) => "dynamo-table",
+            Self::Client(Bucket::Table | Bucket::PlainTable) => "dynamo-table",
             Self::Api(Calls::Plain | Calls::OneKey) => "dynamo-api",
             Self::Api(Calls::Conditional) => "dynamo-api-conditional",
             Self::Api(Calls::Query) => "dynamo-api-query",

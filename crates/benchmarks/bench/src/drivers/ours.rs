@@ -31,6 +31,10 @@ pub enum Bucket {
     Strict,
     /// A table. Each write has the condition that the item is unchanged.
     Table,
+    /// A table whose writes have no condition.
+    PlainTable,
+    /// Of concurrent writes, the latest stays.
+    LastWriteWins,
 }
 
 impl Bucket {
@@ -99,15 +103,14 @@ impl Ours {
     /// # Errors
     /// Those of the client library.
     pub async fn create(&self) -> Result<()> {
-        let name = self.bucket.name();
-        match self.bucket {
+        let table = v1::Bucket::table(self.bucket.name());
+        let bucket = match self.bucket {
             Bucket::Default => return Ok(()),
-            Bucket::Strict => {
-                let mode = v1::BucketMode::Siblings.into();
-                self.client().create_bucket(v1::Bucket { name: name.into(), mode, strict: true, r: 0, w: 0 }).await?
-            }
-            Bucket::Table => self.client().create_table(name).await?,
+            Bucket::Strict => v1::Bucket { mode: v1::BucketMode::Siblings.into(), strict: true, ..table },
+            Bucket::LastWriteWins => v1::Bucket { mode: v1::BucketMode::LastWriteWins.into(), strict: false, ..table },
+            Bucket::Table | Bucket::PlainTable => table,
         };
+        self.client().create_bucket(bucket).await?;
         Ok(())
     }
 
@@ -180,7 +183,9 @@ impl Driver for Ours {
         if self.bucket == Bucket::Table {
             return self.put_if_unchanged(number, value).await;
         }
-        let written = self.put_after(number, value, self.contexts.of(number)).await?;
+        // In a table, a context is a condition.
+        let context = if self.bucket == Bucket::PlainTable { Bytes::new() } else { self.contexts.of(number) };
+        let written = self.put_after(number, value, context).await?;
         self.contexts.remember(number, written.context);
         Ok(())
     }

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use crate::{
     drivers::{Connected, ours::Ours},
     workload::{
-        draw::Draws,
+        draw,
         ledger::{Fault, Ledger},
     },
 };
@@ -59,15 +59,7 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
 
 /// Draws the sample evenly from all keys with acknowledged writes.
 fn chosen(ledger: &Ledger, sample: u64) -> Vec<u64> {
-    let mut keys: Vec<u64> = (0..ledger.keys()).filter(|key| ledger.has(*key)).collect();
-    let sample = (sample as usize).min(keys.len());
-    let mut draws = Draws::new(keys.len() as u64);
-    for place in 0..sample {
-        let other = place + draws.below((keys.len() - place) as u64) as usize;
-        keys.swap(place, other);
-    }
-    keys.truncate(sample);
-    keys
+    draw::sample((0..ledger.keys()).filter(|key| ledger.has(*key)).collect(), sample)
 }
 
 /// Reads each key from all of its homes. The name must not contain `warm`: BOLT treats a symbol with `.warm.` in it as

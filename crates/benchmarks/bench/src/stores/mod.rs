@@ -1,6 +1,6 @@
 //! The clusters that are measured. This module starts, loads and stops them.
 //!
-//! - [`ours`]: this project's nodes, with [`authority`] for TLS
+//! - [`ours`]: this project's nodes
 //! - [`peers`]: other stores, through their own scripts
 //! - [`check`]: whether acknowledged writes have survived a crash
 //! - [`memory`]: a limit for each node's memory
@@ -9,7 +9,6 @@
 //! Only one store gets requests at a time. Between two of its slices, a store is paused. Between two runs, our nodes
 //! are stopped. A peer is only paused, because its JVM would have to warm up again after each start.
 
-mod authority;
 pub mod check;
 mod memory;
 pub mod ours;

@@ -5,7 +5,7 @@ mod one;
 
 use std::{
     fs::{self, File},
-    net::TcpListener,
+    net::{SocketAddr, TcpListener},
     path::{Path, PathBuf},
     process::Stdio,
     sync::Arc,
@@ -16,22 +16,26 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 use dynamo_client::{CallerFiles, Routing};
 use dynamo_node::cgroup_limits::Machine;
-use dynamo_tls::Role;
+use dynamo_test_support::authority::Authority;
+use dynamo_tls::{Name, Role};
+use rcgen::SanType;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
     process::{Child, Command},
     time::{Instant, sleep, timeout},
 };
 
-use super::{authority::Authority, memory::MemoryLimit};
+use super::memory::MemoryLimit;
 use crate::{
     drivers::{
         Connected, Interface,
-        dynamodb::{DynamoDb, http::key_file},
+        dynamodb::{
+            DynamoDb,
+            api::Api,
+            http::{Endpoint, key_file},
+        },
         ours::{Contexts, Ours},
     },
     trouble::process::Paused,
@@ -115,6 +119,8 @@ pub struct Cluster {
     detoured: bool,
     /// All processes, paused while other stores are measured.
     resting: Vec<Paused>,
+    /// A tool under which the nodes start, and its arguments. It can't be combined with a memory limit.
+    pub launcher: Vec<String>,
 }
 
 /// Ends all processes before their files are deleted.
@@ -143,9 +149,9 @@ impl Cluster {
             "{} is in memory, and an fsync there costs nothing: name a folder on a disk with --dir",
             settings.dir.display()
         );
-        let authority = settings.tls.then(|| Authority::make(&files.path().join("tls"), CLUSTER)).transpose()?;
-        let cluster =
-            Self { settings, files, authority, nodes: Vec::new(), joined: 0, detoured: false, resting: Vec::new() };
+        let authority = settings.tls.then(|| Authority::new(CLUSTER));
+        let (nodes, resting, launcher) = Default::default();
+        let cluster = Self { settings, files, authority, nodes, joined: 0, detoured: false, resting, launcher };
         (0..cluster.count()).try_for_each(|node| cluster.configure(node))?;
         Ok(cluster)
     }
@@ -165,11 +171,28 @@ impl Cluster {
             Interface::Client(bucket) => {
                 Ours::connect(self.endpoints(), self.caller()?, routing, bucket, contexts).await.map(Connected::Ours)
             }
-            Interface::Api(calls) => {
-                let addresses = (0..self.count()).map(|node| self.api_address(node)).collect();
-                Ok(Connected::DynamoDb(DynamoDb::new(addresses, calls)))
-            }
+            Interface::Api(calls) => Ok(Connected::DynamoDb(DynamoDb::new(self.api(), calls))),
         }
+    }
+
+    /// A new client of the DynamoDB API. The nodes serve it only with [`Interface::Api`].
+    pub fn api(&self) -> Api {
+        Api::new((0..self.count()).map(|node| self.api_address(node)))
+    }
+
+    /// For each node, the sum of a metric over all its labels.
+    ///
+    /// # Errors
+    /// A node does not answer.
+    pub async fn metric(&self, name: &str) -> Result<Vec<f64>> {
+        let mut sums = Vec::new();
+        for node in 0..self.count() {
+            let page = String::from_utf8(Endpoint::new(self.address(node, 2)).get("/metrics").await?)?;
+            let series = page.lines().filter_map(|line| line.strip_prefix(name));
+            let values = series.filter(|rest| rest.starts_with([' ', '{'])).filter_map(|rest| rest.rsplit(' ').next());
+            sums.push(values.map(str::parse::<f64>).sum::<Result<_, _>>()?);
+        }
+        Ok(sums)
     }
 
     /// The clients' certificate. None without TLS.
@@ -177,7 +200,30 @@ impl Cluster {
     /// # Errors
     /// The certificate can't be created.
     pub fn caller(&self) -> Result<Option<CallerFiles>> {
-        self.authority.as_ref().map(Authority::caller).transpose()
+        let files = self.certify(Role::Client, "generator", &self.address(0, 0))?;
+        Ok(files.map(|(trust, own)| CallerFiles {
+            trust,
+            certificate: Some((own.clone(), own)),
+            token: None,
+            server_name: None,
+        }))
+    }
+
+    /// Writes the authority's certificate to one file, and a new key with its certificate to another. None without TLS.
+    fn certify(&self, role: Role, name: &str, address: &str) -> Result<Option<(PathBuf, PathBuf)>> {
+        let Some(authority) = &self.authority else { return Ok(None) };
+        let uri = Name::new(CLUSTER, role, name).to_string().try_into()?;
+        let names = vec![SanType::IpAddress(address.parse::<SocketAddr>()?.ip()), SanType::URI(uri)];
+        let (certificate, key) = authority.sign_with(|params| params.subject_alt_names = names);
+        let (trust, own) = (self.file(&format!("{name}-ca.pem")), self.file(&format!("{name}.pem")));
+        fs::write(&trust, &authority.pem)?;
+        fs::write(&own, key + &certificate)?;
+        Ok(Some((trust, own)))
+    }
+
+    /// A path that is deleted with the cluster.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.files.path().join(name)
     }
 
     /// The running processes.
@@ -263,7 +309,8 @@ impl Cluster {
         }
     }
 
-    fn dir(&self, node: usize) -> PathBuf {
+    /// The folder of a node's configuration, its log and its `data`.
+    pub fn dir(&self, node: usize) -> PathBuf {
         self.files.path().join(format!("node-{}", node + 1))
     }
 
@@ -282,12 +329,10 @@ impl Cluster {
             true => Vec::new(),
             false => (0..self.settings.nodes).map(|member| self.advertised(member, 1)).collect(),
         };
-        let tls = match &self.authority {
+        let tls = match self.certify(Role::Node, &format!("node-{}", node + 1), &self.advertised(node, 0))? {
             None => json!({ "mode": "plaintext" }),
-            Some(authority) => {
-                let (advertised, name) = (self.advertised(node, 0), format!("node-{}", node + 1));
-                let own = authority.give(Role::Node, &name, advertised.split(':').next().expect("it is not empty"))?;
-                json!({ "mode": "tls", "trust_file": authority.trust(), "certificate_file": own, "key_file": own })
+            Some((trust, own)) => {
+                json!({ "mode": "tls", "trust_file": trust, "certificate_file": own, "key_file": own })
             }
         };
         let mut document = json!({
@@ -324,9 +369,14 @@ impl Cluster {
         }
         let log = File::options().create(true).append(true).open(self.log(node))?;
         let program = self.settings.program.clone().map_or_else(std::env::current_exe, Ok)?;
-        let mut command = match &self.settings.memory {
-            Some(limit) => limit.command(node, &program),
-            None => Command::new(program),
+        let mut command = match (&self.settings.memory, &self.launcher[..]) {
+            (Some(limit), _) => limit.command(node, &program),
+            (None, []) => Command::new(program),
+            (None, [tool, arguments @ ..]) => {
+                let mut command = Command::new(tool);
+                command.args(arguments).arg(program);
+                command
+            }
         };
         command.arg("node").arg("--config").arg(self.dir(node).join("node.yaml")).arg("--exit-with-stdin");
         command.args(self.settings.sets.iter().flat_map(|set| ["--set", set]));
@@ -342,7 +392,7 @@ impl Cluster {
     }
 
     async fn until_ready(&mut self, node: usize) -> Result<()> {
-        let address = self.address(node, 2);
+        let http = Endpoint::new(self.address(node, 2));
         let until = Instant::now() + READY_WITHIN;
         loop {
             if let Some(status) = self.nodes[node].try_wait()? {
@@ -352,7 +402,7 @@ impl Cluster {
                     tail(&self.log(node))
                 );
             }
-            if is_ready(&address).await {
+            if let Ok(Ok(_)) = timeout(PROBE_WITHIN, http.get("/readyz")).await {
                 return Ok(());
             }
             if Instant::now() > until {
@@ -376,19 +426,6 @@ async fn until_stopped(node: &mut Child) -> Result<()> {
         Err(_) => node.kill().await?,
     }
     Ok(())
-}
-
-/// Sends `GET /readyz` without an HTTP library. Any answer but 200 means "not yet".
-async fn is_ready(address: &str) -> bool {
-    let ask = async {
-        let mut stream = TcpStream::connect(address).await.ok()?;
-        let request = format!("GET /readyz HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.ok()?;
-        let mut status = [0; "HTTP/1.1 200".len()];
-        stream.read_exact(&mut status).await.ok()?;
-        Some(status.ends_with(b" 200"))
-    };
-    timeout(PROBE_WITHIN, ask).await.ok().flatten().unwrap_or(false)
 }
 
 fn tail(log: &Path) -> String {

@@ -8,7 +8,7 @@ use std::{
 use anyhow::Result;
 use tokio::task::JoinSet;
 
-use super::{Asking, Driver, draw::Draws, tally::Tally};
+use super::{Requests, draw::Draws, tally::Tally};
 use crate::{
     costs::Costs,
     usage::{Snapshot, Usage},
@@ -67,14 +67,14 @@ impl Outcome {
 ///
 /// # Errors
 /// A client panicked.
-pub async fn run<D: Driver>(asking: Arc<Asking<D>>, run: &Run) -> Result<Outcome> {
+pub async fn run(requests: Arc<impl Requests>, run: &Run) -> Result<Outcome> {
     let from = Instant::now() + run.warmup;
     let to = from + run.measured;
     let mut clients = JoinSet::new();
-    for number in 0..asking.load.clients {
-        let (asking, draws) =
-            (asking.clone(), Draws::new(run.seed.wrapping_mul(977).wrapping_add(1000 + number as u64)));
-        clients.spawn(client(asking, number, draws, from, to));
+    for number in 0..requests.clients() {
+        let (requests, draws) =
+            (requests.clone(), Draws::new(run.seed.wrapping_mul(977).wrapping_add(1000 + number as u64)));
+        clients.spawn(client(requests, number, draws, from, to));
     }
     tokio::time::sleep_until(from.into()).await;
     let (before, costs) = (Snapshot::take(&run.servers), Costs::take(&run.servers));
@@ -89,18 +89,11 @@ pub async fn run<D: Driver>(asking: Arc<Asking<D>>, run: &Run) -> Result<Outcome
 }
 
 /// Runs one client. It counts the requests that end within the measured time.
-async fn client<D: Driver>(
-    asking: Arc<Asking<D>>,
-    number: usize,
-    mut draws: Draws,
-    from: Instant,
-    to: Instant,
-) -> Tally {
+async fn client(requests: Arc<impl Requests>, number: usize, mut draws: Draws, from: Instant, to: Instant) -> Tally {
     let mut tally = Tally::default();
     let mut began = Instant::now();
     while began < to {
-        let wish = draws.wish(asking.load.keys, asking.load.read_percent);
-        let ended = asking.ask(number, wish, &mut draws).await;
+        let ended = requests.send(number, &mut draws).await;
         let now = Instant::now();
         if now >= from && now < to {
             tally.count(&ended, (now - began).as_micros() as u64);
@@ -123,7 +116,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::*;
-    use crate::workload::{Load, draw::Values, ledger::Ledger, preload::preload};
+    use crate::workload::{Asking, Driver, Load, draw::Values, ledger::Ledger, preload::preload};
 
     /// A store in memory that can refuse every seventh key.
     #[derive(Default)]

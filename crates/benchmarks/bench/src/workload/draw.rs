@@ -1,6 +1,10 @@
 //! Draws the next key, and the value to write. With the same seed, every store gets the same requests.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::{Bytes, BytesMut};
+use dynamo_test_support::chance::Chance;
 
 /// Values are parts of this many random bytes. So they take no time to make, and can't be compressed.
 const POOL_BYTES: usize = 1 << 20;
@@ -12,11 +16,36 @@ pub const VALUE_BYTES_MAX: usize = POOL_BYTES / 2;
 /// The key with this number. It is a fixed permutation, so keys with neighbouring numbers are not neighbours in key
 /// order.
 pub fn key(number: u64) -> [u8; 16] {
-    let mut mixed = number.wrapping_add(0x9E37_79B9_7F4A_7C15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-    mixed ^= mixed >> 31;
+    let mixed = Chance(number).draw();
     std::array::from_fn(|digit| b"0123456789abcdef"[(mixed >> (digit * 4) & 15) as usize])
+}
+
+/// A random number that this process has not drawn before.
+pub fn fresh() -> u64 {
+    static DRAWN: AtomicU64 = AtomicU64::new(0);
+    Chance(DRAWN.fetch_add(1, Ordering::Relaxed)).draw()
+}
+
+/// New random text that compresses to half at best.
+pub fn hex_text(length: usize) -> String {
+    (0..).flat_map(|_| key(fresh())).take(length).map(char::from).collect()
+}
+
+/// New random text that compresses to three quarters at best.
+pub fn base64_text(length: usize) -> String {
+    STANDARD.encode(Vec::from_iter((0..=length / 8).flat_map(|_| fresh().to_le_bytes())))[..length].to_owned()
+}
+
+/// This many of the keys, or all if there are fewer, in a random order.
+pub fn sample(mut keys: Vec<u64>, count: u64) -> Vec<u64> {
+    let count = (count as usize).min(keys.len());
+    let mut draws = Draws::new(keys.len() as u64);
+    for place in 0..count {
+        let other = place + draws.below((keys.len() - place) as u64) as usize;
+        keys.swap(place, other);
+    }
+    keys.truncate(count);
+    keys
 }
 
 /// A client's next request.

@@ -3,6 +3,7 @@
 //! - [`draw`]: which key comes next, and what is written
 //! - [`ledger`]: which writes were acknowledged
 //! - [`preload`]: writes all keys once
+//! - [`repeated`]: any other request as a load
 //! - [`closed`]: a number of clients with one request each
 //! - [`open`]: a constant rate of requests
 //! - [`tally`]: the results
@@ -12,6 +13,7 @@ pub mod draw;
 pub mod ledger;
 pub mod open;
 pub mod preload;
+pub mod repeated;
 pub mod tally;
 
 use std::sync::Arc;
@@ -30,6 +32,14 @@ pub trait Driver: Send + Sync + 'static {
     fn get(&self, client: usize, key: u64) -> impl Future<Output = Result<Option<usize>>> + Send;
     /// Replaces whatever the key has.
     fn put(&self, client: usize, key: u64, value: Bytes) -> impl Future<Output = Result<()>> + Send;
+}
+
+/// What a closed or an open loop sends. To measure loads side by side, await several loops at once.
+pub trait Requests: Send + Sync + 'static {
+    /// How many requests may be under way at once.
+    fn clients(&self) -> usize;
+    /// Sends the next request of a client.
+    fn send(&self, client: usize, draws: &mut Draws) -> impl Future<Output = Result<Answer>> + Send;
 }
 
 /// The size and kind of the load.
@@ -83,5 +93,15 @@ impl<D: Driver> Asking<D> {
                 Ok(Answer::Written)
             }
         }
+    }
+}
+
+impl<D: Driver> Requests for Asking<D> {
+    fn clients(&self) -> usize {
+        self.load.clients
+    }
+
+    async fn send(&self, client: usize, draws: &mut Draws) -> Result<Answer> {
+        self.ask(client, draws.wish(self.load.keys, self.load.read_percent), draws).await
     }
 }

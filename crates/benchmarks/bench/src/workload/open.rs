@@ -19,7 +19,7 @@ use anyhow::Result;
 use parking_lot::Mutex;
 use tokio::{sync::Semaphore, task::JoinSet};
 
-use super::{Asking, Driver, draw::Draws, tally::Tally};
+use super::{Requests, draw::Draws, tally::Tally};
 use crate::usage::{Snapshot, Usage};
 
 /// The rate and the times of a run.
@@ -109,12 +109,12 @@ impl Queue {
     }
 }
 
-/// Offers the load for the time, and waits for the answers. At most `asking.load.clients` requests are under way at
+/// Offers the load for the time, and waits for the answers. At most [`Requests::clients`] requests are under way at
 /// once.
 ///
 /// # Errors
 /// The pacing thread can't be started.
-pub async fn run<D: Driver>(asking: Arc<Asking<D>>, offer: &Offer) -> Result<Arrived> {
+pub async fn run(requests: Arc<impl Requests>, offer: &Offer) -> Result<Arrived> {
     let number_at = |time: Duration| (time.as_secs_f64() * offer.rate).round() as u64;
     let (first, total) = (number_at(offer.warmup), number_at(offer.warmup + offer.measured));
     let schedule = Schedule { began: Instant::now(), rate: offer.rate, total };
@@ -123,10 +123,10 @@ pub async fn run<D: Driver>(asking: Arc<Asking<D>>, offer: &Offer) -> Result<Arr
     let (taken, seed) = (AtomicU64::new(0), offer.seed);
     let queue = Arc::new(Queue { turns: turns.clone(), taken, schedule, first, slices, seed });
     let mut clients = JoinSet::new();
-    for number in 0..asking.load.clients {
-        clients.spawn(client(asking.clone(), number, queue.clone()));
+    for number in 0..requests.clients() {
+        clients.spawn(client(requests.clone(), number, queue.clone()));
     }
-    let (going, ends) = (Arc::downgrade(&turns), asking.load.clients);
+    let (going, ends) = (Arc::downgrade(&turns), requests.clients());
     thread::Builder::new().name("pace".to_owned()).spawn(move || pace(schedule, &going, ends))?;
     drop(turns);
     let (from, to) = (schedule.due(first), schedule.due(total));
@@ -159,7 +159,7 @@ fn pace(schedule: Schedule, turns: &Weak<Semaphore>, clients: usize) {
     }
 }
 
-async fn client<D: Driver>(asking: Arc<Asking<D>>, number: usize, queue: Arc<Queue>) {
+async fn client(requests: Arc<impl Requests>, number: usize, queue: Arc<Queue>) {
     while let Ok(turn) = queue.turns.acquire().await {
         turn.forget();
         let request = queue.taken.fetch_add(1, Ordering::Relaxed);
@@ -168,8 +168,7 @@ async fn client<D: Driver>(asking: Arc<Asking<D>>, number: usize, queue: Arc<Que
         }
         // The request's number is the seed. So every store gets the same requests, whichever client is free.
         let mut draws = Draws::new((queue.seed << 40) + request);
-        let wish = draws.wish(asking.load.keys, asking.load.read_percent);
-        let ended = asking.ask(number, wish, &mut draws).await;
+        let ended = requests.send(number, &mut draws).await;
         let latency = Instant::now().saturating_duration_since(queue.schedule.due(request));
         if request >= queue.first {
             queue.slices[queue.slice(request)].lock().count(&ended, latency.as_micros() as u64);
@@ -205,7 +204,7 @@ mod tests {
     use std::sync::OnceLock;
 
     use super::*;
-    use crate::workload::{Load, draw::Values, ledger::Ledger, tally::quantile_ms};
+    use crate::workload::{Asking, Driver, Load, draw::Values, ledger::Ledger, tally::quantile_ms};
 
     /// A store that answers at once, except for one pause.
     #[derive(Default)]

@@ -12,7 +12,7 @@ use crate::{
     cell::Cell,
     drivers::{
         Connected,
-        dynamodb::{DynamoDb, Page},
+        dynamodb::{DynamoDb, Page, api::BATCH},
     },
     rows::{append, rounded},
     show::{self, Format},
@@ -20,9 +20,6 @@ use crate::{
     usage::take_peak_mib,
     workload::{Asking, draw::Draws, ledger::Ledger},
 };
-
-/// The most items of a BatchWriteItem.
-const BATCH: usize = 25;
 
 #[derive(Debug, Serialize)]
 struct Row {

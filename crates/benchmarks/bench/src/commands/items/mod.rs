@@ -129,8 +129,8 @@ impl Command {
     fn stores(&self) -> Result<Vec<Store>> {
         peers::check(&self.peers)?;
         let mut stores = Vec::new();
-        for (port, (interface, routing)) in (self.loading.port..).zip(self.subject.clusters()) {
-            let mut store = Store::ours(Settings { port, interface, routing, ..self.loading.settings() });
+        for (port, (interface, routing)) in (self.loading.launch.port..).zip(self.subject.clusters()) {
+            let mut store = Store::ours(Settings { port, interface, routing, ..self.loading.launch.settings() });
             self.memory_mib.map_or(Ok(()), |mib| store.limit_memory(mib))?;
             stores.push(store);
         }

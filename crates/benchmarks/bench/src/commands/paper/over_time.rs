@@ -93,7 +93,7 @@ impl Command {
             Figure::Fig4 => vec![Durability::Fsync],
             Figure::Fig5 => vec![Durability::Fsync, Durability::Interval],
         };
-        let settings = |&durability: &Durability| Settings { durability, ..self.measured.loading.settings() };
+        let settings = |&durability: &Durability| Settings { durability, ..self.measured.loading.launch.settings() };
         let mut session = self.measured.session(durabilities.iter().map(settings)).await?;
         let series = |durability: &Durability| Series {
             durability: durability.name(),
@@ -134,7 +134,7 @@ impl Command {
         let row = |(number, slice): (usize, &Slice)| Row {
             figure: figure.name().to_owned(),
             durability: durability.to_owned(),
-            nodes: self.measured.loading.settings().nodes,
+            nodes: self.measured.loading.launch.settings().nodes,
             value_bytes: self.measured.value_bytes,
             read_percent: self.measured.reads,
             keys: self.measured.keys.count,

@@ -72,7 +72,7 @@ impl Command {
     /// Measures, draws the plot, and saves the rows.
     pub async fn run(&self, output: &Output) -> Result<Results> {
         let settings =
-            |(_, routing)| Settings { routing, nodes: self.nodes as usize, ..self.measured.loading.settings() };
+            |(_, routing)| Settings { routing, nodes: self.nodes as usize, ..self.measured.loading.launch.settings() };
         let mut session = self.measured.session(KINDS.map(settings)).await?;
         let (mut rows, mut wholes) = (Vec::new(), [Tally::default(), Tally::default()]);
         for round in 0..self.measured.loading.rounds {

@@ -78,7 +78,7 @@ pub struct Row {
 impl Command {
     /// Measures, draws the plot, and saves the rows.
     pub async fn run(&self, output: &Output) -> Result<Results> {
-        let mut session = self.measured.session([self.measured.loading.settings()]).await?;
+        let mut session = self.measured.session([self.measured.loading.launch.settings()]).await?;
         let mut rows = Vec::new();
         for round in 0..self.measured.loading.rounds {
             for &skew in &self.skew {
@@ -125,7 +125,7 @@ impl Command {
         Row {
             figure: "versions".to_owned(),
             durability,
-            nodes: self.measured.loading.settings().nodes,
+            nodes: self.measured.loading.launch.settings().nodes,
             value_bytes: self.measured.value_bytes,
             read_percent: self.measured.reads,
             keys: self.measured.keys.count,

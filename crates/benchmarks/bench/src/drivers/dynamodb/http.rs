@@ -1,8 +1,8 @@
-//! Calls of the DynamoDB API over HTTP/1.1, with Signature Version 4 and connections that stay open.
+//! HTTP/1.1 with connections that stay open. Calls of the DynamoDB API have Signature Version 4.
 //!
 //! An SDK would take much of the CPU that the load shares with the nodes. This client repeats no call.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use dynamo_dynamodb::signature::Secret;
@@ -16,6 +16,8 @@ use tokio::{
 const KEY_ID: &str = "bench";
 const SECRET: &str = "only-for-nodes-on-loopback";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+/// A node closes a connection after two idle minutes.
+const REUSE_WITHIN: Duration = Duration::from_secs(60);
 
 type Connection = BufReader<TcpStream>;
 
@@ -24,10 +26,15 @@ pub fn key_file() -> String {
     format!("aws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\nread = *\nwrite = *\nmanage = *\n")
 }
 
+/// A request without a signature.
+pub fn request(method: &str, path: &str, body: &str) -> String {
+    format!("{method} {path} HTTP/1.1\r\nhost:localhost\r\ncontent-length:{}\r\n\r\n{body}", body.len())
+}
+
 /// The port of one node.
 pub struct Endpoint {
     address: String,
-    idle: Mutex<Vec<Connection>>,
+    idle: Mutex<Vec<(Connection, Instant)>>,
     secret: Secret,
 }
 
@@ -43,15 +50,24 @@ impl Endpoint {
     /// The node refuses, or does not answer in time.
     pub async fn call(&self, operation: &str, body: &str) -> Result<Vec<u8>> {
         let request = self.signed(operation, body)?;
-        let answer = async { timeout(ANSWER_WITHIN, self.exchange(&request)).await? };
-        answer.await.with_context(|| format!("{operation} failed at {}", self.address))
+        self.send(&request).await.with_context(|| format!("{operation} failed at {}", self.address))
+    }
+
+    /// The same for a GET.
+    pub async fn get(&self, path: &str) -> Result<Vec<u8>> {
+        self.send(&request("GET", path, "")).await
+    }
+
+    /// The same for a prepared request.
+    pub async fn send(&self, request: &str) -> Result<Vec<u8>> {
+        timeout(ANSWER_WITHIN, self.exchange(request)).await?
     }
 
     async fn exchange(&self, request: &str) -> Result<Vec<u8>> {
         let idle = self.idle.lock().pop();
         let mut connection = match idle {
-            Some(connection) => connection,
-            None => {
+            Some((connection, since)) if since.elapsed() < REUSE_WITHIN => connection,
+            _ => {
                 let stream = TcpStream::connect(&self.address).await?;
                 stream.set_nodelay(true)?;
                 BufReader::new(stream)
@@ -59,12 +75,14 @@ impl Endpoint {
         };
         connection.write_all(request.as_bytes()).await?;
         let body = read_answer(&mut connection).await?;
-        self.idle.lock().push(connection);
+        self.idle.lock().push((connection, Instant::now()));
         Ok(body)
     }
 
-    fn signed(&self, operation: &str, body: &str) -> Result<String> {
-        let target = format!("DynamoDB_20120810.{operation}");
+    /// Prepares a call. Each node accepts it for 15 minutes.
+    pub fn signed(&self, operation: &str, body: &str) -> Result<String> {
+        let of_streams = matches!(operation, "DescribeStream" | "GetShardIterator" | "GetRecords");
+        let target = format!("DynamoDB{}_20120810.{operation}", if of_streams { "Streams" } else { "" });
         let headers = self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?);
         let headers = String::from_iter(headers.iter().flat_map(|(name, value)| [name, ":", value, "\r\n"]));
         Ok(format!("POST / HTTP/1.1\r\n{headers}content-length:{}\r\n\r\n{body}", body.len()))

@@ -3,9 +3,8 @@
 //! An item has the partition key `p`, its number as the sort key `s`, and the binary value `v`. All reads are
 //! consistent. Like an SDK, a client does not know the ring: it always asks the same node.
 
+pub mod api;
 pub mod http;
-
-use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -13,7 +12,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::http::Endpoint;
+use self::api::Api;
 use crate::workload::{Driver, draw::key};
 
 /// The items that one Query of [`Calls::Query`] reads.
@@ -37,7 +36,7 @@ pub enum Calls {
 /// A client of all nodes.
 #[derive(Clone)]
 pub struct DynamoDb {
-    nodes: Arc<[Endpoint]>,
+    api: Api,
     calls: Calls,
 }
 
@@ -70,9 +69,9 @@ enum Attribute<'a> {
 }
 
 impl DynamoDb {
-    /// A client for nodes at these addresses.
-    pub fn new(addresses: Vec<String>, calls: Calls) -> Self {
-        Self { nodes: addresses.into_iter().map(Endpoint::new).collect(), calls }
+    /// A client that makes these calls.
+    pub fn new(api: Api, calls: Calls) -> Self {
+        Self { api, calls }
     }
 
     /// Creates the table, unless it exists.
@@ -80,14 +79,7 @@ impl DynamoDb {
     /// # Errors
     /// The call failed. The same holds for the other methods.
     pub async fn create(&self) -> Result<()> {
-        let table = json!({
-            "TableName": "bench", "BillingMode": "PAY_PER_REQUEST",
-            "KeySchema": [{ "AttributeName": "p", "KeyType": "HASH" }, { "AttributeName": "s", "KeyType": "RANGE" }],
-            "AttributeDefinitions": [
-                { "AttributeName": "p", "AttributeType": "S" }, { "AttributeName": "s", "AttributeType": "N" },
-            ],
-        });
-        match self.node(0).call("CreateTable", &table.to_string()).await {
+        match self.api.create("bench", true, json!({})).await {
             Err(error) if !format!("{error:#}").contains("ResourceInUseException") => Err(error),
             _ => Ok(()),
         }
@@ -114,7 +106,7 @@ impl DynamoDb {
     pub async fn put_batch(&self, client: usize, items: &[(u64, Bytes)]) -> Result<()> {
         let puts = items.iter().map(|(number, value)| format!(r#"{{"PutRequest":{{{}}}}}"#, self.item(*number, value)));
         let body = format!(r#"{{"RequestItems":{{"bench":[{}]}}}}"#, puts.collect::<Vec<_>>().join(","));
-        let answer: Value = serde_json::from_slice(&self.node(client).call("BatchWriteItem", &body).await?)?;
+        let answer: Value = serde_json::from_slice(&self.api.node(client).call("BatchWriteItem", &body).await?)?;
         ensure!(answer["UnprocessedItems"]["bench"].is_null(), "BatchWriteItem has not written all items");
         Ok(())
     }
@@ -122,14 +114,10 @@ impl DynamoDb {
     async fn read(&self, client: usize, operation: &str, fields: &str, after: Option<&Value>) -> Result<Page> {
         let after = after.map(|key| format!(r#","ExclusiveStartKey":{key}"#)).unwrap_or_default();
         let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}{after}}}"#);
-        let answer = self.node(client).call(operation, &body).await?;
+        let answer = self.api.node(client).call(operation, &body).await?;
         let Answer { item, items, last_evaluated_key: last } = serde_json::from_slice(&answer)?;
         let decode = |Item { v: Attribute::B(text) }| STANDARD.decode(text).map(Bytes::from);
         Ok(Page { values: item.into_iter().chain(items).map(decode).collect::<Result<_, _>>()?, last })
-    }
-
-    fn node(&self, client: usize) -> &Endpoint {
-        &self.nodes[client % self.nodes.len()]
     }
 
     fn partition_key(&self, number: u64) -> String {
@@ -162,6 +150,6 @@ impl Driver for DynamoDb {
     async fn put(&self, client: usize, number: u64, value: Bytes) -> Result<()> {
         let condition = if self.calls == Calls::Conditional { CONDITION } else { "" };
         let body = format!(r#"{{"TableName":"bench",{}{condition}}}"#, self.item(number, &value));
-        self.node(client).call("PutItem", &body).await.map(drop)
+        self.api.node(client).call("PutItem", &body).await.map(drop)
     }
 }

@@ -1,18 +1,17 @@
 //! Runs the program for a moment against real nodes, as a person would. The tests do not judge the figures. They check
 //! that the program measures and counts, and notices lost writes.
 
-mod ports;
-
 use std::{
     path::Path,
     process::{Command, Output},
 };
 
+use dynamo_test_support::ports::ten_ports;
 use serde_json::Value;
 
 /// A short run of our store, on a machine that may be busy. `more` has further flags.
 fn bench(command: &str, out: &Path, more: &[&str]) -> Output {
-    bench_at(ports::free(3), command, out, more)
+    bench_at(ten_ports(), command, out, more)
 }
 
 fn bench_at(port: u16, command: &str, out: &Path, more: &[&str]) -> Output {
@@ -101,7 +100,7 @@ fn a_store_that_keeps_nothing_is_found_out() {
 
 #[test]
 fn nobody_else_is_taken_for_a_node() {
-    let (out, port) = (tempfile::tempdir().unwrap(), ports::free(3));
+    let (out, port) = (tempfile::tempdir().unwrap(), ten_ports());
     let _other = std::net::TcpListener::bind(("127.0.0.2", port)).unwrap();
     let output = bench_at(port, "compare", out.path(), &["--cells", "256:50:4"]);
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));

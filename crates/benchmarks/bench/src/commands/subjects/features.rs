@@ -1,0 +1,108 @@
+//! `dynamo-bench features`: what global indexes and transactions cost.
+//!
+//! The index projects all of an item under a random key. The CPU for an item counts until the nodes have settled. The
+//! lag is the time from a write's answer until another node shows it in the index, at half of the highest rate.
+
+use std::{sync::Arc, time::Instant};
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::items::{WRITERS, count, lag_row, new_item, probed, write_lines, writers};
+use super::testbed::{Testbed, finish, until};
+use super::{Lab, at_least};
+use crate::drivers::{Connected, dynamodb::api::query};
+use crate::usage::{Stopwatch, anonymous_mib};
+use crate::workload::{Answer, draw, ledger::Ledger, repeated::repeated};
+use crate::{medians::median, stores::peers};
+
+#[derive(Debug, clap::Args)]
+pub struct Flags {
+    /// Rounds, each with all kinds of writes
+    #[arg(long, default_value_t = 3, value_parser = at_least(1))]
+    rounds: u64,
+    /// Seconds for each kind
+    #[arg(long, default_value_t = 8, value_parser = at_least(1))]
+    seconds: u64,
+    /// Items that are imported, and then get an index
+    #[arg(long, default_value_t = 1_000_000, value_parser = at_least(1))]
+    items: u64,
+    /// First write to etcd, started by the script in DYNAMO_PEERS (docs/bench/peers)
+    #[arg(long)]
+    etcd: bool,
+}
+
+pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
+    if flags.etcd {
+        etcd(lab, flags).await?;
+    }
+    let bed = lab.start(3).await?;
+    let types = ["p", "g"].map(|name| json!({ "AttributeName": name, "AttributeType": "S" }));
+    let schema = json!([{ "AttributeName": "g", "KeyType": "HASH" }]);
+    let index = json!({ "IndexName": "by_g", "KeySchema": schema, "Projection": { "ProjectionType": "ALL" } });
+    let indexed = json!({ "AttributeDefinitions": types, "GlobalSecondaryIndexes": [index] });
+    bed.api.create("plain", false, json!({})).await?;
+    bed.api.create("indexed", false, indexed).await?;
+    let mut rates = Vec::new();
+    let kinds = [("plain", 1), ("plain", 2), ("plain", 10), ("indexed", 1)];
+    for (table, together) in kinds.repeat(flags.rounds as usize) {
+        let watch = bed.stopwatch();
+        let items = together * count(writers(&bed.api, table, together), flags.seconds).await?;
+        bed.settle().await?;
+        lab.report(cost(table, together, items, &watch))?;
+        rates.extend((table == "indexed").then_some(items as f64 / flags.seconds as f64));
+    }
+    let lag = async |group: &str| {
+        let written = Instant::now();
+        let query = query("indexed", "g", group, json!({ "IndexName": "by_g", "Select": "COUNT" }));
+        until("an index entry", 0.01, async || Ok(bed.api.call(1, "Query", &query).await?["Count"] != 0)).await?;
+        Ok(written.elapsed())
+    };
+    let rate = median(rates.into_iter()) / 2.0;
+    lab.report(lag_row(&probed(&bed.api, "indexed", rate, flags.rounds * flags.seconds, lag).await?))?;
+    let updates = json!([{ "Create": index }]);
+    let update = json!({ "TableName": "full", "AttributeDefinitions": types, "GlobalSecondaryIndexUpdates": updates });
+    fill(lab, &bed, flags.items, &update).await
+}
+
+fn cost(what: &str, together: u64, items: u64, watch: &Stopwatch) -> Value {
+    json!({ "what": what, "together": together, "items": items, "us_per_item": watch.cpu_us_each(items) })
+}
+
+async fn etcd(lab: &Lab, flags: &Flags) -> Result<()> {
+    let mut cluster = peers::Cluster::find(peers::Peer::Etcd)?;
+    cluster.renew().await?;
+    let Connected::Etcd(etcd) = cluster.connect(&Arc::new(Ledger::new(0))).await? else { unreachable!("it is etcd") };
+    for together in [1, 2, 10].repeat(flags.rounds as usize) {
+        let load = repeated(WRITERS, Arc::new(etcd.clone()), move |etcd, client| async move {
+            let entries = (0..together).map(|_| (draw::fresh(), draw::hex_text(1000).into())).collect();
+            etcd.put_together(client, entries).await.map(|()| Answer::Written)
+        });
+        let watch = Stopwatch::start(cluster.pids());
+        lab.report(cost("etcd", together, together * count(load, flags.seconds).await?, &watch))?;
+    }
+    Ok(())
+}
+
+/// Imports a table, and adds the index to it.
+async fn fill(lab: &Lab, bed: &Testbed, items: u64, update: &Value) -> Result<()> {
+    let report = |what: &str, items: Value, watch: Stopwatch, mib: u64| {
+        let (seconds, cpu) = (watch.seconds(), watch.cpu_seconds());
+        lab.report(json!({ "what": what, "items": items, "seconds": seconds, "cpu_s": cpu, "anonymous_mib": mib }))
+    };
+    write_lines(&bed.cluster.file("items.jsonl"), (0..items).map(|_| json!({ "Item": new_item() })))?;
+    let (watch, nodes) = (bed.stopwatch(), bed.cluster.pids());
+    finish(&mut bed.dynamo("import items.jsonl --table full --partition-key p:S")).await?;
+    report("import", items.into(), watch, anonymous_mib(&nodes))?;
+    bed.settle().await?;
+    let (watch, mut most, mut index) = (bed.stopwatch(), 0, Value::Null);
+    bed.api.call(0, "UpdateTable", update).await?;
+    let is_active = async || {
+        most = most.max(anonymous_mib(&nodes));
+        let described = bed.api.call(0, "DescribeTable", &json!({ "TableName": "full" })).await?;
+        index = described["Table"]["GlobalSecondaryIndexes"][0].clone();
+        Ok(index["IndexStatus"] == "ACTIVE")
+    };
+    until("the index", 1.0, is_active).await?;
+    report("fill", index["ItemCount"].take(), watch, most)
+}

@@ -1,0 +1,90 @@
+//! Loads of items of 1 KiB for any table of the DynamoDB API, and the measurements that several subjects make of them.
+
+use std::{fs::File, io::BufWriter, io::Write, path::Path, sync::Arc, time::Duration, time::Instant};
+
+use anyhow::Result;
+use futures_util::future::try_join_all;
+use serde_json::{Value, json};
+
+use super::testbed::{at_rate, flat_out, flawless, pause};
+use crate::drivers::dynamodb::api::{Api, put};
+use crate::medians::quantile;
+use crate::workload::Answer;
+use crate::workload::draw::{base64_text, fresh, hex_text};
+use crate::workload::repeated::{Counted, repeated};
+
+pub const WRITERS: usize = 48;
+pub const ITEM_BYTES: u64 = 1024;
+/// The rest of a numbered item is two names and its key.
+pub const TEXT_BYTES: usize = 1006;
+const PROBES: usize = 4;
+
+pub fn numbered_key(number: u64) -> Value {
+    json!({ "p": { "S": format!("{number:016}") } })
+}
+
+/// The writes that fill a table with this much random text.
+pub fn filling(mib: u64) -> impl Iterator<Item = Value> {
+    (0..(mib << 20) / ITEM_BYTES).map(|number| put(numbered_key(number), &base64_text(TEXT_BYTES)))
+}
+
+/// An item with a new key `p`, and a new key `g` for an index.
+pub fn new_item() -> Value {
+    json!({ "p": { "S": hex_text(16) }, "g": { "S": hex_text(16) }, "v": { "S": hex_text(980) } })
+}
+
+/// Puts new items: alone, or in transactions of this many.
+pub fn writers(api: &Api, table: &'static str, together: u64) -> Arc<impl Counted + use<>> {
+    repeated(WRITERS, api.clone(), move |api, client| async move {
+        let put = || json!({ "TableName": table, "Item": new_item() });
+        let (operation, body) = if together == 1 {
+            ("PutItem", put())
+        } else {
+            let puts = Value::from_iter((0..together).map(|_| json!({ "Put": put() })));
+            ("TransactWriteItems", json!({ "TransactItems": puts, "ClientRequestToken": hex_text(32) }))
+        };
+        api.call(client, operation, &body).await.map(|_| Answer::Written)
+    })
+}
+
+/// Runs a new load flat out, and returns the number of its requests. None may fail.
+pub async fn count(load: Arc<impl Counted>, seconds: u64) -> Result<u64> {
+    flawless(&flat_out(&load, seconds).await?.tally)?;
+    Ok(load.done())
+}
+
+/// Loads a table at a rate, while probes write further items. Right after such a write, `then` gets the item's `g`.
+pub async fn probed<T>(
+    api: &Api,
+    table: &'static str,
+    rate: f64,
+    seconds: u64,
+    then: impl AsyncFn(&str) -> Result<T>,
+) -> Result<Vec<T>> {
+    let (began, load) = (Instant::now(), writers(api, table, 1));
+    let probe = async || {
+        let mut found = Vec::new();
+        while found.is_empty() || began.elapsed().as_secs() < seconds {
+            let item = new_item();
+            api.call(0, "PutItem", &json!({ "TableName": table, "Item": item })).await?;
+            found.push(then(item["g"]["S"].as_str().expect("it is text")).await?);
+            pause((fresh() % 100) as f64 / 1e3).await;
+        }
+        anyhow::Ok(found)
+    };
+    let (tally, found) = tokio::try_join!(at_rate(&load, rate, seconds), try_join_all((0..PROBES).map(|_| probe())))?;
+    flawless(&tally)?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+pub fn lag_row(lags: &[Duration]) -> Value {
+    let ms = |share| quantile(lags.iter().map(|lag| lag.as_secs_f64() * 1e3), share).round();
+    json!({ "what": "lag", "items": lags.len(), "p50_ms": ms(0.5), "p99_ms": ms(0.99) })
+}
+
+/// Writes and syncs a file for `dynamo import` or `dynamo load`.
+pub fn write_lines(path: &Path, mut lines: impl Iterator<Item = Value>) -> Result<()> {
+    let mut file = BufWriter::new(File::create(path)?);
+    lines.try_for_each(|line| writeln!(file, "{line}"))?;
+    Ok(file.into_inner()?.sync_all()?)
+}

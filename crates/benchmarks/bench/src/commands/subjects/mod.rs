@@ -1,0 +1,136 @@
+//! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
+
+mod backup;
+mod changes;
+mod failover;
+mod features;
+mod hot;
+mod instructions;
+mod items;
+mod queue;
+mod ring;
+mod space;
+mod testbed;
+mod threads;
+mod typed;
+
+use std::{cell::RefCell, path::PathBuf};
+
+use anyhow::Result;
+use clap::{Args, builder::RangedU64ValueParser};
+use serde_json::Value;
+
+use super::flags::{Launch, Output};
+use crate::{
+    rows::append,
+    show::{self, Format},
+};
+
+/// Each appends its rows to OUT/COMMAND.jsonl.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Backups to S3 and a restore, and what clients notice of them; needs curl and MinIO
+    Backup(Subject<backup::Flags>),
+    /// CPU and lag of a stream and of the archive
+    Changes(Subject<changes::Flags>),
+    /// How long writes to a table pause when a node is killed, frozen or stopped
+    Failover(Subject<failover::Signals>),
+    /// CPU of global indexes and transactions, and an index's lag and filling
+    Features(Subject<features::Flags>),
+    /// What `dynamo hot` costs and finds, and how reads of one item spread
+    Hot(Subject<hot::Flags>),
+    /// CPU and traffic of five idle nodes, and how soon they repair one key
+    Idle(Subject<ring::Idle>),
+    /// Instructions of a PutItem; needs valgrind
+    Instructions(Subject<instructions::Flags>),
+    /// How long a sixth node takes to join, and what clients notice of it
+    Join(Subject<ring::Join>),
+    /// How long writes to a partition key with very many items pause when its leader is killed
+    LargeKey(Subject<failover::LargeKey>),
+    /// What a Query costs behind many deleted items
+    Queue(Subject<queue::Flags>),
+    /// How soon the disk space of removed data is free
+    Space(Subject<space::Freeing>),
+    /// Disk space for items of real text
+    Text(Subject<space::Text>),
+    /// The share of a node's CPU that its busiest thread takes
+    Threads(Subject<threads::Flags>),
+    /// Updates of maps beside puts, and HTTP beside the DynamoDB API
+    Typed(Subject<typed::Flags>),
+}
+
+#[derive(Debug, Args)]
+pub struct Subject<F: Args> {
+    #[command(flatten)]
+    flags: F,
+    #[command(flatten)]
+    lab: Lab,
+}
+
+/// The flags of all subjects, and the rows so far.
+#[derive(Debug, Args)]
+struct Lab {
+    /// Longest wait for the nodes' background work, each time
+    #[arg(long, default_value_t = 240, value_name = "S")]
+    settle: u32,
+    /// The program `dynamo`, for subjects that call it [default: beside this program]
+    #[arg(long, value_name = "PROGRAM")]
+    dynamo: Option<PathBuf>,
+    #[command(flatten)]
+    launch: Launch,
+    #[command(flatten)]
+    output: Output,
+    #[arg(skip)]
+    name: &'static str,
+    #[arg(skip)]
+    rows: RefCell<Vec<Value>>,
+}
+
+impl Command {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// The store failed, or gave a wrong answer. The rows until then are kept.
+    pub async fn run(self) -> Result<()> {
+        match self {
+            Self::Backup(subject) => subject.run("backup", backup::measure).await,
+            Self::Changes(subject) => subject.run("changes", changes::measure).await,
+            Self::Failover(subject) => subject.run("failover", failover::signals).await,
+            Self::Features(subject) => subject.run("features", features::measure).await,
+            Self::Hot(subject) => subject.run("hot", hot::measure).await,
+            Self::Idle(subject) => subject.run("idle", ring::idle).await,
+            Self::Instructions(subject) => subject.run("instructions", instructions::measure).await,
+            Self::Join(subject) => subject.run("join", ring::join).await,
+            Self::LargeKey(subject) => subject.run("large-key", failover::large_key).await,
+            Self::Queue(subject) => subject.run("queue", queue::measure).await,
+            Self::Space(subject) => subject.run("space", space::freeing).await,
+            Self::Text(subject) => subject.run("text", space::text).await,
+            Self::Threads(subject) => subject.run("threads", threads::measure).await,
+            Self::Typed(subject) => subject.run("typed", typed::measure).await,
+        }
+    }
+}
+
+impl<F: Args> Subject<F> {
+    async fn run(self, name: &'static str, measure: impl AsyncFn(&Lab, &F) -> Result<()>) -> Result<()> {
+        let lab = Lab { name, ..self.lab };
+        Box::pin(measure(&lab, &self.flags)).await?;
+        if lab.output.output == Format::Json { show::print(&serde_json::to_string_pretty(&lab.rows)?) } else { Ok(()) }
+    }
+}
+
+impl Lab {
+    /// Saves and shows a row.
+    fn report(&self, row: Value) -> Result<()> {
+        append(&self.output.out.join(format!("{}.jsonl", self.name)), &row)?;
+        if self.output.output == Format::Text {
+            show::print(&row.to_string())?;
+        }
+        self.rows.borrow_mut().push(row);
+        Ok(())
+    }
+}
+
+fn at_least(least: u64) -> RangedU64ValueParser {
+    (least..=100_000_000).into()
+}

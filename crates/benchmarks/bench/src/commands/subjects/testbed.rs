@@ -1,0 +1,157 @@
+//! A running cluster with all its interfaces: buckets, the DynamoDB API and the program `dynamo`.
+//!
+//! To run loads side by side, join them: `try_join!(flat_out(&one, seconds), at_rate(&other, rate, seconds))`.
+
+use std::{env, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, bail, ensure};
+use dynamo_client::Routing;
+use serde_json::Value;
+use tokio::{process::Command, time::Instant};
+
+use super::Lab;
+use crate::commands::session::PATIENCE;
+use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api, ours::Bucket, ours::Contexts, ours::Ours};
+use crate::stores::{check::insist, ours::Cluster, ours::Settings};
+use crate::usage::Stopwatch;
+use crate::workload::{Asking, Load, Requests, closed, draw, ledger::Ledger, open, preload::preload, tally::Tally};
+
+/// Nodes that together use less than this have no work in the background.
+const IDLE_CORES: f64 = 0.25;
+/// It only turns a hang into a failure.
+const DEADLINE: Duration = Duration::from_secs(3600);
+
+pub struct Testbed {
+    pub cluster: Cluster,
+    pub api: Api,
+    dynamo: PathBuf,
+    settle_s: u32,
+}
+
+impl Lab {
+    pub fn settings(&self) -> Settings {
+        Settings { interface: Interface::Api(Calls::Plain), ..self.launch.settings() }
+    }
+
+    /// Starts this many empty nodes.
+    pub async fn start(&self, nodes: usize) -> Result<Testbed> {
+        self.start_cluster(Cluster::make(Settings { nodes, ..self.settings() })?).await
+    }
+
+    pub async fn start_cluster(&self, mut cluster: Cluster) -> Result<Testbed> {
+        let dynamo = self.dynamo.clone().unwrap_or(env::current_exe()?.with_file_name("dynamo"));
+        cluster.start().await?;
+        Ok(Testbed { api: cluster.api(), cluster, dynamo: std::path::absolute(dynamo)?, settle_s: self.settle })
+    }
+}
+
+impl Testbed {
+    pub fn stopwatch(&self) -> Stopwatch {
+        Stopwatch::start(self.cluster.pids())
+    }
+
+    /// Creates and fills a bucket. Returns its load.
+    pub async fn bucket(&self, bucket: Bucket, load: Load) -> Result<Arc<Asking<Ours>>> {
+        let contexts = Contexts::new(load.keys);
+        let driver = Ours::connect(self.cluster.endpoints(), None, Routing::Coordinator, bucket, contexts).await?;
+        insist(|| driver.create()).await?;
+        let (ledger, values) = (Arc::new(Ledger::new(load.keys)), draw::Values::new(load.value_bytes));
+        let asking = Arc::new(Asking { driver, ledger, values, load });
+        preload(asking.clone(), || ()).await?;
+        Ok(asking)
+    }
+
+    /// Waits for the work that writes leave behind, so that no later step pays for it. Returns whether it ended.
+    pub async fn settle(&self) -> Result<bool> {
+        for second in 0..self.settle_s {
+            let watch = self.stopwatch();
+            pause(1.0).await;
+            // Leaders trim their logs a moment after the last write.
+            if second >= 2
+                && watch.cpu_seconds() < IDLE_CORES
+                && self.is_zero("dynamo_dynamodb_index_backlog_entries").await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether a metric is 0 on all nodes.
+    pub async fn is_zero(&self, metric: &str) -> Result<bool> {
+        Ok(self.cluster.metric(metric).await?.iter().all(|value| *value == 0.0))
+    }
+
+    /// A command of `dynamo`. It runs in the folder of [`Cluster::file`].
+    pub fn dynamo(&self, words: &str) -> Command {
+        let (mut command, home) = (tool(&self.dynamo, words), self.cluster.file(""));
+        command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &home);
+        command.current_dir(home);
+        command
+    }
+}
+
+/// Sends requests as fast as the store answers.
+pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed::Outcome> {
+    let (warmup, measured) = (Duration::ZERO, Duration::from_secs(seconds));
+    closed::run(load.clone(), &closed::Run { warmup, measured, servers: Vec::new(), seed: draw::fresh() }).await
+}
+
+/// Sends this many requests a second. Those without an answer count as failed.
+pub async fn at_rate(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
+    let (warmup, measured, seed) = (Duration::ZERO, Duration::from_secs(seconds), draw::fresh());
+    let offer = open::Offer { rate, warmup, measured, slices: 1, patience: PATIENCE, servers: Vec::new(), seed };
+    let open::Arrived { tally, unanswered, .. } = open::run(load.clone(), &offer).await?;
+    Ok(Tally { failed: tally.failed + unanswered, ..tally })
+}
+
+/// For figures that a failed request would spoil.
+pub fn flawless(tally: &Tally) -> Result<()> {
+    let example = tally.example.as_deref().unwrap_or("no answer, or no value");
+    ensure!(tally.errors() == 0, "{} requests have failed, for example: {example}", tally.errors());
+    Ok(())
+}
+
+/// Does the work while a step is repeated in the background.
+pub async fn beside<T, U>(
+    work: impl Future<Output = Result<T>>,
+    mut step: impl AsyncFnMut() -> Result<U>,
+) -> Result<T> {
+    let background = async {
+        loop {
+            step().await?;
+        }
+    };
+    tokio::select! { done = work => done, failed = background => failed }
+}
+
+pub async fn pause(seconds: f64) {
+    tokio::time::sleep(Duration::from_secs_f64(seconds)).await;
+}
+
+/// Checks a condition at this interval until it holds.
+pub async fn until(what: &str, every_s: f64, mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    let began = Instant::now();
+    while began.elapsed() < DEADLINE {
+        if holds().await? {
+            return Ok(());
+        }
+        pause(every_s).await;
+    }
+    bail!("waited in vain for {what}")
+}
+
+/// A program that gets none of the user's AWS settings or proxies. Dropping its process kills it.
+pub fn tool(program: impl Into<PathBuf>, words: &str) -> Command {
+    let mut command = Command::new(program.into());
+    command.args(words.split_whitespace()).env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
+    command.env("AWS_EC2_METADATA_DISABLED", "true").stdin(Stdio::null()).kill_on_drop(true);
+    command
+}
+
+/// Runs a program, which has to succeed. Returns the JSON that it prints, or null.
+pub async fn finish(command: &mut Command) -> Result<Value> {
+    let output = command.output().await.with_context(|| format!("{:?} can't be run", command.as_std()))?;
+    ensure!(output.status.success(), "{:?}: {}", command.as_std(), String::from_utf8_lossy(&output.stderr));
+    Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
+}

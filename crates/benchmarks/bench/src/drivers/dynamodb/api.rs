@@ -1,0 +1,106 @@
+//! Any call of the DynamoDB API on any table, as JSON. A method fails if a node refuses or does not answer.
+
+use std::{iter, sync::Arc};
+
+use anyhow::{Result, ensure};
+use futures_util::{TryStreamExt, stream};
+use serde_json::{Value, json};
+
+use super::http::Endpoint;
+use crate::stores::check::insist;
+
+/// The most items of a BatchWriteItem.
+pub const BATCH: usize = 25;
+const BATCHES_AT_ONCE: usize = 24;
+
+/// A client of all nodes.
+#[derive(Clone)]
+pub struct Api(Arc<[Endpoint]>);
+
+impl Api {
+    /// Connects only when a call needs it.
+    pub fn new(addresses: impl IntoIterator<Item = String>) -> Self {
+        Self(addresses.into_iter().map(Endpoint::new).collect())
+    }
+
+    /// The node that a client always asks.
+    pub fn node(&self, client: usize) -> &Endpoint {
+        &self.0[client % self.0.len()]
+    }
+
+    /// Makes a call, and returns its answer.
+    pub async fn call(&self, client: usize, operation: &str, body: &Value) -> Result<Value> {
+        Ok(serde_json::from_slice(&self.node(client).call(operation, &body.to_string()).await?)?)
+    }
+
+    /// Creates a table with the string `p` as its partition key, and if it is sorted, the number `s` as its sort key.
+    pub async fn create(&self, table: &str, sorted: bool, more: Value) -> Result<Value> {
+        let keys = &[("p", "HASH", "S"), ("s", "RANGE", "N")][..=usize::from(sorted)];
+        let schema = keys.iter().map(|(name, role, _)| json!({ "AttributeName": name, "KeyType": role }));
+        let types = keys.iter().map(|(name, _, kind)| json!({ "AttributeName": name, "AttributeType": kind }));
+        let table = json!({
+            "TableName": table, "BillingMode": "PAY_PER_REQUEST",
+            "KeySchema": Value::from_iter(schema), "AttributeDefinitions": Value::from_iter(types),
+        });
+        let table = merged(table, more);
+        // Nodes that are ready may not all have reached each other yet. Other errors are final.
+        let create = || async {
+            match self.call(0, "CreateTable", &table).await {
+                Err(error) if format!("{error:#}").contains("ServiceUnavailable") => Err(error),
+                ended => Ok(ended),
+            }
+        };
+        insist(create).await?
+    }
+
+    /// One BatchWriteItem. It fails unless all of it is done.
+    pub async fn batch(&self, client: usize, table: &str, writes: &[Value]) -> Result<()> {
+        let answer = self.call(client, "BatchWriteItem", &json!({ "RequestItems": { table: writes } })).await?;
+        ensure!(answer["UnprocessedItems"][table].is_null(), "BatchWriteItem has not written all items");
+        Ok(())
+    }
+
+    /// Sends any number of writes in parallel batches, and repeats those that fail.
+    pub async fn write_all(&self, table: &str, mut writes: impl Iterator<Item = Value>) -> Result<()> {
+        let batches = iter::repeat_with(|| Vec::from_iter(writes.by_ref().take(BATCH)));
+        let batches = stream::iter(batches.take_while(|batch| !batch.is_empty()).enumerate().map(Ok));
+        let send = |(client, batch): (_, Vec<_>)| async move { insist(|| self.batch(client, table, &batch)).await };
+        batches.try_for_each_concurrent(BATCHES_AT_ONCE, send).await
+    }
+
+    /// Follows the pages of a Query or a Scan until it has enough items, or all.
+    pub async fn items(&self, client: usize, operation: &str, mut body: Value, enough: usize) -> Result<Vec<Value>> {
+        let mut items = Vec::new();
+        loop {
+            let mut page = self.call(client, operation, &body).await?;
+            items.extend(serde_json::from_value::<Vec<Value>>(page["Items"].take())?);
+            if items.len() >= enough || page["LastEvaluatedKey"].is_null() {
+                return Ok(items);
+            }
+            body["ExclusiveStartKey"] = page["LastEvaluatedKey"].take();
+        }
+    }
+}
+
+/// The members of two objects. Those of the second one win.
+pub fn merged(mut object: Value, more: Value) -> Value {
+    let (Value::Object(members), Value::Object(more)) = (&mut object, more) else { panic!("both are objects") };
+    members.extend(more);
+    object
+}
+
+/// A key of a sorted table.
+pub fn sorted_key(partition: &str, number: u64) -> Value {
+    json!({ "p": { "S": partition }, "s": { "N": number.to_string() } })
+}
+
+/// A write for a batch: these attributes, and the text `v`.
+pub fn put(attributes: Value, text: &str) -> Value {
+    json!({ "PutRequest": { "Item": merged(attributes, json!({ "v": { "S": text } })) } })
+}
+
+/// A Query for the items whose attribute has this text.
+pub fn query(table: &str, attribute: &str, text: &str, more: Value) -> Value {
+    let (test, values) = (format!("{attribute} = :k"), json!({ ":k": { "S": text } }));
+    merged(json!({ "TableName": table, "KeyConditionExpression": test, "ExpressionAttributeValues": values }), more)
+}

@@ -1,0 +1,148 @@
+//! Runs each subject of `dynamo-bench` at a tiny size. Its rows must have the shape of the published ones, which
+//! docs/bench/tables reads. The tests do not judge the figures.
+//!
+//! They belong to the package of `dynamo`, so that `cargo test --workspace --test benchmarks` builds both programs.
+
+use std::{collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command};
+
+use dynamo_test_support::{files::repository, ports::ten_ports, processes::run_to_end, tools};
+use serde_json::Value;
+
+/// Small nodes that a busy machine does not make fail.
+const NODES: &str = "--set cluster.partitions=8 --set timeouts.request_ms=25000 --set storage.memtable_mib=1";
+
+fn bench(words: &str) -> Command {
+    let folder = Path::new(env!("CARGO_BIN_EXE_dynamo")).with_file_name("");
+    let mut command = Command::new(tools::find("dynamo-bench", &[folder], "benchmarks"));
+    command.args(format!("{words} {NODES} --settle 2 -o json --port {}", ten_ports()).split(' '));
+    command.args(["--dir", env!("CARGO_TARGET_TMPDIR")]).current_dir(repository(""));
+    command
+}
+
+fn read(file: &Path) -> Vec<Value> {
+    fs::read_to_string(file).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn rows(command: &mut Command) -> Vec<Value> {
+    let out = tempfile::tempdir().unwrap();
+    let output = run_to_end(command.arg("--out").arg(out.path()));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let rows: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(rows, read(&out.path().join(command.get_args().next().unwrap()).with_extension("jsonl")));
+    rows
+}
+
+/// The paths of all members.
+fn members(path: String, value: &Value) -> Vec<String> {
+    match value {
+        Value::Object(all) => all.iter().flat_map(|(name, value)| members(format!("{path}.{name}"), value)).collect(),
+        Value::Array(_) => vec![path + "[]"],
+        _ => vec![path],
+    }
+}
+
+fn like_published(subject: &str, command: &mut Command) -> Vec<Value> {
+    let kind = |row: &Value| ["what", "subject", "mode", "figure"].iter().filter_map(|key| row[key].as_str()).collect();
+    let shape = |rows: &[Value]| BTreeSet::from_iter(rows.iter().flat_map(|row| members(kind(row), row)));
+    let (rows, published) = (rows(command), read(&repository(format!("docs/bench/rows/{subject}.jsonl"))));
+    let missing = &shape(&published) - &shape(&rows);
+    assert!(missing.is_empty(), "{missing:?} are not in {rows:?}");
+    rows
+}
+
+fn positive(figure: &Value) -> bool {
+    figure.as_f64() > Some(0.0)
+}
+
+#[test]
+fn backup_restores_a_full_backup_and_an_increment() {
+    let mut command = bench("backup --keys 300 --rate 20 --seconds 1");
+    let rows = like_published("backup", command.arg("--minio").arg(tools::minio()));
+    assert_eq!(rows[4]["changed_keys"], 3);
+}
+
+#[test]
+fn changes_reads_a_stream_and_replays_every_write() {
+    let rows = like_published("changes", &mut bench("changes --rounds 1 --seconds 1 --archive-seconds 1"));
+    assert!(rows.iter().all(|row| positive(&row["items"])), "{rows:?}");
+}
+
+#[test]
+fn features_writes_to_etcd_and_to_tables_and_fills_an_index() {
+    for host in 1..=3 {
+        TcpListener::bind(format!("127.0.0.{host}:2379")).expect("no other etcd runs");
+    }
+    let folders = [tools::search_path(), vec![tools::cache("dynamo-kind/bin")]].concat();
+    let (mut command, files) =
+        (bench("features --rounds 1 --seconds 1 --items 100 --etcd"), tempfile::tempdir().unwrap());
+    command.env("ETCD_BIN", tools::find("etcd", &folders, "benchmarks")).env("PEERS_DIR", files.path());
+    let rows = like_published("features", command.env("DYNAMO_PEERS", "docs/bench/peers"));
+    assert!(rows[..7].iter().all(|row| positive(&row["us_per_item"])), "{rows:?}");
+}
+
+#[test]
+fn failover_writes_through_each_fault() {
+    let rows = rows(&mut bench("failover --rounds 1 --seconds 1"));
+    assert!(rows.len() == 4 && rows.iter().all(|row| positive(&row["pause_s"])), "{rows:?}");
+}
+
+#[test]
+fn large_key_finds_and_kills_the_leader_twice() {
+    assert_eq!(like_published("failover", &mut bench("large-key --items 500 --rounds 1")).len(), 2);
+}
+
+#[test]
+fn hot_samples_loads_and_counts_the_reads_of_followers() {
+    let rows = like_published("hot", &mut bench("hot --pairs 2 --keys 100 --reads 20"));
+    assert!(rows[2]["ranks"].as_str().unwrap().split(' ').any(|rank| rank == "0"), "{rows:?}");
+    assert!(rows[3..].iter().any(|row| positive(&row["busiest_follower"])), "{rows:?}");
+}
+
+#[test]
+fn idle_counts_traffic_and_sees_a_repair() {
+    assert!(positive(&rows(&mut bench("idle --keys 100 --seconds 2"))[0]["loopback_bytes_per_minute_a_node"]));
+}
+
+#[test]
+fn instructions_reads_the_counts_of_callgrind() {
+    tools::find("valgrind", &tools::search_path(), "benchmarks");
+    assert!(rows(&mut bench("instructions --writes 20"))[0]["instructions_per_write"].is_number());
+}
+
+#[test]
+fn join_hands_keys_over_with_and_without_requests() {
+    for (subject, rate) in [("join", 20), ("quick-join", 0)] {
+        let rows =
+            like_published(subject, &mut bench(&format!("join --keys 300 --before 1 --seconds 1 --rate {rate}")));
+        assert!(positive(&rows[0]["keys_got"]), "{rows:?}");
+    }
+}
+
+#[test]
+fn queue_polls_behind_deleted_items() {
+    let words = "queue --items 100 --beside-mib 1 --wait 0 --rounds 1 --seconds 1 --moves 10 --consistent";
+    assert!(positive(&like_published("queue", &mut bench(words))[0]["cpu_ratio"]));
+}
+
+#[test]
+fn space_removes_a_table_in_three_ways_and_keeps_another() {
+    like_published("space", &mut bench("space --space-mib 3"));
+}
+
+#[test]
+fn text_measures_the_disks() {
+    let rows = like_published("text", &mut bench("text --text docs/BENCHMARKS.md --text-mib 1"));
+    assert!(positive(&rows[0]["overwritten"]["with_journals"][2]), "{rows:?}");
+}
+
+#[test]
+fn threads_names_the_busiest_thread() {
+    let rows = like_published("threads", &mut bench("threads --keys 300 --seconds 1"));
+    assert!(rows.iter().all(|row| positive(&row["busiest_percent"]) && row["errors"] == 0), "{rows:?}");
+}
+
+#[test]
+fn typed_compares_two_pairs_of_loads() {
+    let rows = like_published("typed", &mut bench("typed --pairs 1 --seconds 1 --keys 100"));
+    assert!(rows.iter().all(|row| positive(&row["ratio"])), "{rows:?}");
+}

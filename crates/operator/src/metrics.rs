@@ -42,12 +42,17 @@ const SECONDS: [f64; 10] = [0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15
 /// # Errors
 /// Another recorder is already installed.
 pub fn install() -> anyhow::Result<Metrics> {
-    let builder = PrometheusBuilder::new()
-        .idle_timeout(MetricKindMask::GAUGE, Some(SHOWN))
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS)?;
-    let handle = builder.install_recorder()?;
+    let handle = builder().install_recorder()?;
     describe();
     Ok(Metrics::new(handle))
+}
+
+/// The settings of the operator's recorder.
+pub fn builder() -> PrometheusBuilder {
+    PrometheusBuilder::new()
+        .idle_timeout(MetricKindMask::GAUGE, Some(SHOWN))
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS)
+        .expect("there are buckets")
 }
 
 fn describe() {

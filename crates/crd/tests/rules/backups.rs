@@ -1,6 +1,6 @@
 //! Tests the rules of `DynamoBackup` and `DynamoBackupSchedule` against a real API server, starting from the example.
 
-use dynamo_crd::{backup::rules, backup_definitions};
+use dynamo_crd::backup::rules;
 use kube::{
     Api,
     api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
@@ -13,10 +13,7 @@ const EXAMPLE: &str = include_str!("../../../../manifests/examples/backups.yaml"
 
 #[tokio::test]
 async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
-    let Some((plane, _)) = server::start("the rules of backups").await else { return };
-    for definition in backup_definitions() {
-        server::install(&plane.admin(), &serde_json::from_value(definition).unwrap()).await;
-    }
+    let (plane, _) = server::start().await;
     let of_schedule = vec![
         (json!({"cluster": "other"}), rules::CLUSTER_IS_FIXED.message),
         (json!({"schedule": "0 30 2 * * *"}), rules::CRON_HAS_FIVE_FIELDS.message),
@@ -35,7 +32,7 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
     for (text, (longest, name_rule, edits)) in EXAMPLE.split("\n---\n").zip(kinds) {
         let mut object: Value = serde_yaml::from_str(text).unwrap();
         let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, object["kind"].as_str().unwrap());
-        let api = Api::<DynamicObject>::namespaced_with(plane.admin(), "default", &ApiResource::from_gvk(&kind));
+        let api = Api::<DynamicObject>::default_namespaced_with(plane.admin(), &ApiResource::from_gvk(&kind));
         until("the kind is served", async || api.list(&Default::default()).await.is_ok()).await;
         let mut apply = async |name: &str| {
             object["metadata"]["name"] = json!(name);

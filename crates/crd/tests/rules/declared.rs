@@ -1,6 +1,6 @@
 //! Tests the rules of `DynamoTable` and `DynamoAccessKey` against a real API server, starting from the example.
 
-use dynamo_crd::{declared::rules, declared_definitions};
+use dynamo_crd::declared::rules;
 use kube::{
     Api,
     api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
@@ -55,15 +55,12 @@ fn of_key() -> Vec<Edit> {
 
 #[tokio::test]
 async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
-    let Some((plane, _)) = server::start("the rules of tables and keys").await else { return };
-    for definition in declared_definitions() {
-        server::install(&plane.admin(), &serde_json::from_value(definition).unwrap()).await;
-    }
+    let (plane, _) = server::start().await;
     let mut answers = String::new();
     for (text, edits) in [(TABLE, of_table()), (KEY, of_key())] {
         let mut object: Value = serde_yaml::from_str(text).unwrap();
         let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, object["kind"].as_str().unwrap());
-        let api = Api::<DynamicObject>::namespaced_with(plane.admin(), "default", &ApiResource::from_gvk(&kind));
+        let api = Api::<DynamicObject>::default_namespaced_with(plane.admin(), &ApiResource::from_gvk(&kind));
         until("the kind is served", async || api.list(&Default::default()).await.is_ok()).await;
         api.patch("twitter", &person(), &Patch::Apply(&object)).await.unwrap();
         for (spec, says) in edits {

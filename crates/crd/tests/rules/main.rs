@@ -1,14 +1,7 @@
-//! Tests the resource's validation rules. One table (`cases`) runs against a CEL evaluator in this process
-//! (`evaluated`) and against a real API server (`served`). The server also applies defaults, bounds and the rules' cost
-//! limits. Two more modules need the server: `subresources` tests status, scale and columns, and `stored` tests
-//! existing objects.
+//! Tests the resource without an API server. The table of `cases` runs against a CEL evaluator in this process.
+//! `kubernetes.rs` is the root of the tests that need a server.
 
 mod applied;
-mod backups;
 mod cases;
-mod declared;
 mod evaluated;
-mod served;
-mod server;
-mod stored;
-mod subresources;
+mod understood;

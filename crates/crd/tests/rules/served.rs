@@ -16,7 +16,7 @@ use crate::{
 
 #[tokio::test]
 async fn rules_served_refuse_what_they_should_and_nothing_else() {
-    let Some((_plane, clusters)) = server::start("rules").await else { return };
+    let (_plane, clusters) = server::start().await;
     let cases = cases::all();
     let mut wrong = vec![];
     for case in &cases {
@@ -38,7 +38,7 @@ async fn rules_served_refuse_what_they_should_and_nothing_else() {
 
 #[tokio::test]
 async fn a_server_fills_in_what_our_types_would() {
-    let Some((plane, clusters)) = server::start("defaults").await else { return };
+    let (plane, clusters) = server::start().await;
     let stored = apply(&clusters, "shop", &json!({})).await.unwrap();
     assert_eq!(stored.spec, DynamoClusterSpec::default());
 
@@ -52,7 +52,7 @@ async fn a_server_fills_in_what_our_types_would() {
     let nulls = json!({ "replicas": null, "image": null, "zones": null, "tls": { "secretName": null } });
     let nulls: DynamicObject = serde_json::from_value(applied::resource("nulls", &nulls)).unwrap();
     let kind = ApiResource::erase::<DynamoCluster>(&());
-    let untyped = Api::<DynamicObject>::namespaced_with(plane.admin(), "default", &kind);
+    let untyped = Api::<DynamicObject>::default_namespaced_with(plane.admin(), &kind);
     untyped.create(&PostParams::default(), &nulls).await.unwrap();
     let stored = clusters.get("nulls").await.unwrap();
     assert_eq!(stored.spec, DynamoClusterSpec::default(), "null is the same as nothing");
@@ -60,7 +60,7 @@ async fn a_server_fills_in_what_our_types_would() {
 
 #[tokio::test]
 async fn bounds_are_kept() {
-    let Some((_plane, clusters)) = server::start("bounds").await else { return };
+    let (_plane, clusters) = server::start().await;
     let zones = |count: u32| (0..count).map(|n| json!({ "name": format!("z{n}") })).collect::<Vec<_>>();
     let table = [
         (json!({ "replicas": 0 }), "spec.replicas"),
@@ -103,8 +103,9 @@ async fn bounds_are_kept() {
 /// Applies a document as it is written: the server reads YAML itself, and otherwise than we do (1.1, where `n` is
 /// false).
 async fn apply_text(client: &Client, name: &str, text: &str) -> Result<DynamoCluster, String> {
+    let namespace = client.default_namespace();
     let path = format!(
-        "/apis/dynamo-k8s.io/v1alpha1/namespaces/default/dynamoclusters/{name}\
+        "/apis/dynamo-k8s.io/v1alpha1/namespaces/{namespace}/dynamoclusters/{name}\
          ?fieldManager=person&fieldValidation=Strict"
     );
     let request = http::Request::patch(path)
@@ -116,7 +117,7 @@ async fn apply_text(client: &Client, name: &str, text: &str) -> Result<DynamoClu
 
 #[tokio::test]
 async fn examples_are_taken_as_they_are_written() {
-    let Some((plane, _)) = server::start("the examples").await else { return };
+    let (plane, _) = server::start().await;
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../manifests/examples");
     let mut taken = 0;
     for file in fs::read_dir(folder).unwrap() {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use dynamo_crd::{DynamoCluster, definition};
-use dynamo_test_apiserver::{ControlPlane, Controllers};
+use dynamo_crd::{DynamoCluster, backup_definitions, declared_definitions, definition};
+use dynamo_test_apiserver::{ControlPlane, Controllers, Shared};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Api, Client, Error,
@@ -18,12 +18,18 @@ pub fn person() -> PatchParams {
     PatchParams::apply("person").validation_strict()
 }
 
-/// An API server that serves the resource: it takes the definition only if no rule may cost too much. Nothing, where
-/// there is no API server to be had.
-pub async fn start(test: &str) -> Option<(ControlPlane, Api<DynamoCluster>)> {
-    let plane = ControlPlane::start(test, Controllers::None).await?;
-    let clusters = install(&plane.admin(), &definition()).await;
-    Some((plane, clusters))
+/// A namespace in an API server that has all definitions. It takes one only if no rule may cost too much.
+pub async fn start() -> (ControlPlane, Api<DynamoCluster>) {
+    static PLANE: Shared = Shared::new(Controllers::None, &[]);
+    let prepare = async |admin| {
+        install(&admin, &definition()).await;
+        for other in [backup_definitions(), declared_definitions()].concat() {
+            install(&admin, &serde_json::from_value(other).unwrap()).await;
+        }
+    };
+    let plane = PLANE.join(prepare).await;
+    let clusters = Api::default_namespaced(plane.admin());
+    (plane, clusters)
 }
 
 /// Installs a definition.

@@ -65,7 +65,8 @@ async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
     let (plane, clusters) = server::start().await;
     let all = stored();
     assert!(all.len() >= 4, "{all:?}");
-    for (number, old) in all.into_iter().enumerate() {
+    for (number, mut old) in all.into_iter().enumerate() {
+        old["metadata"]["namespace"] = json!(plane.namespace());
         is_kept_whole(plane.admin(), &format!("written-{number}"), &old).await;
         if old["kind"] != "DynamoCluster" {
             continue;

@@ -31,7 +31,7 @@ fn condition(kind: &str, status: &str) -> Value {
 
 #[tokio::test]
 async fn scaling_goes_through_the_same_rules_and_tells_which_pods_are_meant() {
-    let Some((_plane, clusters)) = server::start("the scale subresource").await else { return };
+    let (_plane, clusters) = server::start().await;
     apply(&clusters, "shop", &json!({})).await.unwrap();
     let scale = async |replicas: u32| {
         let scale = json!({ "spec": { "replicas": replicas } });
@@ -58,7 +58,7 @@ async fn scaling_goes_through_the_same_rules_and_tells_which_pods_are_meant() {
 
 #[tokio::test]
 async fn a_person_and_the_operator_write_apart_from_each_other() {
-    let Some((_plane, clusters)) = server::start("spec and status").await else { return };
+    let (_plane, clusters) = server::start().await;
     let spec = json!({ "replicas": 4, "zones": [{ "name": "a" }, { "name": "b" }], "buckets": [{ "name": "carts" }] });
     let applied = apply(&clusters, "shop", &spec).await.unwrap();
     let status = json!({ "summary": "settled", "conditions": [condition("Available", "True")], "replicas": 4 });
@@ -95,7 +95,8 @@ async fn a_person_and_the_operator_write_apart_from_each_other() {
 
 /// A table as `kubectl get` asks for it: the headings, and the cells of the first row.
 async fn table(plane: &ControlPlane) -> Vec<(String, Value)> {
-    let request = http::Request::get("/apis/dynamo-k8s.io/v1alpha1/namespaces/default/dynamoclusters")
+    let path = format!("/apis/dynamo-k8s.io/v1alpha1/namespaces/{}/dynamoclusters", plane.namespace());
+    let request = http::Request::get(path)
         .header(http::header::ACCEPT, "application/json;as=Table;v=v1;g=meta.k8s.io")
         .body(vec![])
         .unwrap();
@@ -121,7 +122,7 @@ async fn listed(plane: &ControlPlane) -> Vec<APIResource> {
 
 #[tokio::test]
 async fn a_list_shows_what_a_person_wants_to_know_under_a_short_name() {
-    let Some((plane, clusters)) = server::start("columns").await else { return };
+    let (plane, clusters) = server::start().await;
     apply(&clusters, "shop", &json!({})).await.unwrap();
     let empty = table(&plane).await;
     assert_eq!(empty[1], ("Nodes".into(), json!(3)), "before the operator has said anything: {empty:?}");
@@ -157,14 +158,10 @@ async fn a_list_shows_what_a_person_wants_to_know_under_a_short_name() {
     let parts: Vec<_> = served.iter().filter_map(|found| found.name.strip_prefix("dynamoclusters/")).collect();
     assert_eq!(parts, ["status", "scale"]);
 
-    // Where there is a kubectl, a person's own words.
-    if let Some(mut kubectl) = plane.kubectl() {
-        let output = kubectl.args(["get", "dc", "shop", "--request-timeout=2m"]).output().unwrap();
-        let shown = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        println!("{shown}");
-        let rows: Vec<Vec<_>> = shown.lines().map(|line| line.split_whitespace().collect()).collect();
-        assert_eq!(rows[0], ["NAME", "NODES", "READY", "AVAILABLE", "SAFE", "STATUS", "AGE"]);
-        assert_eq!(rows[1][..6], ["shop", "3", "2", "True", "False", "InTurn"]);
-    }
+    let output = plane.kubectl().args(["get", "dc", "shop", "--request-timeout=2m"]).output().unwrap();
+    let shown = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let rows: Vec<Vec<_>> = shown.lines().map(|line| line.split_whitespace().collect()).collect();
+    assert_eq!(rows[0], ["NAME", "NODES", "READY", "AVAILABLE", "SAFE", "STATUS", "AGE"]);
+    assert_eq!(rows[1][..6], ["shop", "3", "2", "True", "False", "InTurn"]);
 }

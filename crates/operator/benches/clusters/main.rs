@@ -10,14 +10,11 @@
 mod process;
 mod report;
 mod stage;
-#[path = "../../tests/operator/support/mod.rs"]
+#[path = "../../tests/kubernetes/support/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the tests use all of it")]
 mod support;
 
-use std::{
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 
@@ -73,11 +70,11 @@ enum Output {
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn main() -> ExitCode {
+async fn main() {
     let given = Invocation::parse();
     let mut runs = Vec::new();
     for number in &given.clusters {
-        let Some(run) = run(*number, &given).await else { return ExitCode::FAILURE };
+        let run = run(*number, &given).await;
         if given.output == Output::Json {
             dynamo_output::outln!("{}", run.json());
         }
@@ -86,12 +83,11 @@ async fn main() -> ExitCode {
     if given.output == Output::Table {
         dynamo_output::outln!("{}", report::table(&runs).trim_end());
     }
-    ExitCode::SUCCESS
 }
 
-/// Measures one number of clusters. `None`: the control plane's programs are missing, and a message said so.
-async fn run(number: u8, given: &Invocation) -> Option<Run> {
-    let stage = Stage::start(number).await?;
+/// Measures one number of clusters.
+async fn run(number: u8, given: &Invocation) -> Run {
+    let stage = Stage::start(number).await;
     let operator = Operator::start(&stage, &given.log_level).await;
     let mut run = Run { clusters: number, phases: Vec::new() };
     let patience = Duration::from_secs(given.patience);
@@ -110,7 +106,7 @@ async fn run(number: u8, given: &Invocation) -> Option<Run> {
         settled_and_at_rest(&stage, &operator, 6, patience).await
     });
     run.phases.push(phase.await);
-    Some(run)
+    run
 }
 
 async fn settled_and_at_rest(stage: &Stage, operator: &Operator, nodes: usize, patience: Duration) -> Vec<Duration> {

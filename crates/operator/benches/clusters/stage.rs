@@ -20,7 +20,7 @@ use tokio::{task::JoinSet, time::sleep};
 use crate::support::{
     OPERATOR,
     kubelet::{Heard, Kubelet, by_namespace, hear},
-    plane::{CONTROLLERS, Id, prepared, resource, what_is_not},
+    plane::{CONTROLLERS, Id, machines, prepare, resource, what_is_not},
     stub::Cluster,
 };
 
@@ -43,19 +43,22 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// `None`: a program is missing, and a message said so.
-    pub async fn start(number: u8) -> Option<Stage> {
+    pub async fn start(number: u8) -> Stage {
         dynamo_output::errln!("{number} clusters: a control plane starts");
-        let plane = ControlPlane::start_with_reads_of(&[OPERATOR], "the operator's benchmark", CONTROLLERS).await?;
+        let plane = ControlPlane::prepared(CONTROLLERS, &[OPERATOR], prepare).await;
         let ids: Vec<Id> = (1..=number).map(|net| Id::new(&format!("shop-{net}"), "c")).collect();
-        let namespaces: Vec<&str> = ids.iter().map(|id| id.namespace.as_str()).collect();
-        let plane = prepared(plane, &namespaces).await;
+        for id in &ids {
+            plane.create_namespace(&id.namespace).await;
+        }
+        for zone in ["a", "b", "c"] {
+            machines(&plane.admin(), zone).await;
+        }
         let port = dynamo_test_support::ports::reserve().port();
         let clusters: Vec<_> = (1..=number).zip(ids).map(|(net, id)| Cluster::new(id, (net, port), 3, 1)).collect();
         let mut tasks = JoinSet::new();
         let resources = hear(&plane.admin(), None, &mut tasks);
         let (kubelet, heard) = Kubelet::start(plane.admin(), clusters.clone());
-        Some(Stage { plane, clusters, port, heard, resources, _kubelet: kubelet, _tasks: tasks })
+        Stage { plane, clusters, port, heard, resources, _kubelet: kubelet, _tasks: tasks }
     }
 
     fn api(&self, cluster: &Cluster) -> Api<DynamoCluster> {

@@ -39,7 +39,8 @@ impl Kind {
         }
     }
 
-    pub(super) fn resource(self) -> ApiResource {
+    /// How the API server names this kind.
+    pub fn resource(self) -> ApiResource {
         let (group, version, kind) = match self {
             Kind::ConfigMap => ("", "v1", "ConfigMap"),
             Kind::ServiceAccount => ("", "v1", "ServiceAccount"),

@@ -11,8 +11,6 @@ mod configs;
 mod contained;
 mod kinds;
 mod orphans;
-#[cfg(test)]
-mod real;
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
 //! Compares whole rendered clusters with the files in `tests/rendered/`, so that a reviewer sees every change.
-//! `DYNAMO_RENDER=1 cargo test -p dynamo-operator snapshots` writes the files again.
+//! `DYNAMO_RENDER=1 cargo test -p dynamo-operator --lib snapshots` writes the files again.
 
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 

@@ -1,7 +1,7 @@
 //! A model of a Kubernetes cluster that runs one store, with its operators and accidents. Everything random comes
 //! from one seed, so a run can be repeated.
 //!
-//! The planner's tests and the simulator use it. The nodes implement [`Store`]: a simple model in the planner's
+//! The planner's tests and the simulator use it. The nodes implement [`Store`]: the simple [`Nodes`] in the planner's
 //! tests, and the real protocol in the simulator.
 //!
 //! - `kube`: objects, and the scheduler and kubelets that act on them.
@@ -20,6 +20,7 @@ mod bad;
 mod judge;
 mod kube;
 mod leader;
+mod nodes;
 mod sets;
 mod store;
 mod trouble;
@@ -33,6 +34,7 @@ pub use bad::Bad;
 pub use dynamo_test_support::chance::Chance;
 pub use kube::{Claim, Done, Kube, Pod};
 pub use leader::Leader;
+pub use nodes::Nodes;
 pub use sets::{Set, SetStatus};
 pub use store::{Asked, Harm, Store, Told};
 

@@ -1,5 +1,5 @@
 //! StatefulSets and their controller. The model behaves like the real controller with podManagementPolicy Parallel,
-//! RollingUpdate with a partition, and both retention policies Retain. `tests/controller` runs the same acts on both
+//! RollingUpdate with a partition, and both retention policies Retain. `tests/kubernetes` runs the same acts on both
 //! and compares them.
 //!
 //! - All pods above `replicas` are deleted at once.
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use dynamo_operator_planner::{PARKED, PodId, Uid, Version};
 
 use crate::{
-    chance::Chance,
+    Chance,
     kube::{Claim, Done, Kube, Pod},
 };
 

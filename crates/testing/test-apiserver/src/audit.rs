@@ -133,27 +133,30 @@ struct Response {
 
 /// The end of the log. If its last line is only half written, that line counts as later.
 pub fn mark(log: &Path) -> Mark {
-    Mark(u64::try_from(whole_lines(&read(log, 0)).len()).expect("a size"))
+    // No line is as long as this.
+    let tail = fs::metadata(log).expect("the audit log").len().saturating_sub(1 << 16);
+    Mark(tail + whole_lines(&read(log, tail)).len() as u64)
 }
 
-/// The writes after a position.
-pub fn since(log: &Path, mark: Mark) -> Writes {
-    all_since(log, mark).that(|request| !is_read(request))
+/// The writes after a position, of one user agent or of all.
+pub fn since(log: &Path, mark: Mark, agent: Option<&str>) -> Writes {
+    all_since(log, mark, agent).that(|request| !is_read(request))
 }
 
 /// The reads after a position, of the users whose reads are logged.
-pub fn reads_since(log: &Path, mark: Mark) -> Writes {
-    all_since(log, mark).that(is_read)
+pub fn reads_since(log: &Path, mark: Mark, agent: Option<&str>) -> Writes {
+    all_since(log, mark, agent).that(is_read)
 }
 
 fn is_read(request: &Write) -> bool {
     READS.contains(&request.verb.as_str())
 }
 
-fn all_since(log: &Path, mark: Mark) -> Writes {
+fn all_since(log: &Path, mark: Mark, agent: Option<&str>) -> Writes {
     let text = read(log, mark.0);
     let event = |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("no event, {error}: {line}"));
-    requests(whole_lines(&text).lines().map(event))
+    let agent = agent.map(|agent| format!(r#""userAgent":"{agent}""#)).unwrap_or_default();
+    requests(whole_lines(&text).lines().filter(|line| line.contains(&agent)).map(event))
 }
 
 fn read(log: &Path, from: u64) -> String {
@@ -233,11 +236,11 @@ mod tests {
             "{\"half",
         ];
         fs::write(&log, text.concat()).unwrap();
-        let all = since(&log, Mark(0));
+        let all = since(&log, Mark(0), None);
         assert_eq!(all.0.iter().map(|write| write.code).collect::<Vec<_>>(), [Some(200), Some(200), None]);
         assert_eq!(all.counted(), [(("u", "pods/status"), 3)].into());
-        assert_eq!(since(&log, Mark(before.len() as u64)).len(), 2, "what came before is counted again");
-        assert!(since(&log, mark(&log)).is_empty());
+        assert_eq!(since(&log, Mark(before.len() as u64), None).len(), 2, "what came before is counted again");
+        assert!(since(&log, mark(&log), None).is_empty());
     }
 
     #[test]
@@ -246,6 +249,6 @@ mod tests {
         let log = dir.path().join("log");
         let stages = ["RequestReceived", "ResponseStarted"].map(|stage| event("1", stage, "?watch=1"));
         fs::write(&log, stages.concat() + &event("2", "RequestReceived", "")).unwrap();
-        assert_eq!((since(&log, Mark(0)).len(), reads_since(&log, Mark(0)).len()), (1, 1));
+        assert_eq!((since(&log, Mark(0), None).len(), reads_since(&log, Mark(0), None).len()), (1, 1));
     }
 }

@@ -58,7 +58,7 @@ pub fn server(dir: &Path, etcd_port: u16, port: u16, accounts: bool) -> Vec<OsSt
         "--advertise-address=127.0.0.1",
         // The API server would otherwise publish its own address, which must not be loopback.
         "--endpoint-reconciler-type=none",
-        "--service-cluster-ip-range=10.0.0.0/24",
+        "--service-cluster-ip-range=10.0.0.0/16",
         "--authorization-mode=RBAC",
         "--allow-privileged=true",
         // As on OpenShift: a client needs the right to delete an object before it may change its owner.
@@ -92,6 +92,7 @@ pub fn manager(dir: &Path, kubeconfig: &Path, without: &[&str]) -> Vec<OsString>
         // By default it sends at most 20 requests a second, to spare an API server that serves others, too.
         "--kube-api-qps=500",
         "--kube-api-burst=1000",
+        "--horizontal-pod-autoscaler-sync-period=3s",
     ]));
     flags
 }

@@ -1,54 +1,41 @@
-//! A real Kubernetes control plane for one test: etcd and kube-apiserver, and kube-controller-manager if the test
+//! A real Kubernetes control plane for tests: etcd and kube-apiserver, and kube-controller-manager if a test
 //! needs controllers. So schemas, validation rules, server-side apply, rights, accounts and admission are those of
 //! Kubernetes itself. There is no kubelet, so the test itself decides what happens to pods.
 //!
-//! Everything listens on loopback, keeps its files in a temporary folder, and is killed when [`ControlPlane`] is
-//! dropped. [`ControlPlane::writes_since`] tells who wrote what, from the API server's audit log.
+//! Everything listens on loopback, keeps its files in a temporary folder, and is killed when the last test that uses
+//! it ends. [`ControlPlane::writes_since`] tells who wrote what, from the API server's audit log.
 //!
-//! The programs are looked for in `KUBEBUILDER_ASSETS`, on the `PATH`, and where `e2e/kind/build control-plane` puts
-//! them. If one is missing, [`ControlPlane::start`] says so and returns nothing. With
-//! `DYNAMO_REQUIRE_CONTROL_PLANE=1` it fails instead.
+//! `e2e/kind/build control-plane` installs the programs. A test fails if one is missing or does not start.
 
 #![forbid(unsafe_code)]
 
 mod audit;
-mod authority;
-mod binaries;
 mod flags;
 mod process;
+mod servers;
 
 use std::{
-    fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::Command,
-    time::Duration,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU32, Ordering},
+    },
 };
 
 pub use audit::{Mark, Write, Writes};
-use authority::Authority;
-use binaries::Binaries;
+use dynamo_test_support::tools;
 use k8s_openapi::api::{
     authentication::v1::{TokenRequest, TokenRequestSpec},
-    core::v1::ServiceAccount,
+    core::v1::{Namespace, ServiceAccount},
 };
-use kube::{
-    Api, Client, Config,
-    api::PostParams,
-    config::{KubeConfigOptions, Kubeconfig},
-};
-use process::Process;
-use serde_json::{Value, json};
-use tempfile::TempDir;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use kube::{Api, Client, Config, api::PostParams};
+use serde_json::json;
+use servers::Servers;
+use tokio::sync::Mutex;
 
-/// A control plane takes about 400 MiB, so a process runs only a few at a time.
-static RUNNING: Semaphore = Semaphore::const_new(6);
 /// A control plane takes a whole core while it starts. One starts at a time, so that running tests get theirs.
 static STARTING: Mutex<()> = Mutex::const_new(());
-
-/// How often a part is asked whether it is ready, and how many times.
-const ASK_EVERY: Duration = Duration::from_millis(100);
-const ASK_TIMES: u32 = 1200;
 
 /// What runs besides etcd and the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,62 +49,81 @@ pub enum Controllers {
     AllBut(&'static [&'static str]),
 }
 
-/// A running control plane. It is killed when this is dropped.
+/// A control plane that the tests of one binary share through a `static`. It runs while any test uses it.
+pub struct Shared {
+    controllers: Controllers,
+    readers: &'static [&'static str],
+    running: Mutex<Weak<Servers>>,
+    tests: AtomicU32,
+}
+
+impl Shared {
+    /// The audit log also has what `readers` read.
+    pub const fn new(controllers: Controllers, readers: &'static [&'static str]) -> Self {
+        Self { controllers, readers, running: Mutex::const_new(Weak::new()), tests: AtomicU32::new(0) }
+    }
+
+    /// Gives a test a new namespace. If the control plane does not run, [`ControlPlane::prepared`] starts it.
+    pub async fn join(&self, prepare: impl AsyncFnOnce(Client)) -> ControlPlane {
+        let mut running = self.running.lock().await;
+        let servers = match running.upgrade() {
+            Some(servers) => servers,
+            None => ControlPlane::prepared(self.controllers, self.readers, prepare).await.servers,
+        };
+        *running = Arc::downgrade(&servers);
+        drop(running);
+        let namespace = format!("test-{}", self.tests.fetch_add(1, Ordering::Relaxed));
+        let plane = ControlPlane::connect(servers, &namespace).await;
+        plane.create_namespace(&namespace).await;
+        plane
+    }
+}
+
+/// One test's access to a running control plane.
 pub struct ControlPlane {
-    url: String,
-    authority: Authority,
+    servers: Arc<Servers>,
     admin: Client,
-    // The fields are dropped in this order: each program before the one that it calls, and the folder last.
-    _manager: Option<Process>,
-    server: Process,
-    etcd: Process,
-    dir: TempDir,
-    _permit: SemaphorePermit<'static>,
 }
 
 impl ControlPlane {
-    /// Starts a control plane for the test of this name. If a program is missing, it prints that and returns nothing.
-    ///
-    /// # Panics
-    /// A part does not start. The message has the end of its log.
-    pub async fn start(test: &str, controllers: Controllers) -> Option<Self> {
-        Self::start_with_reads_of(&[], test, controllers).await
+    /// Starts a control plane for one test alone, whose namespace is `default`.
+    pub async fn start(controllers: Controllers) -> Self {
+        Self::prepared(controllers, &[], async |_| ()).await
     }
 
-    /// Like [`ControlPlane::start`], but the log also has what these users read (see [`ControlPlane::reads_since`]).
-    ///
-    /// # Panics
-    /// A part does not start. The message has the end of its log.
-    pub async fn start_with_reads_of(users: &[&str], test: &str, controllers: Controllers) -> Option<Self> {
-        let binaries = Binaries::find(test, controllers != Controllers::None)?;
-        let permit = RUNNING.acquire().await.expect("the semaphore is never closed");
+    /// The same, but the log also has what `readers` read, and `prepare` runs before the controllers start. The
+    /// garbage collector takes half a minute to notice a kind that is defined later.
+    pub async fn prepared(controllers: Controllers, readers: &[&str], prepare: impl AsyncFnOnce(Client)) -> Self {
         let _starting = STARTING.lock().await;
-        let dir = tempfile::tempdir().expect("a folder for the control plane");
-        let authority = Authority::new(dir.path(), users);
-        let (url, etcd, server) = start_server(&binaries, &authority, dir.path(), controllers).await;
-        let admin = client(&authority.kubeconfig(&url, ADMIN, Some(MASTERS))).await;
-        let mut started = Self { url, authority, admin, _manager: None, server, etcd, dir, _permit: permit };
-        if let (Controllers::AllBut(without), Some(manager)) = (controllers, &binaries.manager) {
-            started.start_controllers(manager, without).await;
+        let plane = Self::connect(Arc::new(Servers::start(controllers, readers).await), "default").await;
+        let Self { servers, admin } = &plane;
+        servers.wait_for(admin, "/readyz").await;
+        servers.wait_for(admin, "/api/v1/namespaces/default").await;
+        prepare(plane.admin()).await;
+        if let Controllers::AllBut(without) = controllers {
+            let file = plane.kubeconfig("system:kube-controller-manager", None);
+            servers.run("kube-controller-manager", &flags::manager(servers.dir.path(), &file, without)).await;
+            // This account is the first thing that one of its controllers creates.
+            servers.wait_for(admin, "/api/v1/namespaces/default/serviceaccounts/default").await;
         }
-        Some(started)
+        plane
     }
 
-    async fn start_controllers(&mut self, binary: &Path, without: &[&str]) {
-        let file = self.kubeconfig("system:kube-controller-manager", None);
-        let flags = flags::manager(self.dir.path(), &file, without);
-        let mut manager = Process::start(binary, &flags, &self.dir.path().join("kube-controller-manager.log"));
-        // This account is the first thing that one of its controllers creates.
-        let accounts = Api::<ServiceAccount>::namespaced(self.admin.clone(), "default");
-        for _ in 0..ASK_TIMES {
-            manager.expect_running();
-            if accounts.get("default").await.is_ok() {
-                self._manager = Some(manager);
-                return;
-            }
-            tokio::time::sleep(ASK_EVERY).await;
-        }
-        panic!("kube-controller-manager makes no accounts:\n{}", manager.end_of_log());
+    async fn connect(servers: Arc<Servers>, namespace: &str) -> Self {
+        let admin = client(servers.config(namespace, &servers.certificate(ADMIN, Some(MASTERS))).await);
+        Self { servers, admin }
+    }
+
+    /// The test's namespace, which is the default of all its clients.
+    pub fn namespace(&self) -> &str {
+        self.admin.default_namespace()
+    }
+
+    /// Creates another namespace.
+    pub async fn create_namespace(&self, name: &str) {
+        let mut namespace = Namespace::default();
+        namespace.metadata.name = Some(name.to_owned());
+        Api::all(self.admin()).create(&PostParams::default(), &namespace).await.expect("a namespace");
     }
 
     /// A client with all rights. Its user is [`ADMIN`].
@@ -127,7 +133,12 @@ impl ControlPlane {
 
     /// A client of this user, and in the group if one is named. It has the rights that roles give it.
     pub async fn user(&self, name: &str, group: Option<&str>) -> Client {
-        client(&self.authority.kubeconfig(&self.url, name, group)).await
+        client(self.config(name, group).await)
+    }
+
+    /// The configuration of such a client.
+    pub async fn config(&self, name: &str, group: Option<&str>) -> Config {
+        self.servers.config(self.namespace(), &self.servers.certificate(name, group)).await
     }
 
     /// A client of this ServiceAccount. It gets its token from the API server, as a pod does.
@@ -135,66 +146,55 @@ impl ControlPlane {
     /// # Panics
     /// There is no such account.
     pub async fn service_account(&self, namespace: &str, name: &str) -> Client {
-        let token = self.service_account_token(namespace, name).await;
-        client(&self.authority.kubeconfig_with(&self.url, name, &json!({ "token": token }))).await
-    }
-
-    /// A token of this ServiceAccount, valid for an hour.
-    ///
-    /// # Panics
-    /// There is no such account.
-    pub async fn service_account_token(&self, namespace: &str, name: &str) -> String {
         let spec = TokenRequestSpec { expiration_seconds: Some(3600), ..TokenRequestSpec::default() };
         let request = TokenRequest { spec, ..TokenRequest::default() };
         let accounts = Api::<ServiceAccount>::namespaced(self.admin.clone(), namespace);
         let answer = accounts.create_token_request(name, &PostParams::default(), &request).await;
         let answer = answer.unwrap_or_else(|error| panic!("no token of {namespace}/{name}: {error}"));
-        answer.status.expect("a token request is answered").token
+        let token = answer.status.expect("a token request is answered").token;
+        client(self.servers.config(self.namespace(), &json!({ "token": token })).await)
     }
 
     /// A kubeconfig file of this user, for other programs. It is deleted with the control plane.
     pub fn kubeconfig(&self, name: &str, group: Option<&str>) -> PathBuf {
-        let file = self.dir.path().join(format!("{}.kubeconfig", authority::file_name(name)));
-        fs::write(&file, self.authority.kubeconfig(&self.url, name, group).to_string()).expect("a kubeconfig");
-        file
+        let kubeconfig = self.servers.kubeconfig(self.namespace(), &self.servers.certificate(name, group));
+        self.servers
+            .write(&format!("{}-{}.kubeconfig", self.namespace(), name.replace(':', "-")), &kubeconfig.to_string())
     }
 
-    /// `kubectl` as [`ADMIN`], without the user's own settings. `None` if there is no kubectl.
-    pub fn kubectl(&self) -> Option<Command> {
-        let mut command = Command::new(binaries::find("kubectl")?);
-        command.env("KUBECONFIG", self.kubeconfig(ADMIN, Some(MASTERS))).env("HOME", self.dir.path());
-        Some(command)
-    }
-
-    /// The API server's address.
-    pub fn url(&self) -> &str {
-        &self.url
+    /// `kubectl` as [`ADMIN`], without the user's own settings.
+    pub fn kubectl(&self) -> Command {
+        let mut command = Command::new(tools::kubernetes("kubectl"));
+        command.env("KUBECONFIG", self.kubeconfig(ADMIN, Some(MASTERS))).env("HOME", self.servers.dir.path());
+        command
     }
 
     /// The present position in the audit log. Every write that has been answered is before it.
     pub fn mark(&self) -> Mark {
-        audit::mark(&flags::audit_log(self.dir.path()))
+        audit::mark(&flags::audit_log(self.servers.dir.path()))
     }
 
-    /// The writes that arrived after this position. Every write that has been answered is among them.
+    /// The writes that arrived after this position. Every write that has been answered is among them. Of a
+    /// shared control plane, they are only those of this test's clients.
     pub fn writes_since(&self, mark: Mark) -> Writes {
-        audit::since(&flags::audit_log(self.dir.path()), mark)
+        audit::since(&flags::audit_log(self.servers.dir.path()), mark, self.agent())
     }
 
     /// What the users whose reads are logged have read since this position. A watch counts as one read, when it
     /// begins.
     pub fn reads_since(&self, mark: Mark) -> Writes {
-        audit::reads_since(&flags::audit_log(self.dir.path()), mark)
+        audit::reads_since(&flags::audit_log(self.servers.dir.path()), mark, self.agent())
     }
 
-    /// Kills kube-apiserver and etcd, and starts them again with the same data at the same port. Watches break, but
-    /// nothing is lost.
-    pub async fn restart(&mut self) {
-        self.server.stop();
-        self.etcd.stop();
-        self.etcd.start_again();
-        self.server.start_again();
-        wait_until_ready(&self.admin, &mut self.etcd, &mut self.server).await.unwrap_or_else(|why| panic!("{why}"));
+    fn agent(&self) -> Option<&str> {
+        Some(self.namespace()).filter(|namespace| *namespace != "default")
+    }
+
+    /// Kills the programs, and starts them again with the same data at the same port. Watches break, but nothing is
+    /// lost. It is not for a shared control plane.
+    pub async fn restart(&self) {
+        self.servers.restart().await;
+        self.servers.wait_for(&self.admin, "/readyz").await;
     }
 }
 
@@ -203,37 +203,6 @@ pub const ADMIN: &str = "admin";
 /// The group with all rights.
 const MASTERS: &str = "system:masters";
 
-async fn start_server(
-    binaries: &Binaries,
-    authority: &Authority,
-    dir: &Path,
-    controllers: Controllers,
-) -> (String, Process, Process) {
-    let [etcd_port, peer_port, port] = [(); 3].map(|()| dynamo_test_support::ports::reserve().port());
-    let url = format!("https://127.0.0.1:{port}");
-    let mut etcd = Process::start(&binaries.etcd, &flags::etcd(dir, etcd_port, peer_port), &dir.join("etcd.log"));
-    let flags = flags::server(dir, etcd_port, port, controllers != Controllers::None);
-    let mut server = Process::start(&binaries.server, &flags, &dir.join("kube-apiserver.log"));
-    let admin = client(&authority.kubeconfig(&url, ADMIN, Some(MASTERS))).await;
-    wait_until_ready(&admin, &mut etcd, &mut server).await.unwrap_or_else(|why| panic!("{why}"));
-    (url, etcd, server)
-}
-
-async fn wait_until_ready(admin: &Client, etcd: &mut Process, server: &mut Process) -> Result<(), String> {
-    for _ in 0..ASK_TIMES {
-        etcd.running()?;
-        server.running()?;
-        let ready = http::Request::get("/readyz").body(vec![]).expect("a request");
-        if admin.request_text(ready).await.is_ok() {
-            return Ok(());
-        }
-        tokio::time::sleep(ASK_EVERY).await;
-    }
-    Err(format!("kube-apiserver does not get ready:\n{}", server.end_of_log()))
-}
-
-async fn client(kubeconfig: &Value) -> Client {
-    let kubeconfig: Kubeconfig = serde_json::from_value(kubeconfig.clone()).expect("a kubeconfig");
-    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-    Client::try_from(config.expect("a configuration")).expect("a client")
+fn client(config: Config) -> Client {
+    Client::try_from(config).expect("a client")
 }

@@ -37,17 +37,11 @@ impl Process {
         self.child = spawn(&self.program, &self.flags, &self.log);
     }
 
-    /// Fails if the program has ended. The error has its exit status and the end of its log.
-    pub fn running(&mut self) -> Result<(), String> {
-        match self.child.try_wait().expect("the state of a child") {
-            None => Ok(()),
-            Some(status) => Err(format!("{} ended with {status}:\n{}", self.program.display(), self.end_of_log())),
-        }
-    }
-
-    /// Panics if the program has ended.
+    /// Panics if the program has ended, with its exit status and the end of its log.
     pub fn expect_running(&mut self) {
-        self.running().unwrap_or_else(|why| panic!("{why}"));
+        if let Some(status) = self.child.try_wait().expect("the state of a child") {
+            panic!("{} ended with {status}:\n{}", self.program.display(), self.end_of_log());
+        }
     }
 
     /// The last lines of its log.
@@ -67,6 +61,8 @@ impl Drop for Process {
 fn spawn(program: &Path, flags: &[OsString], log: &Path) -> Child {
     let log = OpenOptions::new().create(true).append(true).open(log).expect("a log");
     let mut command = Command::new(program);
+    // Go then collects garbage less often, which trades memory for processor time.
+    command.env("GOGC", "300");
     command.args(flags).stdin(Stdio::null()).stdout(log.try_clone().expect("a log")).stderr(log);
     command.spawn().unwrap_or_else(|error| panic!("{}: {error}", program.display()))
 }

@@ -31,6 +31,19 @@ pub fn minio() -> PathBuf {
     find("minio", &[cache("dynamo-s3/2025.01.20.14.49.07")], "s3")
 }
 
+/// Where the programs of Kubernetes and helm are: in the folder that `e2e/kind/build` fills for the version that
+/// `DYNAMO_KUBERNETES` names, or else on the `PATH`.
+pub fn kubernetes_folders() -> Vec<PathBuf> {
+    let kind = named("DYNAMO_KIND_CACHE").unwrap_or_else(|| cache("dynamo-kind"));
+    let newest = env::var("DYNAMO_KUBERNETES").is_ok_and(|version| version == "newest");
+    [vec![kind.join(if newest { "bin/newest" } else { "bin" })], search_path()].concat()
+}
+
+/// A program of Kubernetes, or helm.
+pub fn kubernetes(name: &str) -> PathBuf {
+    find(name, &kubernetes_folders(), "kubernetes")
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

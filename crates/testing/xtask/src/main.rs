@@ -4,7 +4,6 @@
 #![forbid(unsafe_code)]
 
 mod charts;
-mod helm;
 mod made;
 mod manifests;
 mod reference;
@@ -25,6 +24,9 @@ struct Cli {
     /// The repository; default: the one that this program was built from.
     #[arg(long, global = true, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."))]
     root: PathBuf,
+    /// Leaves out manifests/operator, which helm renders.
+    #[arg(long, global = true)]
+    without_helm: bool,
     #[command(subcommand)]
     command: Command,
 }
@@ -44,16 +46,14 @@ fn main() -> Result<ExitCode> {
         Command::Generate => {
             write_all(&cli.root, &made)?;
             // The manifests come from the charts, which were just written.
-            match manifests::made(&cli.root)? {
-                Ok(manifests) => write_all(&cli.root, &manifests)?,
-                Err(why) => dynamo_output::errln!("NOT MADE: manifests/operator, since {why}"),
+            if !cli.without_helm {
+                write_all(&cli.root, &manifests::made(&cli.root)?)?;
             }
             Ok(ExitCode::SUCCESS)
         }
         Command::Check => {
-            match manifests::made(&cli.root)? {
-                Ok(manifests) => made.extend(manifests),
-                Err(why) => dynamo_output::errln!("NOT CHECKED: manifests/operator, since {why}"),
+            if !cli.without_helm {
+                made.extend(manifests::made(&cli.root)?);
             }
             let stale: Vec<_> = made.iter().filter(|file| !file.is_as_made(&cli.root)).collect();
             for file in &stale {

@@ -1,27 +1,25 @@
 //! Generates `manifests/operator`, for users without helm. It is what helm renders from the chart with its default
-//! values. The result is in the repository, so only those who change it need helm. Without helm it can neither be
-//! generated nor checked, and the program says so.
+//! values. The result is in the repository, so only those who change it need helm.
 
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
+use dynamo_test_support::tools;
 
-use crate::{helm::helm, made::Made};
+use crate::made::Made;
 
 /// The namespace and the release's name in the manifests.
 const NAMESPACE: &str = "dynamo-system";
 const RELEASE: &str = "dynamo-operator";
 const HEAD: &str = "# Made by `cargo run -p xtask -- generate` from charts/dynamo-operator: change that, not this.\n";
 
-/// The manifests, or the reason why they can't be generated.
+/// The manifests.
 ///
 /// # Errors
-/// Helm fails.
-pub fn made(root: &Path) -> Result<Result<Vec<Made>, &'static str>> {
-    if !root.join("charts/dynamo-operator/Chart.yaml").is_file() {
-        return Ok(Err("there is no chart"));
-    }
-    let Some(helm) = helm() else { return Ok(Err("helm is not found")) };
+/// Helm is missing, or fails.
+pub fn made(root: &Path) -> Result<Vec<Made>> {
+    let helm = tools::kubernetes_folders().into_iter().map(|folder| folder.join("helm")).find(|file| file.is_file());
+    let helm = helm.context("manifests/operator needs helm: run `e2e/kind/build helm`, or pass --without-helm")?;
     let output = Command::new(&helm)
         .args(["template", RELEASE, "charts/dynamo-operator", "--namespace", NAMESPACE, "--skip-tests"])
         .args(["--set", "crds.install=false"])
@@ -30,11 +28,11 @@ pub fn made(root: &Path) -> Result<Result<Vec<Made>, &'static str>> {
         .with_context(|| format!("running {}", helm.display()))?;
     ensure!(output.status.success(), "helm template failed: {}", String::from_utf8_lossy(&output.stderr));
     let rendered = String::from_utf8(output.stdout).context("helm prints text")?;
-    Ok(Ok(vec![
+    Ok(vec![
         Made { path: "manifests/operator/operator.yaml", text: format!("{HEAD}{}", plain(&rendered)) },
         Made { path: "manifests/operator/namespace.yaml", text: namespace() },
         Made { path: "manifests/operator/kustomization.yaml", text: kustomization() },
-    ]))
+    ])
 }
 
 /// Removes lines that only say that helm rendered the text, and the empty lines that some versions of helm put between

@@ -3,24 +3,13 @@
 
 use dynamo_crd::{DynamoCluster, DynamoClusterSpec};
 use dynamo_operator_planner::{Action, NodeView, Observed, Plan, PodId, PodView, RingView, certificates};
+use dynamo_test_support::chance::Chance;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::*;
 
 const SIGNER: &str = "the signer's\n";
 const NODES: u32 = 3;
-
-/// Random numbers that are the same in every run.
-struct Chance(u64);
-
-impl Chance {
-    fn of(&mut self, most: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % most
-    }
-}
 
 #[derive(Default)]
 struct Object {
@@ -324,22 +313,24 @@ fn one_that_ends_while_its_follower_waits_for_nodes_is_followed_all_the_same() {
 #[test]
 fn no_order_of_crashes_old_views_late_nodes_and_deleted_objects_cuts_a_node_off() {
     for seed in 1..=40 {
-        let mut chance = Chance(0x9e37_79b9_7f4a_7c15u64.wrapping_mul(seed));
+        let mut chance = Chance(seed);
         let mut world = World::new();
         world.settle();
         let mut old = world.read();
         for _ in 0..120 {
-            match chance.of(20) {
+            match chance.below(20) {
                 0 => world.ask(),
                 // An observation without a bundle would say nothing about the bundle that is missing now.
                 1 if world.trust.data.is_some() => old = world.read(),
                 // An operator slept with a write in hand.
                 2 => drop(world.look(&old.clone())),
-                3 if chance.of(4) == 0 && world.is_kept(|state| state.keys.keys().collect()) => world.trust.delete(),
-                4 if chance.of(8) == 0 && world.is_kept(|state| state.trusts_of().collect()) => world.secret.delete(),
+                3 if chance.below(4) == 0 && world.is_kept(|state| state.keys.keys().collect()) => world.trust.delete(),
+                4 if chance.below(8) == 0 && world.is_kept(|state| state.trusts_of().collect()) => {
+                    world.secret.delete()
+                }
                 5..=9 => drop(world.look(&world.read())),
                 _ => {
-                    let (number, loads) = (chance.of(NODES.into()), chance.of(2) == 0);
+                    let (number, loads) = (chance.below(NODES.into()), chance.below(2) == 0);
                     world.node(usize::try_from(number).unwrap(), loads);
                 }
             }

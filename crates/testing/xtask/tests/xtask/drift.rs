@@ -8,7 +8,8 @@ use std::{
 
 fn xtask(arguments: &[&str], root: Option<&Path>) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_xtask"));
-    command.args(arguments);
+    // The suite `kubernetes` checks what helm renders.
+    command.args(arguments).arg("--without-helm");
     if let Some(root) = root {
         command.arg("--root").arg(root);
     }

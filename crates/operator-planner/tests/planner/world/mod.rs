@@ -1,7 +1,0 @@
-//! The modelled Kubernetes cluster, with a model of the nodes.
-
-mod nodes;
-
-pub use dynamo_kube_model::{wanted, zones};
-
-pub type World = dynamo_kube_model::World<nodes::Nodes>;

@@ -1,9 +1,0 @@
-//! Tests certificates, status and events with a real API server. The nodes are pods without a kubelet, with bound
-//! tokens.
-
-mod alerts;
-mod authority;
-mod connection;
-mod signer;
-mod stage;
-mod told;

@@ -1,0 +1,9 @@
+//! Tests certificates, status and events with a real API server. The nodes are pods without a kubelet, with bound
+//! tokens.
+
+mod alerts;
+mod connection;
+mod objects;
+mod signer;
+mod stage;
+mod told;

@@ -1,0 +1,64 @@
+//! Tests the archiver of a schedule. The real Deployment controller creates its pod.
+
+use dynamo_crd::DynamoBackupSchedule as Schedule;
+use k8s_openapi::api::apps::v1::Deployment;
+
+use super::*;
+
+impl World {
+    async fn archiver_pod(&self, argument: &str) -> Pod {
+        let (own, mut found) = (ListParams::default().labels("dynamo-k8s.io/job=first-archiver"), None);
+        patient(&format!("an archiver with {argument}"), async || {
+            found = self.api::<Pod>().list(&own).await.unwrap().into_iter().find(|pod| has_argument(pod, argument));
+            found.is_some()
+        })
+        .await;
+        found.unwrap()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
+    let world = World::start().await;
+    let _operator = world.operator().await;
+    world.add_keys().await;
+    world.add_account().await;
+    let (never, job) = ("0 0 29 2 *", own_settings());
+    let spec = |name| json!({"cluster": "c", "schedule": never, "destination": s3(name), "archive": {}, "job": job});
+    world.add::<Schedule>("first", spec("first")).await;
+    world.reports::<Schedule>("first", "Archiving", "ClusterNotFound").await;
+    world.create(3, json!({})).await;
+    let pod = world.archiver_pod("--keep=35d").await;
+    assert!(has_argument(&pod, "--all-tables") && !has_argument(&pod, "--new-cluster"));
+    assert_own_settings(&pod);
+    patient("it has its credentials", async || world.has::<Secret>("first-archiver-credentials").await).await;
+
+    let report = json!({"error": "the bucket does not exist"}).to_string();
+    world.set_state(&pod, "Running", json!({"terminated": {"exitCode": 2, "message": report}})).await;
+    assert!(world.reports::<Schedule>("first", "Archiving", "ArchiverFailed").await.contains("bucket does not exist"));
+    world.change::<Schedule>("first", json!({"spec": {"archive": {"keep": "7d"}}})).await;
+    world.set_state(&world.archiver_pod("--keep=7d").await, "Running", json!({"running": {}})).await;
+    world.reports::<Schedule>("first", "Archiving", "Running").await;
+
+    world.edit(json!({"maintenance": {"hibernate": true}})).await;
+    world.reports::<Schedule>("first", "Archiving", "ClusterNotReady").await;
+    assert!(!world.has::<Deployment>("first-archiver").await);
+    world.edit(json!({"maintenance": {"hibernate": false}})).await;
+    patient("the archiver is back", async || world.has::<Deployment>("first-archiver").await).await;
+
+    world.add::<Schedule>("second", spec("second")).await;
+    assert!(world.reports::<Schedule>("second", "Archiving", "OtherArchiver").await.contains("schedule first"));
+    assert!(!world.has::<Deployment>("second-archiver").await);
+    world.discard::<Schedule>("second").await;
+
+    world.change::<Schedule>("first", json!({"spec": {"archive": null}})).await;
+    let pod = world.job_pod("first-archive-end").await;
+    assert!(has_argument(&pod, "--end") && has_argument(&pod, "--to=s3://backups/first"));
+    assert!(!world.has::<Deployment>("first-archiver").await);
+    world.succeed(&pod).await;
+    patient("the condition goes", async || {
+        let status = world.api::<Schedule>().get("first").await.unwrap().status.unwrap();
+        status.conditions.iter().all(|condition| condition.type_ != "Archiving")
+    })
+    .await;
+}

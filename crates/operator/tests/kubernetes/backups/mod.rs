@@ -1,0 +1,91 @@
+//! Tests backups, schedules, drills and restores. The real Job controller creates pods, and the tests end them.
+
+mod archiver;
+mod restores;
+mod schedules;
+mod single;
+
+use k8s_openapi::api::core::v1::{Pod, Secret, ServiceAccount};
+use kube::{
+    ResourceExt,
+    api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
+};
+use serde_json::{Value, json};
+
+use crate::support::{World, patient, plane::from};
+
+fn s3(path: &str) -> Value {
+    let url = format!("s3://backups/{path}");
+    json!({"s3": {"url": url, "endpoint": "http://127.0.0.1:9", "credentialsSecretName": "keys"}})
+}
+
+fn has_argument(pod: &Pod, argument: &str) -> bool {
+    pod.spec.as_ref().unwrap().containers[0].args.iter().flatten().any(|found| found == argument)
+}
+
+/// What a user sets for a Job behind a proxy, with a workload identity.
+fn own_settings() -> Value {
+    json!({
+        "labels": {"team": "shop"}, "annotations": {"mesh": "off"},
+        "env": [{"name": "HTTPS_PROXY", "value": "http://127.0.0.1:9"}],
+        "envFrom": [{"configMapRef": {"name": "proxy"}}],
+        "serviceAccountName": "backups", "priorityClassName": "system-cluster-critical",
+    })
+}
+
+fn assert_own_settings(pod: &Pod) {
+    let (wanted, spec) = (own_settings(), json!(pod.spec));
+    assert_eq!((pod.labels()["team"].as_str(), pod.annotations()["mesh"].as_str()), ("shop", "off"));
+    for key in ["serviceAccountName", "priorityClassName"] {
+        assert_eq!(spec[key], wanted[key]);
+    }
+    for key in ["env", "envFrom"] {
+        assert_eq!(spec["containers"][0][key], wanted[key]);
+    }
+}
+
+impl World {
+    async fn add_account(&self) {
+        let account: ServiceAccount = from(json!({"metadata": {"name": "backups"}}));
+        self.api().create(&PostParams::default(), &account).await.unwrap();
+    }
+
+    async fn add_secret(&self, name: &str, data: Value) {
+        let secret: Secret = from(json!({"metadata": {"name": name}, "stringData": data}));
+        self.api().create(&PostParams::default(), &secret).await.unwrap();
+    }
+
+    async fn add_keys(&self) {
+        self.add_secret("keys", json!({"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"})).await;
+    }
+
+    /// Waits for a new pod of a Job whose name begins like this.
+    async fn job_pod(&self, prefix: &str) -> Pod {
+        let (pending, mut found) = (ListParams::default().labels("job-name").fields("status.phase=Pending"), None);
+        patient(&format!("a pod of {prefix}"), async || {
+            let mut pods = self.api::<Pod>().list(&pending).await.unwrap().into_iter();
+            found = pods.find(|pod| pod.name_any().starts_with(prefix) && pod.metadata.deletion_timestamp.is_none());
+            found.is_some()
+        })
+        .await;
+        found.unwrap()
+    }
+
+    async fn set_state(&self, pod: &Pod, phase: &str, state: Value) {
+        let container =
+            json!({"name": "dynamo", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state});
+        let patch = Patch::Merge(json!({"status": {"phase": phase, "containerStatuses": [container]}}));
+        self.api::<Pod>().patch_status(&pod.name_any(), &PatchParams::default(), &patch).await.unwrap();
+    }
+
+    async fn succeed(&self, pod: &Pod) {
+        let report = json!({"backup": "b1", "started": "2026-01-01T00:00:00.25Z", "finished": "2026-01-01T00:01:00Z",
+            "keys": 60_000, "bytes": 5000, "stored_bytes": 700, "written_bytes": 70, "pruned": 0});
+        self.set_state(pod, "Succeeded", json!({"terminated": {"exitCode": 0, "message": report.to_string()}})).await;
+    }
+
+    async fn fail(&self, pod: &Pod, error: &str) {
+        let report = json!({"error": error}).to_string();
+        self.set_state(pod, "Failed", json!({"terminated": {"exitCode": 2, "message": report}})).await;
+    }
+}

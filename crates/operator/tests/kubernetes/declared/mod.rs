@@ -1,0 +1,105 @@
+//! Tests DynamoTables and DynamoAccessKeys. One real node has the tables and loads the keys.
+//!
+//! That node installs the process's recorder of metrics. So tests of the operator's metrics use one for their thread.
+
+mod keys;
+mod tables;
+
+use std::fs;
+
+use dynamo_node::{Sockets, cgroup_limits::Machine, config};
+use dynamo_wire::v1::{
+    DynamoDbCallRequest, ListAccessKeysRequest, dynamo_db_admin_client::DynamoDbAdminClient, dynamo_db_call_response,
+};
+use k8s_openapi::api::core::v1::Secret;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::{net::TcpListener, runtime::Runtime, sync::watch};
+use tonic::transport::Channel;
+
+use crate::support::{World, patient};
+
+struct Engine {
+    client: DynamoDbAdminClient<Channel>,
+    /// The node ends when this is dropped.
+    _running: watch::Sender<bool>,
+    dir: TempDir,
+}
+
+impl Engine {
+    /// From now on, the world's nodes know tables and keys.
+    async fn start(world: &World) -> Engine {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("keys")).unwrap();
+        fs::write(
+            dir.path().join("keys/first"),
+            "aws_access_key_id = first\naws_secret_access_key = only-for-this-test",
+        )
+        .unwrap();
+        let sockets = [(); 4].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let [client, peer, http, api] = sockets.each_ref().map(|socket| socket.local_addr().unwrap());
+        let document = json!({
+            "cluster": {"name": "engine", "replication": 1, "partitions": 4,
+                "members": [{"name": "node", "zone": "a", "address": peer, "client_address": client}]},
+            "node": {"name": "node", "data_dir": dir.path().join("data"),
+                "client_listen": client, "peer_listen": peer, "http_listen": http},
+            "dynamodb": {"listen": api, "keys_dir": dir.path().join("keys")},
+            "storage": {"reserve_mib": 16},
+            "tls": {"mode": "plaintext"},
+        });
+        let mut config = config::load(Some(("the test", &document.to_string())), [], &[]).unwrap();
+        config.fit(&Machine::here());
+        let (running, stop) = watch::channel(false);
+        let node = async move || {
+            let [client, peer, http, api] = sockets.map(|socket| {
+                socket.set_nonblocking(true).unwrap();
+                TcpListener::from_std(socket).unwrap()
+            });
+            Box::pin(dynamo_node::run_on(config, Sockets { client, peer, http, dynamodb: Some(api) }, stop)).await
+        };
+        std::thread::spawn(move || {
+            Runtime::new().unwrap().block_on(node()).inspect_err(|error| eprintln!("{error:#}"))
+        });
+        let client = DynamoDbAdminClient::new(Channel::from_shared(format!("http://{client}")).unwrap().connect_lazy());
+        world.cluster.engine.set(client.clone()).unwrap();
+        Engine { client, _running: running, dir }
+    }
+
+    /// The answer of a call, or the name of its error.
+    async fn call(&self, operation: &str, parameters: Value) -> Result<Value, String> {
+        let request = DynamoDbCallRequest { operation: operation.to_owned(), json: parameters.to_string() };
+        let mut answer = None;
+        patient(operation, async || {
+            answer = match self.client.clone().call(request.clone()).await.ok().and_then(|it| it.into_inner().result) {
+                Some(dynamo_db_call_response::Result::Json(json)) => Some(Ok(serde_json::from_str(&json).unwrap())),
+                Some(dynamo_db_call_response::Result::Error(error)) if !error.may_pass => Some(Err(error.name)),
+                _ => None,
+            };
+            answer.is_some()
+        })
+        .await;
+        answer.unwrap()
+    }
+
+    /// Plays the kubelet that updates the mounted keys, until the node has loaded exactly so many of resources.
+    async fn loads(&self, world: &World, count: usize) -> Vec<String> {
+        let mut ids = Vec::new();
+        patient(&format!("the node has {count} keys"), async || {
+            let secret = world.api::<Secret>().get_opt("c-generated-keys").await.unwrap();
+            let entries = secret.and_then(|secret| secret.data).unwrap_or_default();
+            let text: Vec<u8> =
+                entries.into_iter().filter(|(name, _)| name.starts_with("declared-")).flat_map(|it| it.1.0).collect();
+            let (new, file) = (self.dir.path().join("new"), self.dir.path().join("keys/declared"));
+            fs::write(&new, &text).unwrap();
+            fs::rename(new, &file).unwrap();
+            if text.is_empty() {
+                fs::remove_file(file).unwrap();
+            }
+            let Ok(loaded) = self.client.clone().list_access_keys(ListAccessKeysRequest {}).await else { return false };
+            ids = loaded.into_inner().keys.into_iter().map(|key| key.id).filter(|id| id != "first").collect();
+            ids.len() == count
+        })
+        .await;
+        ids
+    }
+}

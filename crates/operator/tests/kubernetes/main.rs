@@ -1,0 +1,31 @@
+//! Tests the operator with a real API server and the real controllers. The tests play the kubelets, and the nodes are
+//! the model from the planner's tests.
+
+#![allow(clippy::print_stderr, reason = "a test may end by a failed write")]
+
+mod apply;
+mod authority;
+mod backups;
+mod budget;
+mod certificates;
+mod deaths;
+mod declared;
+mod founding;
+mod hands;
+mod hibernation;
+mod leading;
+mod machines;
+mod names;
+mod objects;
+mod orphans;
+mod outside;
+mod preconditions;
+mod refused;
+mod requests;
+mod rights;
+mod scaling;
+mod served;
+mod strangers;
+mod support;
+mod told;
+mod zones;

@@ -9,10 +9,7 @@ use std::{
 use dynamo_test_support::processes::output_of;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-use crate::{
-    Ended, command,
-    fake::{self, Fake},
-};
+use crate::{Ended, command, fake, fake::Fake};
 
 /// Runs a command with a terminal as its input, and types an answer.
 fn typed(fake: &Fake, line: &str, answer: &str) -> Ended {

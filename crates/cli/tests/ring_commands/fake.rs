@@ -1,23 +1,14 @@
-//! A fake node. It returns prepared plans, and a ring change advances each time a client asks for its progress.
+//! A fake node's script. It returns prepared plans, and a ring change advances each time a client asks for progress.
 
 use std::sync::{Arc, Mutex};
 
+use dynamo_fake_node::{Node, RingAnswer, RingCall, RingReply};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 use dynamo_wire::v1::{
-    ApplyRequest, ApplyResponse, BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, CancelRequest,
-    CancelResponse, CreateBucketRequest, CreateBucketResponse, DeleteRequest, DeleteResponse, DescribeBucketRequest,
-    DescribeBucketResponse, DescribeRingRequest, DescribeRingResponse, GetRequest, GetResponse, ListBucketsRequest,
-    ListBucketsResponse, NodeStatus, PlanRequest, PlanResponse, PlannedNode, PlannedZone, ProgressRequest,
-    ProgressResponse, PutRequest, PutResponse, ReceiptRequest, ReceiptResponse, RingChange, RingMember, StatusRequest,
-    StatusResponse, ViewRequest, ViewResponse,
-    admin_server::{Admin, AdminServer},
-    kv_server::{Kv, KvServer},
-    ring_admin_server::{RingAdmin, RingAdminServer},
+    ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, DescribeRingResponse, NodeStatus, PlanRequest,
+    PlanResponse, PlannedNode, PlannedZone, ProgressResponse, ReceiptResponse, RingChange, RingMember,
 };
-use tonic::{
-    Request, Response, Status,
-    transport::server::{Server, TcpIncoming},
-};
+use tonic::Status;
 
 /// The prepared answers, and the requests that came.
 pub struct State {
@@ -55,8 +46,10 @@ pub struct State {
 }
 
 /// A fake node that serves until the test ends.
+#[derive(Clone)]
 pub struct Fake {
     pub address: String,
+    node: Arc<Node>,
     state: Arc<Mutex<State>>,
 }
 
@@ -66,8 +59,7 @@ pub const CHANGE: u64 = VERSION + 1;
 
 impl Fake {
     pub async fn start() -> Self {
-        let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let address = incoming.local_addr().unwrap().to_string();
+        let node = Arc::new(Node::start("node-1").await);
         let state = State {
             version: VERSION,
             epoch: 9,
@@ -89,19 +81,21 @@ impl Fake {
             applied: Vec::new(),
             cancelled: Vec::new(),
         };
-        let state = Arc::new(Mutex::new(state));
-        let service = Service(state.clone());
-        let router = Server::builder()
-            .add_service(KvServer::new(service.clone()))
-            .add_service(AdminServer::new(service.clone()))
-            .add_service(RingAdminServer::new(service));
-        tokio::spawn(router.serve_with_incoming(incoming));
-        Self { address, state }
+        state.show(&node);
+        let fake = Self { address: node.address.clone(), node, state: Arc::new(Mutex::new(state)) };
+        let script = fake.clone();
+        fake.node.does_to_the_ring(move |call| {
+            script.with(|state| state.answer(call)).map_or_else(RingReply::Refuse, RingReply::Say)
+        });
+        fake
     }
 
     /// Reads or changes the state.
     pub fn with<T>(&self, look: impl FnOnce(&mut State) -> T) -> T {
-        look(&mut self.state.lock().unwrap())
+        let mut state = self.state.lock().unwrap();
+        let result = look(&mut state);
+        state.show(&self.node);
+        result
     }
 }
 
@@ -172,171 +166,95 @@ fn plan() -> PlanResponse {
     }
 }
 
-#[derive(Clone)]
-struct Service(Arc<Mutex<State>>);
+impl State {
+    fn answer(&mut self, call: &RingCall) -> Result<RingAnswer, Status> {
+        match call.clone() {
+            RingCall::Plan(request) => self.plan(request).map(RingAnswer::Plan),
+            RingCall::Apply(request) => self.apply(request).map(RingAnswer::Apply),
+            RingCall::Cancel(request) => self.cancel(request).map(RingAnswer::Cancel),
+            RingCall::Progress => Ok(RingAnswer::Progress(self.progress())),
+            RingCall::Receipt(request) => self.receipt(request.node).map(RingAnswer::Receipt),
+            RingCall::View(_) => Err(Status::unimplemented("no command asks for it")),
+        }
+    }
 
-#[tonic::async_trait]
-impl RingAdmin for Service {
-    async fn plan(&self, request: Request<PlanRequest>) -> Result<Response<PlanResponse>, Status> {
-        let mut state = self.0.lock().unwrap();
-        state.planned.push(request.into_inner());
-        if state.unheard > 0 {
-            state.unheard -= 1;
+    fn plan(&mut self, request: PlanRequest) -> Result<PlanResponse, Status> {
+        self.planned.push(request);
+        if self.unheard > 0 {
+            self.unheard -= 1;
             return Err(Status::not_found("nobody has heard of a node \"node-4\""));
         }
-        match &state.refuses {
-            Some(status) => Err(status.clone()),
-            None => Ok(Response::new(PlanResponse { version: state.version, ..state.plan.clone() })),
-        }
+        self.refuses.clone().map_or_else(|| Ok(PlanResponse { version: self.version, ..self.plan.clone() }), Err)
     }
 
-    async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
-        let loses_answers = {
-            let mut state = self.0.lock().unwrap();
-            let request = request.into_inner();
-            if state.moves_on > 0 {
-                state.moves_on -= 1;
-                state.version += 1;
-                state.plan = state.moves_on_to.take().unwrap_or_else(|| state.plan.clone());
-            }
-            if request.version != state.version {
-                return Err(Status::failed_precondition("the ring has moved on"));
-            }
-            state.applied.push(request);
-            if state.course.is_empty() {
-                return Ok(Response::new(ApplyResponse::default()));
-            }
-            state.version += 1;
-            state.ahead = state.course.clone();
-            state.loses_answers
-        };
-        if loses_answers {
+    fn apply(&mut self, request: ApplyRequest) -> Result<ApplyResponse, Status> {
+        if self.moves_on > 0 {
+            self.moves_on -= 1;
+            self.version += 1;
+            self.plan = self.moves_on_to.take().unwrap_or_else(|| self.plan.clone());
+        }
+        if request.version != self.version {
+            return Err(Status::failed_precondition("the ring has moved on"));
+        }
+        self.applied.push(request);
+        if self.course.is_empty() {
+            return Ok(ApplyResponse::default());
+        }
+        self.version += 1;
+        self.ahead = self.course.clone();
+        if self.loses_answers {
             return Err(Status::unknown("the connection broke"));
         }
-        Ok(Response::new(ApplyResponse { change: CHANGE, steps: 2 }))
+        Ok(ApplyResponse { change: CHANGE, steps: 2 })
     }
 
-    async fn cancel(&self, request: Request<CancelRequest>) -> Result<Response<CancelResponse>, Status> {
-        let mut state = self.0.lock().unwrap();
-        state.cancelled.push(request.into_inner());
-        if state.ahead.is_empty() {
+    fn cancel(&mut self, request: CancelRequest) -> Result<CancelResponse, Status> {
+        self.cancelled.push(request);
+        if self.ahead.is_empty() {
             return Err(Status::failed_precondition("no change is under way: the ring is settled at epoch 9"));
         }
-        state.version += 1;
-        state.ahead = vec![RingChange { cancelled: true, ..at(1, 10) }];
-        Ok(Response::new(CancelResponse { change: CHANGE, steps: 1 }))
+        self.version += 1;
+        self.ahead = vec![RingChange { cancelled: true, ..at(1, 10) }];
+        Ok(CancelResponse { change: CHANGE, steps: 1 })
     }
 
-    async fn progress(&self, _: Request<ProgressRequest>) -> Result<Response<ProgressResponse>, Status> {
-        let mut state = self.0.lock().unwrap();
-        let change = if state.ahead.is_empty() { None } else { Some(state.ahead.remove(0)) };
-        if change.is_some() && state.ahead.is_empty() {
-            (state.version, state.epoch) = (state.version + 1, state.epoch + 1);
+    fn progress(&mut self) -> ProgressResponse {
+        let change = if self.ahead.is_empty() { None } else { Some(self.ahead.remove(0)) };
+        let (version, epoch) = (self.version, self.epoch);
+        if change.is_some() && self.ahead.is_empty() {
+            (self.version, self.epoch) = (version + 1, epoch + 1);
             if !change.as_ref().is_some_and(|change| change.cancelled) {
-                state.members = state.members_after.clone();
+                self.members = self.members_after.clone();
             }
-            let version = state.version - 1;
-            return Ok(Response::new(ProgressResponse { version, epoch: 9, change, ..ProgressResponse::default() }));
+            return ProgressResponse { version, epoch: 9, change, ..ProgressResponse::default() };
         }
-        let refilling = if state.refilling.is_empty() { 0 } else { state.refilling.remove(0) };
-        let (version, epoch) = (state.version, state.epoch);
-        let collecting_waits_for = state.waited_for.iter().map(ToString::to_string).collect();
-        Ok(Response::new(ProgressResponse {
-            version,
-            epoch,
-            change,
-            refilling,
-            collecting_waits_for,
-            ..ProgressResponse::default()
-        }))
+        let refilling = if self.refilling.is_empty() { 0 } else { self.refilling.remove(0) };
+        let collecting_waits_for = self.waited_for.iter().map(ToString::to_string).collect();
+        ProgressResponse { version, epoch, change, refilling, collecting_waits_for, ..ProgressResponse::default() }
     }
 
-    async fn receipt(&self, request: Request<ReceiptRequest>) -> Result<Response<ReceiptResponse>, Status> {
-        let mut state = self.0.lock().unwrap();
-        let node = request.into_inner().node;
+    fn receipt(&mut self, node: String) -> Result<ReceiptResponse, Status> {
         if node == "ghost" {
             return Err(Status::not_found("no node has the name \"ghost\"; there are node-1, node-2, node-3"));
         }
-        let receipt = if state.receipts.len() > 1 { state.receipts.remove(0) } else { state.receipts[0].clone() };
-        Ok(Response::new(ReceiptResponse { node, ..receipt }))
+        let receipt = if self.receipts.len() > 1 { self.receipts.remove(0) } else { self.receipts[0].clone() };
+        Ok(ReceiptResponse { node, ..receipt })
     }
 
-    async fn view(&self, _: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
-        Err(Status::unimplemented("no command asks for it"))
-    }
-}
-
-/// The status, which lists the nodes that are up.
-#[tonic::async_trait]
-impl Admin for Service {
-    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        let state = self.0.lock().unwrap();
-        let node = |name: &&str| NodeStatus {
-            name: (*name).to_owned(),
-            state: if state.down.contains(name) { "down" } else { "up" }.to_owned(),
-            ..NodeStatus::default()
-        };
-        let nodes = state.members.iter().map(node).collect();
-        Ok(Response::new(StatusResponse { nodes, ..StatusResponse::default() }))
-    }
-
-    async fn create_bucket(&self, _: Request<CreateBucketRequest>) -> Result<Response<CreateBucketResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn list_buckets(&self, _: Request<ListBucketsRequest>) -> Result<Response<ListBucketsResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn describe_bucket(
-        &self,
-        _: Request<DescribeBucketRequest>,
-    ) -> Result<Response<DescribeBucketResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-}
-
-/// The calls that a client needs to connect.
-#[tonic::async_trait]
-impl Kv for Service {
-    async fn describe_ring(&self, _: Request<DescribeRingRequest>) -> Result<Response<DescribeRingResponse>, Status> {
-        let (names, down) = {
-            let state = self.0.lock().unwrap();
-            (state.members.clone(), state.down.clone())
-        };
-        let member = |name: &&str| Member {
-            id: NodeId::initial("fake", name),
-            name: (*name).to_owned(),
-            zone: format!("zone of {name}"),
-            weight: 1,
-        };
-        let partitions = PartitionCount::try_from(64).unwrap();
-        let ring = Ring::bootstrap(3, partitions, names.iter().map(member).collect()).unwrap();
-        let state = |name: &&str| if down.contains(name) { "down" } else { "up" }.to_owned();
-        let described =
-            |name: &&'static str| RingMember { name: (*name).to_owned(), state: state(name), ..RingMember::default() };
-        let members = names.iter().map(described).collect();
-        let (cluster, ring) = ("fake".to_owned(), ring.encode().into());
-        Ok(Response::new(DescribeRingResponse { cluster, ring, members, ..DescribeRingResponse::default() }))
-    }
-
-    async fn get(&self, _: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn put(&self, _: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn delete(&self, _: Request<DeleteRequest>) -> Result<Response<DeleteResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn batch_get(&self, _: Request<BatchGetRequest>) -> Result<Response<BatchGetResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn batch_put(&self, _: Request<BatchPutRequest>) -> Result<Response<BatchPutResponse>, Status> {
-        Err(Status::unimplemented(""))
+    /// Puts the members into the node's status and its description of the ring.
+    fn show(&self, node: &Node) {
+        let (mut founders, mut members, mut nodes) = (Vec::new(), Vec::new(), Vec::new());
+        for &name in &self.members {
+            let (id, zone) = (NodeId::initial("fake", name), format!("zone of {name}"));
+            let state = if self.down.contains(&name) { "down" } else { "up" };
+            founders.push(Member { id, name: name.into(), zone, weight: 1 });
+            members.push(RingMember { name: name.into(), state: state.into(), ..RingMember::default() });
+            nodes.push(NodeStatus { name: name.into(), state: state.into(), ..NodeStatus::default() });
+        }
+        let replicas = founders.len().min(3) as u8;
+        let ring = Ring::bootstrap(replicas, PartitionCount::try_from(64).unwrap(), founders).unwrap().encode().into();
+        let description = DescribeRingResponse { cluster: "fake".into(), ring, members, ..Default::default() };
+        *node.state.description.lock().unwrap() = Ok(description);
+        *node.state.nodes.lock().unwrap() = nodes;
     }
 }

@@ -14,6 +14,7 @@ use std::{
     sync::LazyLock,
 };
 
+use dynamo_test_support::processes;
 use fake::Fake;
 use serde_json::Value;
 use tokio::runtime::Runtime;

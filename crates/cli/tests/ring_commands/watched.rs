@@ -1,18 +1,11 @@
 //! Waiting for ring changes: the output meanwhile, and the effect of Ctrl-C.
 
-use std::{
-    io::{BufRead, BufReader, Read},
-    process::Command,
-};
+use std::io::{BufRead, BufReader, Read};
 
 use dynamo_test_support::processes::{Signal, end_of, in_time, signal};
 use dynamo_wire::v1::RingChange;
 
-use crate::{
-    Ended, command,
-    fake::{self, at},
-    json, ok, run,
-};
+use crate::{Ended, command, fake, fake::at, json, ok, run};
 
 #[test]
 fn without_a_terminal_each_turn_is_a_line_and_none_is_said_twice() {

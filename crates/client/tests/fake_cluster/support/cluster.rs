@@ -4,7 +4,7 @@ use dynamo_client::{Client, Config};
 use dynamo_ring::{Member, NodeId, PartitionCount, Position, Ring};
 use dynamo_wire::v1::{DescribeRingResponse, RingMember, session_request::Request};
 
-use super::{LONG, node::Node, script::Reply};
+use super::{LONG, Node, Reply};
 
 /// Q.
 const PARTITIONS: u32 = 64;

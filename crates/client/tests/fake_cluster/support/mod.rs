@@ -2,37 +2,14 @@
 
 mod clock;
 mod cluster;
-mod node;
-mod ring;
-mod script;
-mod service;
-mod session;
 
 use std::{future::Future, time::Duration};
 
 use bytes::Bytes;
 use dynamo_client::{Client, Error, Found, Put, Written};
+pub use dynamo_fake_node::{LONG, Node, Reply, RingAnswer, RingCall, RingReply, fail, key_of as key, normal, until};
 
-pub use self::{
-    clock::Clock,
-    cluster::Cluster,
-    node::Node,
-    ring::{RingAnswer, RingCall, RingReply},
-    script::{Reply, fail, key_of as key, normal},
-};
-
-/// Long enough for anything that happens at all, even on an overloaded machine.
-pub const LONG: Duration = Duration::from_secs(30);
-
-/// Waits until the condition holds.
-pub async fn until(what: &str, is_so: impl Fn() -> bool) {
-    let waiting = async {
-        while !is_so() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(LONG, waiting).await.unwrap_or_else(|_| panic!("it never came to this: {what}"));
-}
+pub use self::{clock::Clock, cluster::Cluster};
 
 /// Repeats a request until the condition holds.
 pub async fn asked_until<F: Future>(what: &str, mut ask: impl FnMut() -> F, is_so: impl Fn() -> bool) {

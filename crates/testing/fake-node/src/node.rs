@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_wire::v1::{
-    DescribeRingResponse, ProgressResponse, admin_server::AdminServer, kv_server::KvServer,
+    DescribeRingResponse, NodeStatus, ProgressResponse, admin_server::AdminServer, kv_server::KvServer,
     ring_admin_server::RingAdminServer, session_request::Request, session_response::Response,
 };
 use tokio::{
@@ -40,6 +40,8 @@ pub struct State {
     pub seen: Mutex<Vec<(Request, bool)>>,
     /// The description of the ring, or an error instead.
     pub description: Mutex<Result<DescribeRingResponse, Status>>,
+    /// The nodes in its status.
+    pub nodes: Mutex<Vec<NodeStatus>>,
     /// An error instead of answers to admin calls.
     pub admin: Mutex<Option<Status>>,
     /// The reaction to calls for ring changes, and the calls that came.
@@ -112,8 +114,11 @@ async fn serve_one(stream: TcpStream, service: Service, message_bytes: usize, ca
 
 /// A fake node.
 pub struct Node {
+    /// Its name.
     pub name: String,
+    /// Its host and port.
     pub address: String,
+    /// What it shares with the test.
     pub state: Arc<State>,
     message_bytes: usize,
     serving: Mutex<Option<JoinHandle<()>>>,
@@ -130,6 +135,7 @@ impl Node {
             script: Mutex::new(Arc::new(|request: &Request| Reply::Say(normal(request)))),
             seen: Mutex::default(),
             description: Mutex::new(Ok(DescribeRingResponse::default())),
+            nodes: Mutex::default(),
             admin: Mutex::default(),
             ring: Mutex::new(Arc::new(|_| RingReply::Say(RingAnswer::Progress(ProgressResponse::default())))),
             ring_calls: Mutex::default(),
@@ -258,6 +264,7 @@ impl Node {
         self.state.seen.lock().unwrap().iter().filter(|(_, alone)| *alone).count()
     }
 
+    /// The number of sessions that were begun.
     pub fn sessions(&self) -> usize {
         self.state.sessions.load(Ordering::Relaxed)
     }

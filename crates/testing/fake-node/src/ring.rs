@@ -12,6 +12,7 @@ use super::service::Service;
 
 /// A call that came.
 #[derive(Debug, Clone, PartialEq)]
+#[allow(missing_docs, reason = "the methods of RingAdmin")]
 pub enum RingCall {
     Plan(PlanRequest),
     Apply(ApplyRequest),
@@ -23,6 +24,7 @@ pub enum RingCall {
 
 /// An answer to such a call.
 #[derive(Debug, Clone)]
+#[allow(missing_docs, reason = "the methods of RingAdmin")]
 pub enum RingAnswer {
     Plan(PlanResponse),
     Apply(ApplyResponse),
@@ -35,7 +37,9 @@ pub enum RingAnswer {
 /// The reaction to such a call.
 #[derive(Debug, Clone)]
 pub enum RingReply {
+    /// Answers.
     Say(RingAnswer),
+    /// Answers with an error.
     Refuse(Status),
     /// Does not answer.
     Never,

@@ -54,6 +54,7 @@ pub fn fail(code: ErrorCode) -> Response {
     Response::Failure(Failure { code: code as i32, message: format!("the fake node says {}", code.as_str_name()) })
 }
 
+/// The key of a request.
 pub fn key_of(request: &Request) -> &Bytes {
     match request {
         Request::Get(get) => &get.key,

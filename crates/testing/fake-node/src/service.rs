@@ -112,7 +112,8 @@ impl Service {
 #[tonic::async_trait]
 impl Admin for Service {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        self.admin(StatusResponse { asked: self.name.clone(), ..StatusResponse::default() })
+        let nodes = self.state.nodes.lock().unwrap().clone();
+        self.admin(StatusResponse { nodes, asked: self.name.clone(), ..StatusResponse::default() })
     }
 
     async fn create_bucket(

@@ -1,118 +1,178 @@
-# shellcheck shell=bash
-# How .ci/run runs its steps: their logs and times, lanes beside the main one, and the summary. Sourced.
-#
-# All processes of a run share the folder $scratch. It has a log for each step, and the files `steps` and `suites`
-# with a line for each result.
+# shellcheck shell=bash disable=SC2154
+# The steps of .ci/run. Each installs what it needs, so each can run alone. Sourced.
 
-lanes=()
-within=''
-
-begin() {
-  scratch=$(mktemp -d)
-  export DYNAMO_CI_SCRATCH=$scratch
-  touch "$scratch"/{steps,suites}
-  trap finish EXIT
-  trap 'exit 130' INT TERM
+# Each call names the whole workspace. With fewer packages, dependencies get other features and are built again.
+suite() {
+  local runner
+  runner="CARGO_TARGET_$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')_RUNNER"
+  env "$runner=$PWD/.ci/runner" cargo test --workspace --locked --no-fail-fast "$@"
 }
 
-record() { printf '%-7s %5d s  %s\n' "$@" >>"$scratch/steps"; } # RESULT SECONDS NAME
+# All optimised steps share this build. The feature only makes the known-bad variants available.
+optimised=(--profile checked --features dynamo-sim/known-bad)
 
-has_passed() { grep -qx "passed *[0-9]* s  $1" "$scratch/steps"; } # STEP
+# The small test gives the dependencies the features that they have in `cargo test`.
+programs() { cargo build --workspace --locked --test connections "$@"; }
 
-# run STEP...: one after another. Never call it in a condition: bash would ignore `set -e` inside the steps.
-run() {
-  local step began code
-  for step in "$@"; do
-    printf '\n=== %s\n' "$step"
-    began=$SECONDS
-    : >"$scratch/$step.log"
-    set +e
-    (
-      set -e
-      # The step writes to a file: a process that a failed test leaves behind would keep a pipe open for ever.
-      pid=$BASHPID
-      tail -n +1 -s 0.1 -f --pid="$pid" "$scratch/$step.log" &
-      exec >>"$scratch/$step.log" 2>&1
-      "$step"
-    ) | cat
-    code=$?
-    set -e
-    if [ $code = 0 ]; then
-      record passed $((SECONDS - began)) "$step"
-    else
-      record FAILED $((SECONDS - began)) "$step"
-      # shellcheck disable=SC2154  # .ci/run sets it
-      [[ " ${setup[*]} " != *" $step "* ]] || exit $code
-    fi
-  done
+apt_get() { flock /tmp/dynamo-apt.lock apt-get -qq "$@"; }
+
+package_index() { compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || apt_get update; }
+
+debian() { # PROGRAM [PACKAGE...]: installs them if the program is missing
+  command -v "$1" >/dev/null || { apt_get update && apt_get install -y --no-install-recommends "$@"; }
 }
 
-# beside FUNCTION ARGUMENT...: starts a lane. It has a session of its own, so it has its own priority, and one signal
-# ends all of its processes.
-beside() {
-  CARGO_TERM_QUIET=true setsid .ci/run --lane "$@" >"$scratch/$1.lane" 2>&1 &
-  lanes+=($!)
+# Checks
+
+format() { cargo fmt --all -- --check; }
+
+clippy() {
+  cargo clippy --workspace --locked --features dynamo-sim/known-bad --lib --bins --examples --benches --tests \
+    --test '*' -- -D warnings
+  .ci/purity
 }
 
-lane() {
-  scratch=$DYNAMO_CI_SCRATCH
-  echo $$ >"$scratch/$1.pid"
-  # shellcheck disable=SC2064  # $1 is this function's
-  trap "rm -f '$scratch/$1.pid'" EXIT
-  "$@"
+scripts() {
+  .ci/lint --prove
+  .ci/lint
 }
 
-# shellcheck disable=SC2154  # .ci/run sets the lists
-when_idle() { # SECONDS in which the slow steps may begin
-  # A kernel with autogroups weighs sessions against each other, and nice counts only within a session.
-  [ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup || true
-  renice -n 19 -p $$ >/dev/null
-  run "${computing[@]}"
-  by_turns $(($1 - SECONDS)) "${slow_computing[@]}"
+docs() { RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked; }
+
+dependencies() { .ci/licences; }
+
+# Suites
+
+tests() { suite; } # the README's command
+
+operator() { # and the other crates that need Kubernetes' libraries, which take minutes to build
+  DYNAMO_CI_PACKAGES='dynamo-operator dynamo-crd dynamo-kubectl dynamo-test-apiserver dynamo-e2e-client xtask' \
+    suite --lib --bin kubectl-dynamo --bin dynamo-e2e-client --bin xtask --test rules --test xtask
 }
 
-# The step whose turn it is may begin up to 20 minutes late. A run that is later still has to end.
-by_turns() { # SECONDS STEP...
-  local end=$((SECONDS + $1)) suites=("${@:2}") grace=$((20 * 60)) first suite
-  first=$(($(git rev-list --count HEAD) % ${#suites[@]}))
-  for suite in "${suites[@]:first}" "${suites[@]:0:first}"; do
-    within=$((end > SECONDS ? end - SECONDS : 0))
-    if [ $SECONDS -lt $((end + grace)) ]; then run "$suite"; else record 'not run' 0 "$suite"; fi
-    grace=0
-  done
+commands() { suite --test commands; }
+
+faults() { suite --test faults; }
+
+long() { # [TEST_BINARY...]
+  local names=("$@")
+  [ $# -gt 0 ] || mapfile -t names < <(sed -n 's/^long:\([^ ]*\).*/\1/p' .ci/turns)
+  suite "${optimised[@]}" "${names[@]/#/--test=}"
 }
 
-join_lanes() {
-  local pid
-  printf '\n=== waiting for the steps that run beside the tests\n'
-  for pid in "${lanes[@]}"; do wait "$pid" || record FAILED 0 "a lane ended with exit code $?"; done
-  lanes=()
-  cat "$scratch"/*.lane
+soak() {
+  package_index
+  suite "${optimised[@]}" --test soak
 }
 
-# Failures come last, because readers begin at the end of a long output, and some systems keep only the end.
-finish() {
-  local code=$? pid step
-  set +e
-  for pid in "${lanes[@]}"; do kill -- "-$pid" 2>/dev/null; done
-  wait
-  [ ! -s "$scratch/suites" ] || { printf '\n=== test suites\n'; sort -k 2,2n "$scratch/suites"; }
-  printf '\n=== steps\n'
-  cat "$scratch/steps"
-  while read -r step; do
-    code=1
-    [ -f "$scratch/$step.log" ] || continue
-    printf '\n=== why %s failed\n' "$step"
-    { grep -aE -A 2 '^(FAILED|error)|panicked at' "$scratch/$step.log" || tail -n 20 "$scratch/$step.log"; } |
-      cut -c 1-400 | tail -n 60
-  done < <(sed -n 's/^FAILED *[0-9]* s  //p' "$scratch/steps")
-  echo
-  grep -h ^FAILED "$scratch"/{suites,steps}
-  if [ $code = 0 ]; then
-    echo "passed in $((SECONDS / 60)) min $((SECONDS % 60)) s"
-    rm -rf "$scratch"
-  else
-    echo "FAILED after $((SECONDS / 60)) min $((SECONDS % 60)) s; the logs are in $scratch"
-  fi
-  exit $code
+sdk() {
+  debian chromium fonts-dejavu-core
+  .ci/s3
+  suite --test sdk
+}
+
+conformance() { suite --test conformance; }
+
+clients() { suite --test clients -- "$@"; } # [kcl | opentofu]
+
+s3() {
+  package_index
+  .ci/s3
+  suite --test s3
+}
+
+released() {
+  .ci/released
+  suite --test released
+}
+
+promtool() ( # Only the program: installing the package would also start a server.
+  local program=$cache/dynamo-promtool/promtool
+  [ ! -x "$program" ] || return 0
+  mkdir -p "${program%/*}"
+  cd "$scratch" || return
+  apt_get update
+  apt_get download prometheus
+  dpkg --fsys-tarfile prometheus_*.deb | tar xO ./usr/bin/promtool >"$program.new"
+  chmod +x "$program.new"
+  mv "$program.new" "$program"
+)
+
+kubernetes() { # [oldest | newest]
+  DYNAMO_KUBERNETES=${1:-$DYNAMO_KUBERNETES}
+  e2e/kind/build control-plane
+  e2e/kind/build helm
+  promtool
+  suite --test kubernetes
+}
+
+benchmarks() { # that they work; docs/bench/run measures
+  debian valgrind
+  .ci/s3
+  e2e/kind/build control-plane # for etcd
+  suite --bin dynamo-bench --test benchmarks
+}
+
+paper() { suite "${optimised[@]}" --test paper; }
+
+# The simulator
+
+# The same content runs the same seeds, so you see a failure before you send the change.
+simulator() { # [SEEDS]. Only the default number is sure to reach each rare branch.
+  local tree base coverage=(--require-coverage)
+  [ $# = 0 ] || coverage=()
+  tree=$(git rev-parse 'HEAD^{tree}')
+  base="${DYNAMO_SEED_BASE:-$((16#${tree::10}))000}"
+  echo "seeds from $base (DYNAMO_SEED_BASE=$base runs the same)"
+  long sim
+  "$CARGO_TARGET_DIR/checked/dynamo-sim" --seeds "$base..$((base + ${1:-3000}))" "${coverage[@]}"
+}
+
+known_bad() { suite "${optimised[@]}" --test known_bad; }
+
+instructions() {
+  debian valgrind
+  .ci/instructions
+}
+
+# In kind
+
+scenarios() { # [NAME...]
+  e2e/kind/docker-up
+  e2e/kind/build
+  programs --bin={dynamo,dynamo-node,dynamo-operator,dynamo-e2e-client,kubectl-dynamo,kubectl_complete-dynamo}
+  DYNAMO_BINARIES=$CARGO_TARGET_DIR/debug e2e/run "$@"
+}
+
+share() { # I N: every Nth scenario, from the Ith on
+  local names
+  mapfile -t names < <(basename -s .sh e2e/scenarios/*.sh | sed -n "$1~$2p")
+  scenarios "${names[@]}"
+}
+
+kind_tour() {
+  # The page's own PATH has the oldest Kubernetes' kubectl.
+  PATH=$(e2e/kind/build control-plane):$PATH .ci/tour docs/operating/KIND.md
+}
+
+# What users install
+
+installs() {
+  .ci/install build "$scratch/installed"
+  .ci/install try "$scratch/installed"
+}
+
+tour() { .ci/tour docs/using/TOUR.md; }
+
+release() { # scenario 29 installs the charts and the manifest
+  local folder
+  folder=$(mktemp -d -p "$scratch")
+  debian jq
+  .ci/release "$folder/release"
+  .ci/install unpack "$folder/release" "$folder/unpacked"
+}
+
+artifacts() { # the same with unoptimised programs
+  programs --bin={dynamo,kubectl-dynamo,kubectl_complete-dynamo}
+  DYNAMO_BINARIES=$CARGO_TARGET_DIR/debug release
 }

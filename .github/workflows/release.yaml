@@ -7,7 +7,10 @@ on:
 permissions:
   contents: read
 jobs:
+  full:
+    uses: ./.github/workflows/full.yaml
   files:
+    needs: full
     # The programs need the glibc that they are built with, so this is an old one.
     runs-on: ubuntu-22.04
     steps:
@@ -20,6 +23,7 @@ jobs:
           name: files
           path: ${{ runner.temp }}/release
   images:
+    needs: full
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4

@@ -17,7 +17,7 @@ undoes operator_is_there
 operator_is_there --set "drills.namespaces={$namespace}"
 cluster_applied shop <<<$'storage: {size: 1Gi}\ndynamodb: {}'
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
-boto3_begins shop-connection "$e2e/lib/bank_client.py" "$e2e/../tests/dynamodb/sdk/bank.py"
+boto3_begins shop-connection "$e2e/lib/bank_client.py" "$e2e/../tests/sdk/bank.py"
 k wait pod/s3 --for=condition=Ready --timeout=180s >/dev/null
 applies <<Y
 apiVersion: dynamo-k8s.io/v1alpha1

@@ -5,7 +5,6 @@ use std::{
     io::{BufRead, BufReader, ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
     path::Path,
-    process::Command,
 };
 
 use dynamo_test_cluster::{

@@ -36,15 +36,7 @@ const UNITS: [(&str, u128, u32); 13] = [
 /// More digits than a size of 8 EiB has, before and after the point together.
 const DIGITS_MAX: usize = 30;
 
-/// The number of bytes of a quantity. Fractions are rounded up, as in Kubernetes.
-///
-/// ```
-/// use dynamo_crd::quantity::bytes;
-///
-/// assert_eq!(bytes("20Gi"), Ok(20 << 30));
-/// assert_eq!(bytes("1.5k"), Ok(1500));
-/// assert!(bytes("20 GB").is_err());
-/// ```
+/// The number of bytes of a quantity such as `20Gi`. Fractions are rounded up, as in Kubernetes.
 ///
 /// # Errors
 /// The text is not a quantity, or it is negative, in thousandths, or at least 8 EiB.
@@ -88,14 +80,6 @@ const BINARY: [(&str, u32); 6] = [("Ei", 6), ("Pi", 5), ("Ti", 4), ("Gi", 3), ("
 
 /// The canonical spelling of a quantity, such as `500m` for `0.5` and `1Gi` for `1024Mi`. It is the shorter of the two
 /// that Kubernetes would write. A text that is not a quantity stays as it is.
-///
-/// ```
-/// use dynamo_crd::quantity::normal;
-///
-/// assert_eq!(normal("0.5"), "500m");
-/// assert_eq!(normal("1024Mi"), "1Gi");
-/// assert_eq!(normal("much"), "much");
-/// ```
 pub fn normal(text: &str) -> String {
     billionths(text).map_or_else(|| text.to_owned(), spelled)
 }
@@ -139,6 +123,16 @@ fn spelled(billionths: u128) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn common_quantities_are_read_and_spelled() {
+        assert_eq!(bytes("20Gi"), Ok(20 << 30));
+        assert_eq!(bytes("1.5k"), Ok(1500));
+        assert!(bytes("20 GB").is_err());
+        assert_eq!(normal("0.5"), "500m");
+        assert_eq!(normal("1024Mi"), "1Gi");
+        assert_eq!(normal("much"), "much");
+    }
 
     #[test]
     fn sizes_are_read_as_kubernetes_reads_them() {

@@ -2,22 +2,13 @@
 
 use dynamo_test_cluster::{
     backups::{small_cluster, values},
-    cluster::Cluster,
-    user::{Running, User},
+    released::api::Api,
+    user::User,
 };
 use dynamo_test_support::files::copy_folder;
-use serde_json::{Value, json};
+use serde_json::json;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/process/backups/fixtures");
-
-fn dynamodb(cluster: &Cluster, operation: &str, request: &Value) -> Value {
-    let user = User::new();
-    let mut curl = user.program("curl");
-    curl.args(["-sSf", "--aws-sigv4", "aws:amz:us-east-1:dynamodb", "--user", "local:local"]);
-    curl.args(["-H", "content-type: application/x-amz-json-1.0", "-d", &request.to_string()]);
-    curl.args(["-H", &format!("x-amz-target: DynamoDB_20120810.{operation}")]);
-    Running::start(curl.arg(cluster.described()["nodes"][0]["dynamodb"].as_str().unwrap())).json()
-}
 
 #[test]
 fn a_backup_of_format_1_is_restored() {
@@ -49,7 +40,8 @@ fn a_backup_of_format_1_is_restored() {
     assert_eq!(user.json("bucket describe sessions"), sessions);
     assert_eq!(user.ok("put alice --bucket accounts --add 1").trim(), "43");
 
-    let ttl = dynamodb(&cluster, "DescribeTimeToLive", &json!({ "TableName": "Music" }));
+    let api = Api::of_cluster(&cluster);
+    let ttl = api.call(0, "DescribeTimeToLive", &json!({ "TableName": "Music" }));
     assert_eq!(ttl["TimeToLiveDescription"], json!({ "TimeToLiveStatus": "ENABLED", "AttributeName": "Expires" }));
     let by_plays = json!({
         "TableName": "Music", "IndexName": "ByPlays", "ConsistentRead": true,
@@ -61,5 +53,5 @@ fn a_backup_of_format_1_is_restored() {
             "Song": { "S": name }, "Plays": { "N": plays }, "Cover": { "B": "/wA=" },
         })
     };
-    assert_eq!(dynamodb(&cluster, "Query", &by_plays)["Items"], json!([song("So What", "9"), song("All Blues", "10")]));
+    assert_eq!(api.call(0, "Query", &by_plays)["Items"], json!([song("So What", "9"), song("All Blues", "10")]));
 }

@@ -4,8 +4,7 @@ use std::{collections::BTreeSet, fs, path::PathBuf, time::SystemTime};
 
 use dynamo_test_cluster::{
     backups::{fill, small_cluster, values},
-    cluster::Cluster,
-    user::{Running, User},
+    user::User,
 };
 use serde_json::{Value, json};
 

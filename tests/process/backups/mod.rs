@@ -1,5 +1,4 @@
-//! `dynamo backup` with real clusters, folders and a real S3 server (docs/operating/tasks/BACKUP.md).
+//! `dynamo backup` with real clusters and folders (docs/operating/tasks/BACKUP.md).
 
 mod fixture;
 mod folders;
-mod in_place;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_backup::{CreateOptions, Limits, Refusal, RestoreOptions, State, Traffic};
+use dynamo_test_long::long;
 use dynamo_wire::{
     fingerprint,
     v1::{Coverage, PossibleLoss, Record},
@@ -37,6 +38,7 @@ fn digests_and_fingerprints_keep_their_released_values() {
 }
 
 /// Each partition has 4 MiB, as with 1 GiB in 256 partitions.
+#[long]
 #[tokio::test]
 async fn after_one_percent_has_changed_less_than_three_percent_travel() {
     let (mut place, cluster, mut random) = (Place::new(), Memory::shop(8, 0), StdRng::seed_from_u64(1));
@@ -51,6 +53,7 @@ async fn after_one_percent_has_changed_less_than_three_percent_travel() {
     assert_eq!((next.changed_keys, next.backup.keys(), next.based_on.as_deref()), (328, 32_768, Some("a")));
 }
 
+#[long]
 #[tokio::test]
 async fn a_year_of_daily_backups_stays_bounded() {
     let (mut place, cluster, mut random) = (Place::new(), Memory::shop(1, 0), StdRng::seed_from_u64(2));

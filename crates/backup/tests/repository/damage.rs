@@ -2,6 +2,7 @@
 
 use aws_lc_rs::digest::{SHA256, digest};
 use dynamo_backup::{Error, RestoreOptions, State, Winner};
+use dynamo_test_long::long;
 use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -32,6 +33,7 @@ async fn harmed(place: &Place, object: &str, harm: usize) -> Place {
     place
 }
 
+#[long]
 #[tokio::test]
 async fn verify_names_exactly_the_keys_that_a_damaged_part_loses_and_the_next_backup_is_whole() {
     let (place, cluster) = incremental().await;
@@ -89,6 +91,7 @@ async fn a_restore_does_not_fall_back_to_an_older_backup_by_itself() {
     }
 }
 
+#[long]
 #[tokio::test]
 async fn a_damaged_marker_lock_or_checkpoint_does_no_harm() {
     let (place, cluster) = incremental().await;
@@ -148,6 +151,7 @@ fn rewrite(manifest: &mut Vec<u8>, change: impl FnOnce(&mut Vec<u8>)) {
         [format!("dynamo-backup 1 {} {}\n{header}", header.len(), sha256(header.as_bytes())).into(), body].concat();
 }
 
+#[long]
 #[tokio::test]
 async fn rubbish_in_a_manifest_causes_no_panic_even_with_right_checksums() {
     let ((place, cluster), mut random) = (incremental().await, StdRng::seed_from_u64(3));

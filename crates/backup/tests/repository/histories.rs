@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_backup::{Counts, CreateOptions, Selection, Winner};
+use dynamo_test_long::long;
 use dynamo_wire::v1::{Bucket, Record};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -88,6 +89,7 @@ async fn run_history(random: &mut StdRng) {
     assert!(place.read_only().verify(None, &drop).await.unwrap().damage.is_empty());
 }
 
+#[long]
 #[tokio::test]
 async fn each_backup_restores_what_the_cluster_had() {
     let seeds = std::env::var("DYNAMO_BACKUP_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());

@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use dynamo_backup::{CreateOptions, Error, PruneOptions, Refusal, State};
+use dynamo_test_long::long;
 
 use crate::{assert_refused, cluster::Memory, from, keep_last, named, store::Place};
 
@@ -23,6 +24,7 @@ async fn assert_intact(place: &Place) {
     assert!(verified.damage.is_empty(), "{verified:?}");
 }
 
+#[long]
 #[tokio::test]
 async fn a_backup_that_crashes_anywhere_is_resumed_with_the_writes_since() {
     let mut fewest_keys = u64::MAX;
@@ -105,6 +107,7 @@ async fn the_lock_of_an_ended_process_is_taken_over_only_on_its_machine() {
     }
 }
 
+#[long]
 #[tokio::test]
 async fn prune_at_any_point_of_a_running_backup_does_not_disturb_it() {
     let (place, cluster) = after_one_backup().await;
@@ -127,6 +130,7 @@ async fn prune_at_any_point_of_a_running_backup_does_not_disturb_it() {
     }
 }
 
+#[long]
 #[tokio::test]
 async fn a_paused_backup_whose_lock_expires_fails_or_is_whole() {
     let (place, cluster) = after_one_backup().await;
@@ -148,6 +152,7 @@ async fn a_paused_backup_whose_lock_expires_fails_or_is_whole() {
     }
 }
 
+#[long]
 #[tokio::test]
 async fn a_prune_that_stands_still_anywhere_deletes_nothing_that_a_later_backup_uses() {
     let (place, cluster) = after_one_backup().await;

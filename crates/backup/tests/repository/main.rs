@@ -1,4 +1,4 @@
-//! Backups of a cluster in memory, into a store in memory. `tests/process/backups` has real nodes and a real S3 server.
+//! Backups of a cluster in memory, into a store in memory. `tests/s3` has real nodes and a real S3 server.
 
 mod cluster;
 mod create;

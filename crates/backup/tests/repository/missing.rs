@@ -1,6 +1,7 @@
 //! `prune` in a place whose listing lacks manifests.
 
 use dynamo_backup::{CreateOptions, Error, PruneOptions, State};
+use dynamo_test_long::long;
 
 use crate::{cluster::Memory, keep_last, named, store::Place};
 
@@ -112,6 +113,7 @@ async fn the_user_can_give_up_a_missing_backup() {
     }
 }
 
+#[long]
 #[tokio::test]
 async fn the_next_prune_finishes_one_that_crashed_anywhere() {
     let (whole, _) = five_backups().await;

@@ -110,23 +110,3 @@ pub fn record_key(key: &[u8]) -> RecordKey {
     let partition = partitions().partition_of(Position::of(key));
     RecordKey::new(partition, BUCKET.as_bytes(), key, None).expect("a short key")
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_measured_does_what_it_says() {
-        let (ring, wanted) = (ring(), key(7));
-        let (partition, homes) = look_up(&ring, &wanted);
-        assert_eq!((homes.len(), partition), (3, record_key(&wanted).partition()));
-        let (mine, theirs) = (siblings(3, 2), siblings(2, 5));
-        assert_eq!((mine.siblings().len(), theirs.siblings().len()), (3, 2));
-        assert_eq!(merge(&mine, &theirs).siblings().len(), 3, "two have gone on, the third has not");
-        assert_eq!(&context(&contexts(), &wanted, mine.causality()), mine.causality());
-        assert_eq!(record(&record_key(&wanted), &mine), mine);
-        let mut changed = tree(1000);
-        let before = changed.root();
-        assert_ne!(update(&mut changed, 500), before);
-    }
-}

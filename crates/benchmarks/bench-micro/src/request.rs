@@ -1,15 +1,13 @@
 //! A get and a put from the client's frame to the client's answer, through three nodes in one process. They run the
 //! request path that ships, with all decoding, storing, encoding and merging. There is no socket, thread or disk.
 
-#[path = "../../../protocol/request/tests/request/cluster.rs"]
-mod nodes;
-
 use bytes::Bytes;
 use dynamo_request::{
     ClientRequest, ClientResponse,
     buckets::{BucketSettings, BucketTable},
 };
 use dynamo_ring::Ring;
+use dynamo_test_hosts::request as nodes;
 use dynamo_wire::v1::{
     GetRequest, PutRequest, PutResponse, SessionRequest, SessionResponse, UpdateRequest, UpdateResponse,
     session_request::Request, session_response::Response,
@@ -21,7 +19,7 @@ use crate::parts::{self, BUCKET};
 const MAPS: &str = "with-maps";
 
 /// Three nodes that each have every key.
-pub struct Cluster(nodes::Cluster);
+pub struct Cluster(pub nodes::Cluster);
 
 impl Default for Cluster {
     fn default() -> Cluster {
@@ -96,24 +94,5 @@ impl Cluster {
             ClientResponse::Written { context, siblings } => Response::Put(PutResponse { context, siblings }),
         };
         sent(&SessionResponse { id: 1, response: Some(response) }).response.expect("an answer")
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_was_put_is_got_from_any_and_superseded_by_its_context() {
-        let mut cluster = Cluster::with_keys(10);
-        let (values, context) = cluster.get(parts::key(3));
-        assert_eq!(values, [parts::value(3)]);
-        assert_eq!(cluster.get(parts::key(99)).0, Vec::<Bytes>::new());
-        cluster.put(parts::key(3), parts::value(4), context.clone());
-        assert_eq!(cluster.get(parts::key(3)).0, [parts::value(4)]);
-        cluster.put(parts::key(3), parts::value(5), context);
-        assert_eq!(cluster.get(parts::key(3)).0.len(), 2, "neither had seen the other");
-        assert!(cluster.0.nodes.iter().all(|node| node.store.counters().keys() == 10));
-        assert!(cluster.0.requests.is_empty());
     }
 }

@@ -1,11 +1,11 @@
 //! A client follows the changes of its own cluster, and never uses another one.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::sync::atomic::Ordering;
 
-use dynamo_client::{Client, Code, Config, Error, Put, Written};
+use dynamo_client::{Client, Code, Error, Put, Written};
 use dynamo_wire::v1::{ApplyRequest, Bucket, CancelRequest};
 
-use crate::support::{Cluster, Node, asked_until, get, put};
+use crate::support::{Cluster, Node, asked_until, get, hurried, put};
 
 #[tokio::test]
 async fn a_node_that_has_moved_is_found_at_its_new_address() {
@@ -76,18 +76,16 @@ async fn another_cluster_at_the_same_addresses_gets_nothing() {
         for node in &cluster.nodes {
             node.state.is_older.store(is_older, Ordering::Relaxed);
         }
-        let mut config = cluster.config();
-        config.timeout = Duration::from_secs(1);
-        let client = Client::connect(config).await.unwrap();
+        let client = cluster.client().await;
         put(&client, "k").await.unwrap();
         replaced_by_another(&cluster).await;
         // The read comes first, because it finds that the old session is broken. A write would not know whether it had
         // happened.
-        for error in [get(&client, "k").await.unwrap_err(), put(&client, "k").await.unwrap_err()] {
+        for error in [hurried(get(&client, "k")).await.unwrap_err(), hurried(put(&client, "k")).await.unwrap_err()] {
             assert_eq!(error.code, Code::BadEndpoint, "{error}");
             assert!(!error.may_have_happened(), "{error}");
         }
-        let error = client.describe_ring().await.unwrap_err();
+        let error = hurried(client.describe_ring()).await.unwrap_err();
         assert!(error.message.contains("\"other\"") && error.message.contains("\"fake\""), "{error}");
         assert_eq!(cluster.asked(), 0, "older nodes: {is_older}");
 
@@ -102,18 +100,17 @@ async fn put_large(client: &Client) -> Result<Written, Error> {
     client.put(Put::new("default", "k", vec![0; 1 << 20])).await
 }
 
-/// A cluster of release 0.1.0, whose nodes do not compare names, and a client with a short timeout.
+/// A cluster of release 0.1.0, whose nodes do not compare names, and its client.
 async fn of_the_release() -> (Cluster, Client) {
     let cluster = Cluster::start(3).await;
     cluster.nodes.iter().for_each(|node| node.state.is_older.store(true, Ordering::Relaxed));
-    let config = Config { timeout: Duration::from_secs(1), ..cluster.config() };
-    let client = Client::connect(config).await.unwrap();
+    let client = cluster.client().await;
     put(&client, "k").await.unwrap();
     (cluster, client)
 }
 
-fn refused<T: std::fmt::Debug>(asked: Result<T, Error>) {
-    let error = asked.unwrap_err();
+async fn refused<T: std::fmt::Debug>(call: impl Future<Output = Result<T, Error>>) {
+    let error = hurried(call).await.unwrap_err();
     assert!(error.code == Code::BadEndpoint && !error.may_have_happened(), "{error}");
     for says in ["\"other\"", "\"fake\"", "nothing was read or written", "restart the client"] {
         assert!(error.message.contains(says), "{says}: {error}");
@@ -126,13 +123,13 @@ async fn neither_a_large_value_nor_an_admin_call_goes_to_nodes_of_another_cluste
     let (cluster, client) = of_the_release().await;
     cluster.describe_as("other", &cluster.addresses());
     cluster.forget();
-    refused(put_large(&client).await);
-    refused(client.create_bucket(Bucket::default()).await);
-    refused(client.status().await);
-    refused(client.ring_changes().apply(ApplyRequest::default()).await);
-    refused(client.ring_changes().cancel(CancelRequest::default()).await);
-    refused(client.ring_changes().progress().await);
-    refused(client.ring_changes().view(true).await);
+    refused(put_large(&client)).await;
+    refused(client.create_bucket(Bucket::default())).await;
+    refused(client.status()).await;
+    refused(client.ring_changes().apply(ApplyRequest::default())).await;
+    refused(client.ring_changes().cancel(CancelRequest::default())).await;
+    refused(client.ring_changes().progress()).await;
+    refused(client.ring_changes().view(true)).await;
     let changes = cluster.nodes.iter().map(|node| node.state.ring_calls.lock().unwrap().len());
     assert_eq!((cluster.asked(), changes.sum::<usize>()), (0, 0));
 }
@@ -155,7 +152,7 @@ async fn each_new_connection_for_large_values_is_asked_for_its_cluster_once() {
     cluster.describe_as("other", &cluster.addresses());
     cluster.forget();
     node.state.cut_last().await;
-    refused(put_large(&client).await);
+    refused(put_large(&client)).await;
     assert_eq!(cluster.asked(), 0);
 }
 

@@ -1,7 +1,5 @@
 //! Ring changes: the client repeats calls that can be repeated, and none that may have happened.
 
-use std::time::Duration;
-
 use dynamo_client::{Client, Code, Error};
 use dynamo_wire::{
     CODE_METADATA,
@@ -12,7 +10,7 @@ use dynamo_wire::{
 };
 use tonic::Status;
 
-use crate::support::{Cluster, RingAnswer, RingCall, RingReply};
+use crate::support::{Cluster, RingAnswer, RingCall, RingReply, hurried};
 
 const PLANNED: u64 = 7;
 
@@ -93,12 +91,10 @@ async fn a_change_whose_answer_is_lost_is_not_sent_again_and_what_became_of_it_i
 #[tokio::test]
 async fn a_silent_node_is_waited_for_and_then_not_replaced() {
     let cluster = Cluster::start(2).await;
-    let mut config = cluster.config();
-    config.timeout = Duration::from_millis(300);
-    let client = Client::connect(config).await.unwrap();
+    let client = cluster.client().await;
     let settled = ProgressResponse { version: PLANNED, epoch: 3, ..ProgressResponse::default() };
     first_does(&cluster, RingReply::Never, RingReply::Say(RingAnswer::Progress(settled)));
-    let error = apply(&client).await.unwrap_err();
+    let error = hurried(apply(&client)).await.unwrap_err();
     assert!(error.message.contains("did not answer in time") && error.may_have_happened(), "{error}");
     assert!(error.message.contains("there may still be one"), "{error}");
     assert_eq!(changes(&cluster), [1, 0]);

@@ -84,14 +84,17 @@ async fn writes_go_round_a_node_that_stands_still_until_it_goes_on() {
     walk[0].does(|request| Reply::Late(4 * SILENCE, normal(request)));
     let clock = Clock::stop();
     let later = async {
-        tokio::time::sleep(2 * SILENCE).await;
+        clock.pass(tokio::time::sleep(2 * SILENCE)).await;
+        // The clock stands still, so the node stays paused however long these take.
         for _ in 0..50 {
             put(&client, "k").await.unwrap();
         }
     };
-    let ((first, ()), took) = clock.pass(async { tokio::join!(put(&client, "k"), later) }).await;
-    first.unwrap();
-    assert!(took >= 4 * SILENCE, "{took:?}");
+    let mut first = std::pin::pin!(put(&client, "k"));
+    tokio::select! {
+        early = &mut first => panic!("the write did not wait for its node: {early:?}"),
+        () = later => clock.pass(first).await.0.unwrap(),
+    };
     assert_eq!((walk[0].asked(), walk[1].asked()), (1, 50));
     walk[0].does(|request| Reply::Say(normal(request)));
     clock.pass(put(&client, "k")).await.0.unwrap();

@@ -1,6 +1,7 @@
 //! Batches that can't be done as a whole.
 
 use dynamo_item::Error;
+use dynamo_test_long::long;
 
 use crate::support::*;
 
@@ -40,6 +41,7 @@ fn a_wrong_batch_writes_nothing() {
     assert_eq!(node.ok("Scan", json!({}))["Count"], 0);
 }
 
+#[long]
 #[test]
 fn a_batch_reads_sixteen_megabytes_and_returns_the_other_keys() {
     let (node, keys) = (Node::with_table("N"), Vec::from_iter((0..45).map(|sort| key("a", sort))));

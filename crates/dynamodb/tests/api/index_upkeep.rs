@@ -5,6 +5,7 @@ use dynamo_item::{
     Action, Error, Item, Request, Stamp, TableId,
     log::{self, LogAction},
 };
+use dynamo_test_long::long;
 
 use crate::{
     global_indexes::{attributes, group, index, indexed, item, table},
@@ -85,6 +86,7 @@ fn a_deleted_index_leaves_nothing_and_its_table_is_logged_no_more() {
     assert!(node.state().items.keys().all(|(_, id)| id.marks().is_some()));
 }
 
+#[long]
 #[test]
 fn a_target_that_is_down_delays_only_its_own_entries_until_writers_are_throttled() {
     check_throttling(&indexed());

@@ -3,6 +3,7 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use dynamo_dynamodb::Rights;
 use dynamo_item::Error;
+use dynamo_test_long::long;
 use proptest::{collection, prelude::*};
 
 use crate::support::*;
@@ -33,6 +34,7 @@ fn sum(node: &Node, left: &str, sign: &str, right: &str) -> Result<Json, String>
 }
 
 proptest! {
+    #[long]
     #[test]
     fn any_value_comes_back_as_it_was_put(value in value()) {
         let (node, item) = (Node::with_table("N"), with(key("a", 1), json!({"v": value})));
@@ -40,6 +42,7 @@ proptest! {
         assert_eq!(node.get(key("a", 1)), item);
     }
 
+    #[long]
     #[test]
     fn sums_and_differences_are_exact(numbers: [i128; 2], shifts in [3..128, 3..128], power in -130..88) {
         let (node, text) = (Node::with_table("N"), |number: i128| format!("{number}e{power}"));

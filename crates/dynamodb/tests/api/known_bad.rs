@@ -7,6 +7,7 @@ use dynamo_item::{
     partition_of,
     transaction::{Decided, Step, Verdict},
 };
+use dynamo_test_long::long;
 
 use crate::{
     global_indexes::indexed,
@@ -65,6 +66,7 @@ fn has_committed(state: &State, attempt: u64) -> bool {
     decisions.any(|decided| decided.attempt.id == attempt && matches!(decided.verdict, Verdict::Commit(_)))
 }
 
+#[long]
 #[test]
 #[should_panic(expected = "no write is refused")]
 fn a_log_without_a_limit_is_caught() {

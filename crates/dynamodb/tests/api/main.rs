@@ -1,4 +1,4 @@
-//! Tests of the API over a cluster in memory. `tests/dynamodb` compares it with other implementations.
+//! Tests of the API over a cluster in memory. `tests/conformance` compares it with other implementations.
 
 mod batches;
 mod expressions;

@@ -2,6 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use dynamo_item::{Action, Error};
+use dynamo_test_long::long;
 use proptest::{collection::vec, prelude::*, sample::select};
 
 use crate::support::*;
@@ -19,6 +20,7 @@ fn binary(bytes: &[u8]) -> Json {
 }
 
 proptest! {
+    #[long]
     #[test]
     fn numbers_sort_by_value(drawn in vec((any::<i128>(), 2..128), 1..12), power in -130..88) {
         let node = Node::with_table("N");
@@ -34,6 +36,7 @@ proptest! {
         assert_eq!(found, numbers);
     }
 
+    #[long]
     #[test]
     fn a_query_finds_exactly_its_range_in_table_and_index(
         mut keys in vec([awkward_bytes(), awkward_bytes()], 0..24),

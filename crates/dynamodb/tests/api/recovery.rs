@@ -9,6 +9,7 @@ use dynamo_dynamodb::{
     recovery::{self, Done, Orders, Report, Standing},
 };
 use dynamo_item::TableId;
+use dynamo_test_long::long;
 
 use crate::{memory::START_SECONDS, support::*};
 
@@ -67,6 +68,7 @@ fn put_large(node: &Node, items: usize) {
     (0..items).for_each(|sort| node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(390_000)}}))));
 }
 
+#[long]
 #[test]
 fn a_log_keeps_changes_until_they_are_confirmed_and_throttles_no_write_for_the_archive() {
     let (node, mut collector) = archived();

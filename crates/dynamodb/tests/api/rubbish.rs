@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dynamo_dynamodb::evaluate;
 use dynamo_item::{Decision, Item, Stamp};
+use dynamo_test_long::long;
 use proptest::{
     collection::vec,
     prelude::*,
@@ -54,6 +55,7 @@ fn update() -> Json {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
+    #[long]
     #[test]
     fn any_expression_gets_an_answer(text in TOKENS) {
         let node = node_with_sample();
@@ -65,6 +67,7 @@ proptest! {
         }
     }
 
+    #[long]
     #[test]
     fn any_statement_gets_an_answer(text in mutated_statement(), end: Index) {
         let node = node_with_sample();
@@ -80,6 +83,7 @@ proptest! {
         }
     }
 
+    #[long]
     #[test]
     fn a_damaged_body_gets_an_answer(damage in vec(any::<(Index, u8)>(), 1..3)) {
         let (node, put) = (node_with_sample(), json!({"Item": sample()}));
@@ -93,6 +97,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn the_leader_survives_any_wrong_byte_in_a_program_or_an_item() {
     let node = node_with_sample();

@@ -1,4 +1,4 @@
-//! Signature Version 4. `tests/dynamodb` checks it with the signatures of real SDKs.
+//! Signature Version 4. `tests/sdk` checks it with the signatures of real SDKs.
 
 use dynamo_dynamodb::signature::{Secret, Signed};
 

@@ -2,6 +2,7 @@
 
 use dynamo_dynamodb::Rights;
 use dynamo_item::{Action, Error};
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 use crate::{
@@ -135,6 +136,7 @@ fn clause() -> impl Strategy<Value = String> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
+    #[long]
     #[test]
     fn the_ranges_of_a_clause_give_what_a_scan_gives(clause in clause(), limit in 1..5usize, index in "(\\.by_i)?") {
         let (node, select) = (grid(), format!("SELECT * FROM things{index} WHERE"));

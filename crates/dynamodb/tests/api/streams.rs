@@ -6,6 +6,7 @@ use dynamo_dynamodb::{
     streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
 };
 use dynamo_item::Error;
+use dynamo_test_long::long;
 
 use crate::{memory::START_SECONDS, support::*};
 
@@ -184,6 +185,7 @@ fn a_table_with_a_stream_can_be_deleted_on_full_disks() {
     assert_eq!(describe(&node, &arn)["StreamStatus"], "DISABLED");
 }
 
+#[long]
 #[test]
 fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
     let (node, arn) = streamed(BOTH);

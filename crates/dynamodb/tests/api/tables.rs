@@ -1,6 +1,7 @@
 //! Creating, changing and deleting tables, and the cache of their definitions.
 
 use dynamo_item::Error;
+use dynamo_test_long::long;
 
 use crate::{
     memory::{PARTITIONS, START_SECONDS},
@@ -138,6 +139,7 @@ fn a_node_with_an_outdated_definition_uses_the_new_table() {
     node.refuses("Scan", json!({}), "ResourceNotFoundException");
 }
 
+#[long]
 #[test]
 fn items_are_served_for_an_hour_without_the_catalog() {
     let node = Node::with_table("N").peer();

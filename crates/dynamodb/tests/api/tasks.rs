@@ -2,6 +2,7 @@
 
 use dynamo_database::tasks::{Progress, TaskKind};
 use dynamo_item::{Action, Error};
+use dynamo_test_long::long;
 
 use crate::{
     memory::{PARTITIONS, START_SECONDS},
@@ -135,6 +136,7 @@ fn nothing_expires_while_the_catalog_is_unreadable() {
     assert!(node.sweep(5000).iter().any(|step| step.expired.is_some()));
 }
 
+#[long]
 #[test]
 fn a_backlog_does_not_lengthen_the_rest_of_expiry() {
     let node = Node::with_table("N");

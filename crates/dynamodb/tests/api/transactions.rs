@@ -2,6 +2,7 @@
 
 use dynamo_dynamodb::Rights;
 use dynamo_item::{Action, Error, Request, Response, TableId, transaction::Step};
+use dynamo_test_long::long;
 
 use crate::{
     global_indexes::{indexed, item},
@@ -76,6 +77,7 @@ fn a_transaction_changes_all_items_or_none_and_gives_its_reasons_in_order() {
     assert_eq!(node.get(key("c", 0)), Json::Null);
 }
 
+#[long]
 #[test]
 fn a_wrong_transaction_writes_nothing() {
     let node = Node::with_table("N");
@@ -202,6 +204,7 @@ pub fn check_late_lock(node: &Node) {
     assert_eq!(balances(node), [-1, 1], "the transfer does not count once");
 }
 
+#[long]
 #[test]
 fn a_decision_stays_while_its_locks_do_and_a_late_step_finds_the_horizon() {
     let node = abandoned(true);

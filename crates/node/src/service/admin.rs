@@ -5,10 +5,13 @@ use std::sync::Arc;
 use dynamo_gossip::{Creation, Detector, Disk, NodeInfo, PeerState, Phase};
 use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_storage::CompactionPhase;
-use dynamo_wire::v1::{
-    Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
-    DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest,
-    StatusResponse, admin_server::Admin,
+use dynamo_wire::{
+    servers::admin_server::Admin,
+    v1::{
+        Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
+        DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember,
+        StatusRequest, StatusResponse,
+    },
 };
 use tonic::{Request, Response, Status};
 
@@ -198,7 +201,6 @@ fn conflict(bucket @ BucketSettings { name, r, w, strict, .. }: &BucketSettings)
     Refused::new(ErrorCode::BucketConflict, message)
 }
 
-#[tonic::async_trait]
 impl Admin for AdminService {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         let me = self.node.cluster.me;

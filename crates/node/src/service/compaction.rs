@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use dynamo_wire::v1::{CompactionTurnRequest, CompactionTurnResponse, compaction_turns_server::CompactionTurns};
+use dynamo_wire::{
+    servers::compaction_turns_server::CompactionTurns,
+    v1::{CompactionTurnRequest, CompactionTurnResponse},
+};
 use tonic::{Request, Response, Status};
 
 use super::gossip::sender;
@@ -11,7 +14,6 @@ use crate::local_node::LocalNode;
 /// Serves `dynamo.v1.CompactionTurns`.
 pub struct CompactionService(pub Arc<LocalNode>);
 
-#[tonic::async_trait]
 impl CompactionTurns for CompactionService {
     async fn ask(&self, request: Request<CompactionTurnRequest>) -> Result<Response<CompactionTurnResponse>, Status> {
         let (_, extensions, request) = request.into_parts();

@@ -5,10 +5,13 @@
 use std::sync::Arc;
 
 use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
-use dynamo_wire::v1::{
-    BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
-    DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
-    batch_get_response, batch_put_response, kv_server::Kv,
+use dynamo_wire::{
+    servers::kv_server::Kv,
+    v1::{
+        BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
+        DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
+        batch_get_response, batch_put_response,
+    },
 };
 use tonic::{Request, Response, Status};
 
@@ -16,8 +19,10 @@ use super::admin::describe_ring;
 use crate::{
     cluster::membership::Membership,
     local_node::LocalNode,
-    requests,
-    requests::reply::{failure, status},
+    requests::{
+        self,
+        reply::{failure, status},
+    },
 };
 
 /// Serves `dynamo.v1.Kv`.
@@ -62,7 +67,6 @@ fn found(answer: Answer) -> Result<GetResponse, Refused> {
     }
 }
 
-#[tonic::async_trait]
 impl Kv for KvService {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
         found(self.call(ClientRequest::Get(request.into_inner())).await).map(Response::new).map_err(status)

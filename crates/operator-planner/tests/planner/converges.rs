@@ -4,6 +4,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use dynamo_test_long::long;
+
 use crate::world::{World, wanted, zones};
 use dynamo_operator_planner::{Action, PodId};
 use proptest::prelude::*;
@@ -50,25 +52,25 @@ fn run(case: &Case) {
     world.stays_settled();
 }
 
-/// Each run draws other cases, but only a few in a debug build. You can have as many as you like: `PROPTEST_CASES=400
+/// Each run draws other cases. You can have as many as you like: `PROPTEST_CASES=400
 /// cargo test --release -p dynamo-operator-planner --test planner converges`. A case that fails is printed as a `Case`.
 /// Add it to `cases_that_once_failed`.
 fn chosen_at_random() -> ProptestConfig {
-    let told = ProptestConfig::default();
-    let cases = if cfg!(debug_assertions) { 24 } else { told.cases };
     // A shorter case takes another course, so cases are not shrunk. Nothing is saved beside this file either.
-    ProptestConfig { cases, max_shrink_iters: 0, failure_persistence: None, ..told }
+    ProptestConfig { cases: 24, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() }
 }
 
 proptest! {
     #![proptest_config(chosen_at_random())]
 
+    #[long]
     #[test]
     fn every_case_ends_as_it_is_wanted_and_harms_nothing_on_the_way(case in cases()) {
         run(&case);
     }
 }
 
+#[long]
 #[test]
 fn edits_while_transfers_run_end_as_the_last_one_says() {
     for seed in 0..8 {
@@ -84,6 +86,7 @@ fn edits_while_transfers_run_end_as_the_last_one_says() {
     }
 }
 
+#[long]
 #[test]
 fn two_operators_that_see_old_things_and_die_often_harm_nothing() {
     for seed in 0..8 {
@@ -135,6 +138,7 @@ fn what_must_not_happen_is_caught() {
 }
 
 /// Cases that once did not settle, or in which an operator did harm.
+#[long]
 #[test]
 fn cases_that_once_failed() {
     let case = |seed, n, more, named, operators, (edits, misfortunes, seconds)| {

@@ -1,6 +1,7 @@
 //! Tests hibernation. The model's judge checks each write, as in `converges`.
 
 use dynamo_operator_planner::{Action, HIBERNATED, PodId, Wanted, Why, conditions, plan};
+use dynamo_test_long::long;
 
 use crate::world::{World, wanted, zones};
 
@@ -33,6 +34,7 @@ fn disks(world: &World) -> Vec<String> {
     world.kube.claims.values().map(|claim| claim.uid.clone()).collect()
 }
 
+#[long]
 #[test]
 fn a_cluster_sleeps_without_a_fault_and_wakes_with_its_disks_and_its_ring() {
     let mut world = settled(1, 7);
@@ -47,6 +49,7 @@ fn a_cluster_sleeps_without_a_fault_and_wakes_with_its_disks_and_its_ring() {
     assert_eq!((disks(&world), world.nodes.epoch), before);
 }
 
+#[long]
 #[test]
 fn edits_of_a_sleeping_cluster_take_effect_when_it_wakes() {
     for replicas in [3, 9] {
@@ -71,6 +74,7 @@ fn a_waking_that_was_interrupted_goes_on_with_the_template_that_the_pods_had() {
     assert_eq!(raised.count(), 2, "{actions:?}");
 }
 
+#[long]
 #[test]
 fn a_change_of_the_ring_ends_before_the_pods_stop() {
     for replicas in [3, 9] {
@@ -105,6 +109,7 @@ fn a_paused_cluster_goes_on_serving() {
     assert_eq!(world.kube.pods.len(), 3);
 }
 
+#[long]
 #[test]
 fn a_disk_that_is_deleted_during_sleep_is_replaced() {
     for pod in [PodId::new("c-a", 0), PodId::new("c-a", 1), PodId::new("c-c", 0)] {
@@ -116,9 +121,10 @@ fn a_disk_that_is_deleted_during_sleep_is_replaced() {
     }
 }
 
+#[long]
 #[test]
 fn hibernation_amid_edits_and_accidents_harms_nothing() {
-    for seed in 0..if cfg!(debug_assertions) { 24 } else { 700 } {
+    for seed in 0..100 {
         let mut world = settled(seed, 3 + seed as u32 % 5);
         world.weather.rough = true;
         for _ in 0..600 {

@@ -1,6 +1,7 @@
 //! Tests memory limits that are too small.
 
 use dynamo_operator_planner::{MemoryShort, PodId, Why, conditions, plan};
+use dynamo_test_long::long;
 
 use crate::world::{World, wanted};
 
@@ -8,6 +9,7 @@ fn waits(world: &World) -> Vec<Why> {
     plan(&world.wanted, &world.observe(0), &world.leaders[0].memory).waits
 }
 
+#[long]
 #[test]
 fn a_rollout_stops_at_the_first_node_that_is_killed_for_lack_of_memory() {
     let mut world = World::new(7, wanted(3, 3), "abc", 1);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_test_long::long;
+
 use crate::world::{World, wanted, zones};
 use dynamo_operator_planner::{Action, Memory, Plan, PodId, Why, disruption_slot::Work, plan};
 
@@ -45,6 +47,7 @@ fn volumes_that_may_not_grow_keep_no_node_from_joining_or_restarting() {
     goes_on(&mut world, |action| matches!(action, Action::GrowClaim { .. }), 6);
 }
 
+#[long]
 #[test]
 fn a_disk_that_may_not_be_given_up_keeps_no_node_from_joining_or_restarting() {
     let mut world = settled(6);
@@ -57,6 +60,7 @@ fn a_disk_that_may_not_be_given_up_keeps_no_node_from_joining_or_restarting() {
     goes_on(&mut world, |action| matches!(action, Action::DeleteClaim { .. }), 9);
 }
 
+#[long]
 #[test]
 fn disks_that_may_not_be_deleted_or_marked_keep_the_rest_from_nothing() {
     let refuses: [fn(&Action) -> bool; 2] = [
@@ -109,6 +113,7 @@ fn a_pod_that_may_not_be_restarted_keeps_no_node_from_leaving() {
 
 /// Different writes are refused for some time while a cluster is edited. What goes on in the meantime must do no
 /// harm.
+#[long]
 #[test]
 fn what_goes_on_beside_a_refused_write_harms_nobody() {
     let refusals: [fn(&Action) -> bool; 11] = [

@@ -1,5 +1,7 @@
 //! Tests what people do to a cluster, one thing after the other and without accidents.
 
+use dynamo_test_long::long;
+
 use crate::world::{World, wanted, zones};
 use dynamo_operator_planner::{Action, HostView, Mark, PARKED, PodId, Reclaim, Why, disruption_slot::Work, plan};
 
@@ -154,6 +156,7 @@ fn a_rollout_begins_with_one_pod_and_goes_on_by_zones() {
     world.stays_settled();
 }
 
+#[long]
 #[test]
 fn a_bad_image_stops_after_the_first_pod_and_the_reverted_spec_gets_through() {
     let mut world = settled(6);

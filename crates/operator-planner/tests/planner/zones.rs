@@ -2,6 +2,7 @@
 //! there nevertheless.
 
 use dynamo_operator_planner::{Founders, PodId, Why, plan};
+use dynamo_test_long::long;
 
 use crate::world::{World, wanted, zones};
 
@@ -81,6 +82,7 @@ fn a_founder_that_no_machine_took_starts_elsewhere_and_leaves_once_its_zone_is_t
     world.stays_settled();
 }
 
+#[long]
 #[test]
 fn operators_that_see_old_things_and_die_free_a_founder_and_harm_nothing() {
     for seed in 0..8 {

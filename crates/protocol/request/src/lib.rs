@@ -16,7 +16,7 @@
 //! This crate does not count replies towards R and W (`quorum` does), does not create or merge versions (`version`
 //! does, inside the store), and does not change the ring or compare replicas (`maintenance` does).
 //!
-//! The smallest host is `tests/request/cluster.rs`.
+//! The smallest host is in `crates/testing/test-hosts`.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

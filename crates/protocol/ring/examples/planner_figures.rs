@@ -12,19 +12,7 @@ use dynamo_ring::{
     Member, NodeId, PartitionCount, Ring,
     planner::{self, Plan},
 };
-
-/// Numbers that look random (splitmix64).
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = self.0;
-        bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (bits ^ bits >> 31) % bound
-    }
-}
+use dynamo_test_support::chance::Chance;
 
 /// A cluster that changes at random.
 struct Cluster {

@@ -13,13 +13,12 @@
 //! (`journal::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
 //! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
 
-use std::{
-    path::{Path, PathBuf},
-    process::Command,
-    sync::Arc,
-};
+use std::{path::Path, sync::Arc};
 
-use dynamo_test_support::file_operations;
+use dynamo_test_support::{
+    file_operations,
+    processes::{order, this_test},
+};
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, Readable,
     compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict},
@@ -96,13 +95,9 @@ fn a_journal_has_its_length_from_the_start_and_a_successor_beyond_64_million_byt
     assert_eq!(dir.path().join("1.jnl").metadata().unwrap().len(), 64 << 20);
 }
 
-const CHILD: &str = "DYNAMO_SYNC_ORDER_CHILD";
-
-/// Not a test by itself: it fills a journal in a child process. Without its environment variable it does nothing.
-#[test]
-fn child_fills_a_journal() {
-    let Ok(folder) = std::env::var(CHILD).map(PathBuf::from) else { return };
-    let (keyspace, _database) = database(&folder);
+/// Runs in a child process.
+fn child_fills_a_journal(folder: &Path) {
+    let (keyspace, _database) = database(folder);
     write(&keyspace, 0..62);
     keyspace.rotate_memtable_and_wait().unwrap();
     write(&keyspace, 62..63);
@@ -112,12 +107,13 @@ fn child_fills_a_journal() {
 /// power cut could remove an acknowledged write from both. In fjall: `journal/writer.rs`, `Writer::rotate`.
 #[test]
 fn a_journal_is_synced_in_full_before_it_has_a_successor() {
+    if let Some(order) = order() {
+        return child_fills_a_journal(order.as_ref());
+    }
     let dir = tempfile::tempdir().unwrap();
     let (library, log) = (file_operations::library(dir.path()), dir.path().join("log"));
     let folder = dir.path().join("engine");
-    let child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "engine::assumptions::child_fills_a_journal"])
-        .env(CHILD, &folder)
+    let child = this_test(&folder)
         .env("LD_PRELOAD", &library)
         .env("FILES_IN", &folder)
         .env("FILES_LOG", &log)

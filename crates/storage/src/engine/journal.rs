@@ -266,11 +266,12 @@ fn only_zeroes(path: &Path, from: u64) -> io::Result<bool> {
     use std::io::Seek;
     let mut file = File::open(path)?;
     file.seek(io::SeekFrom::Start(from))?;
-    let mut buffer = vec![0; 1 << 20];
+    // A comparison of slices is fast without optimisation, too. The store stands still meanwhile.
+    let (mut buffer, zeroes) = (vec![0; 1 << 20], vec![0; 1 << 20]);
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(true),
-            read if buffer[..read].iter().any(|byte| *byte != 0) => return Ok(false),
+            read if buffer[..read] != zeroes[..read] => return Ok(false),
             _ => {}
         }
     }

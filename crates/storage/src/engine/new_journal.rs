@@ -72,6 +72,7 @@ mod tests {
     };
 
     use bytes::Bytes;
+    use dynamo_test_support::processes::{order, this_test};
 
     use super::{
         super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space},
@@ -97,16 +98,11 @@ mod tests {
         }
     }
 
-    /// An environment variable for the child process: the key to write, and the folder.
-    const CHILD: &str = "DYNAMO_RENEW_CHILD";
     /// The exit code of a child that found everything in order.
     const ENDED: i32 = 7;
 
-    /// Not a test by itself. In a child process, it checks that earlier keys are there, writes a key, and exits at
-    /// once, whatever its threads are doing. Without its environment variable it does nothing.
-    #[test]
-    fn child_writes_and_ends_at_once() {
-        let Ok(order) = std::env::var(CHILD) else { return };
+    /// Checks that earlier keys are there, writes a key, and exits at once, whatever its threads are doing.
+    fn child_writes_and_ends_at_once(order: &str) {
         let (key, folder) = order.split_once(' ').unwrap();
         let (key, folder) = (key.parse().unwrap(), Path::new(folder));
         let before = journal::newest(folder).unwrap();
@@ -124,13 +120,12 @@ mod tests {
 
     #[test]
     fn an_opened_journal_has_a_successor_of_full_length_soon_and_nothing_is_lost_whenever_it_ends() {
+        if let Some(order) = order() {
+            return child_writes_and_ends_at_once(&order);
+        }
         let folder = tempfile::tempdir().unwrap();
         for key in 0..8 {
-            let ended = std::process::Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", "engine::new_journal::tests::child_writes_and_ends_at_once", "--test-threads=1"])
-                .env(CHILD, format!("{key} {}", folder.path().display()))
-                .output()
-                .unwrap();
+            let ended = this_test(format!("{key} {}", folder.path().display())).output().unwrap();
             assert_eq!(ended.status.code(), Some(ENDED), "{ended:?}");
         }
     }

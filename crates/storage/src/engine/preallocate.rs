@@ -60,7 +60,9 @@ impl Preallocator {
     }
 
     fn step(&mut self) -> io::Result<()> {
-        self.buffer.resize(STEP, 0);
+        if self.buffer.is_empty() {
+            self.buffer = vec![0; STEP];
+        }
         let read = self.file.read_at(&mut self.buffer, self.ready)?;
         let part = &self.buffer[..read];
         let data = data_end(part);
@@ -77,7 +79,7 @@ impl Preallocator {
 /// The position behind the last byte that is not zero. Most parts are all zeroes, so it checks many bytes at a time.
 fn data_end(bytes: &[u8]) -> usize {
     const WIDE: usize = 256;
-    let zeroes = bytes.rchunks(WIDE).take_while(|chunk| chunk.iter().fold(0, |all, byte| all | byte) == 0).count();
+    let zeroes = bytes.rchunks(WIDE).take_while(|chunk| **chunk == [0; WIDE][..chunk.len()]).count();
     let rest = &bytes[..bytes.len().saturating_sub(zeroes * WIDE)];
     rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }

@@ -17,6 +17,7 @@ use dynamo_storage::{
     CompactionPhase, DataDir, Op, RecordKey, Settings, Store,
     engine::{Engine, EngineError, FjallEngine, Pace, Reading, Space},
 };
+use dynamo_test_long::long;
 use rand::prelude::*;
 
 use crate::support::*;
@@ -41,6 +42,7 @@ fn mostly_deleted(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
     numbers.step_by(4).map(|number| (number, noise(number.into(), length))).collect()
 }
 
+#[long]
 #[test]
 fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
     // The last blob file with dead values stays.
@@ -58,6 +60,7 @@ fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
 }
 
 /// 40 memtables are more than level 0 takes.
+#[long]
 #[test]
 fn writes_go_on_while_any_merge_is_paused() {
     let dir = tempfile::tempdir().unwrap();
@@ -84,6 +87,7 @@ fn writes_go_on_while_any_merge_is_paused() {
     assert_holds(&engine, &model);
 }
 
+#[long]
 #[test]
 fn a_compaction_that_is_stopped_loses_nothing_and_a_reload_deletes_its_files() {
     let dir = tempfile::tempdir().unwrap();
@@ -100,6 +104,7 @@ fn a_compaction_that_is_stopped_loses_nothing_and_a_reload_deletes_its_files() {
     assert_holds(&engine, &model);
 }
 
+#[long]
 #[test]
 fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() {
     let dir = tempfile::tempdir().unwrap();
@@ -120,6 +125,7 @@ fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() 
 }
 
 /// Values change between small and large, while fjall and the engine both compact.
+#[long]
 #[test]
 fn every_read_has_the_last_write_while_compactions_run() {
     let (seed, dir) = (rand::random(), tempfile::tempdir().unwrap());
@@ -148,6 +154,7 @@ fn every_read_has_the_last_write_while_compactions_run() {
 }
 
 /// A value that changes between small and large is never seen as its stub.
+#[long]
 #[test]
 fn a_reader_beside_the_writer_always_finds_a_whole_value() {
     let dir = tempfile::tempdir().unwrap();
@@ -193,6 +200,7 @@ fn wait_for(store: &Store<Tell>, phase: CompactionPhase) {
     until(&format!("{phase:?}"), || store.compaction().phase == phase);
 }
 
+#[long]
 #[test]
 fn a_store_that_has_shrunk_compacts_when_it_has_room_and_its_turn_even_after_a_restart() {
     let (dir, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(1 << 40)));
@@ -219,6 +227,7 @@ fn a_store_that_has_shrunk_compacts_when_it_has_room_and_its_turn_even_after_a_r
     until("the peak is forgotten", || !dir.path().join("PEAK").exists());
 }
 
+#[long]
 #[test]
 fn a_compaction_stops_when_the_disk_fills_up_and_runs_again_with_more_room() {
     let (dir, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(1 << 40)));

@@ -1,16 +1,16 @@
 //! The conversion of a directory to compressed files, with large values apart.
 
-use std::{fs, os::unix::fs::FileExt, path::Path, process::Command, time::Duration};
+use std::{fs, os::unix::fs::FileExt, path::Path, time::Duration};
 
 use dynamo_storage::{
     CompactionPhase, Settings, Store,
     engine::{FjallEngine, FjallSettings, Pace},
 };
+use dynamo_test_long::long;
+use dynamo_test_support::processes::{order, this_test};
 use lsm_tree::{AbstractTree, CompressionType};
 
 use crate::support::*;
-
-const CHILD: &str = "DYNAMO_CONVERSION_CHILD";
 
 fn settings() -> Settings {
     Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: 4 << 20, ..small() }
@@ -63,6 +63,7 @@ fn a_store_of_an_earlier_run_waits_for_its_turn_however_small_it_is() {
     assert!(!store.compaction().converts);
 }
 
+#[long]
 #[test]
 fn a_large_store_waits_for_its_turn_and_then_compresses_its_old_files() {
     let dir = tempfile::tempdir().unwrap();
@@ -79,17 +80,19 @@ fn a_large_store_waits_for_its_turn_and_then_compresses_its_old_files() {
     assert!((0..1_300).all(|number| stored(&store, &number.to_string()) == [text(number, 100_000)]));
 }
 
-/// Not a test by itself: the process that is killed runs it. Without its environment variable it does nothing.
-#[test]
-fn child_converts() {
-    let Ok(dir) = std::env::var(CHILD) else { return };
-    let (store, _) = open(Path::new(&dir), settings());
+/// Runs in the process that is killed.
+fn child_converts(dir: &Path) {
+    let (store, _) = open(dir, settings());
     convert(&store);
     std::process::exit(0);
 }
 
+#[long]
 #[test]
 fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later() {
+    if let Some(order) = order() {
+        return child_converts(order.as_ref());
+    }
     let (original, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let library = dynamo_test_support::file_operations::library(work.path());
     let (store, _) = open(original.path(), settings());
@@ -104,8 +107,8 @@ fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later()
     let convert_until = |step: usize| {
         let _ = (fs::remove_dir_all(&dir), fs::remove_file(&log));
         copy(original.path(), &dir);
-        let mut child = Command::new(std::env::current_exe().unwrap());
-        child.args(["--exact", "conversion::child_converts"]).env(CHILD, &dir).env("LD_PRELOAD", &library);
+        let mut child = this_test(&dir);
+        child.env("LD_PRELOAD", &library);
         child.env("FILES_IN", &dir).env("FILES_LOG", &log).env("FILES_STOP_AT", step.to_string());
         dynamo_test_support::processes::run_to_end(&mut child).status.success()
     };

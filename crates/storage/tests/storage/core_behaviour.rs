@@ -1,5 +1,7 @@
 //! The core, driven on one thread over an engine in memory: trees, fences and key epochs, also after crashes.
 
+use dynamo_test_long::long;
+
 use crate::support::*;
 use bytes::Bytes;
 use dynamo_merkle::{Shape, Tree};
@@ -211,6 +213,7 @@ fn fences_survive_are_never_lowered_and_come_back_after_a_loss() {
     assert_eq!([1, 2, 3].map(|partition| core.fence(Partition(partition))), [5, 7, 4]);
 }
 
+#[long]
 #[test]
 fn a_batch_larger_than_a_block_of_epochs_is_no_special_case() {
     let mut core = start(&MemoryEngine::new());

@@ -7,6 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_storage::engine::{Effort, Engine, Page, Reading, Scan};
+use dynamo_test_long::long;
 use rand::prelude::*;
 
 use crate::support::*;
@@ -29,6 +30,7 @@ fn read(engine: &dyn Reading, scan: Scan<'_>, from: &[u8], backward: bool) -> Pa
     engine.range(scan, from, backward).unwrap_or_default()
 }
 
+#[long]
 #[test]
 fn the_head_of_a_queue_takes_several_bounded_attempts_once_and_is_a_short_read_from_then_on() {
     for backward in [false, true] {
@@ -60,6 +62,7 @@ fn the_head_of_a_queue_takes_several_bounded_attempts_once_and_is_a_short_read_f
     }
 }
 
+#[long]
 #[test]
 fn a_page_with_many_deleted_keys_between_its_entries_is_a_long_read_and_one_with_few_is_short() {
     let dir = tempfile::tempdir().unwrap();
@@ -85,6 +88,7 @@ fn a_snapshot_from_before_the_deletions_has_their_keys() {
 }
 
 /// The writer stores keys in descending order, in the range that the reader is noting as empty.
+#[long]
 #[test]
 fn a_key_that_is_stored_while_its_gap_is_being_found_is_not_hidden() {
     let dir = tempfile::tempdir().unwrap();
@@ -110,6 +114,7 @@ fn a_key_that_is_stored_while_its_gap_is_being_found_is_not_hidden() {
     }
 }
 
+#[long]
 #[test]
 fn any_read_agrees_with_a_map_whatever_was_deleted_and_stored_again() {
     const KEYS: u32 = 6_000;

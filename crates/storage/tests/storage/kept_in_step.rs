@@ -1,6 +1,8 @@
 //! After any operations, refusals, losses and damage, the trees match the records, the counters match a recount, and
 //! no fence has gone down.
 
+use dynamo_test_long::long;
+
 use crate::support::*;
 use bytes::Bytes;
 use dynamo_merkle::{Shape, Tree};
@@ -276,6 +278,7 @@ impl World {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(250))]
 
+    #[long]
     #[test]
     fn trees_counters_and_fences_are_in_step_after_anything(steps in steps(false)) {
         let mut world = World::new();
@@ -288,6 +291,7 @@ proptest! {
     }
 
     /// After damage, everything matches again once each damaged record was removed, and each tree was rebuilt.
+    #[long]
     #[test]
     fn damage_is_mended_whatever_else_happens(steps in steps(true)) {
         let mut world = World::new();

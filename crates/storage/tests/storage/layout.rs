@@ -5,6 +5,7 @@ use dynamo_ring::{NodeId, Partition};
 use dynamo_storage::key::{ENCODED_BYTES_MAX, hint_key, partition_prefix, split_hint_key, target_prefix};
 use dynamo_storage::record::{HEAD_BYTES, Record, RecordError};
 use dynamo_storage::{DIRECTORY_FORMAT, KeyError, RecordKey, tree_hash};
+use dynamo_test_long::long;
 use dynamo_version::SiblingSet;
 use proptest::prelude::*;
 
@@ -148,6 +149,7 @@ fn keys_and_their_numbers_are_those_of_directory_format_2() {
     assert_eq!((tree_hash(b"") >> 48, tree_hash(b"abc") >> 48, tree_hash(b"abcd") >> 48), (0, 0, 0x6364));
 }
 
+#[long]
 #[test]
 fn fuzz_the_key_decoders() {
     bolero::check!().with_iterations(200_000).for_each(|bytes: &[u8]| {
@@ -169,6 +171,7 @@ fn fuzz_the_key_decoders() {
     });
 }
 
+#[long]
 #[test]
 fn fuzz_the_record_decoder() {
     bolero::check!().with_iterations(200_000).for_each(|bytes: &[u8]| {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use dynamo_storage::engine::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space};
+use dynamo_test_long::long;
 
 use crate::support::until;
 
@@ -10,6 +11,7 @@ fn files(folder: &Path, tree: u8) -> usize {
     std::fs::read_dir(folder.join(format!("keyspaces/{tree}/tables"))).unwrap().count()
 }
 
+#[long]
 #[test]
 fn a_smaller_and_a_larger_size_hold_from_the_next_opening_on() {
     for sizes_mib in [&[64, 1][..], &[1, 2, 3, 4, 64]] {

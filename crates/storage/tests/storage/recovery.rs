@@ -2,19 +2,23 @@
 //!
 //! The killed processes run this test binary with `DYNAMO_STORAGE_CHILD` set.
 
-use crate::support::*;
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{BufRead, BufReader},
+    path::{Path, PathBuf},
+    process::Stdio,
+    sync::mpsc::{SyncSender, sync_channel},
+};
+
 use dynamo_storage::{
     Completion, DIRECTORY_FORMAT, DataDir, Durability, Op, Outcome, Settings, Store, StoreError, disk_probe,
 };
+use dynamo_test_long::long;
+use dynamo_test_support::processes::{order, this_test};
 use proptest::prelude::*;
-use std::collections::BTreeSet;
-use std::fs;
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::mpsc::{SyncSender, sync_channel};
 
-const CHILD: &str = "DYNAMO_STORAGE_CHILD";
+use crate::support::*;
 
 fn settings(durability: Durability) -> Settings {
     // With small memtables, flushes, table writes and journal maintenance happen during the test.
@@ -44,10 +48,8 @@ impl Completion for Print {
     }
 }
 
-/// Not a test by itself: the process that is killed runs it. Without its environment variable it does nothing.
-#[test]
-fn child_writes_until_killed() {
-    let Ok(order) = std::env::var(CHILD) else { return };
+/// Runs in the process that is killed.
+fn child_writes_until_killed(order: &str) {
     let mut words = order.splitn(3, ' ');
     let mode = durability(words.next().unwrap());
     let from: u64 = words.next().unwrap().parse().unwrap();
@@ -72,12 +74,8 @@ fn child_writes_until_killed() {
 
 /// Runs a child until it has acknowledged `count` writes, and kills it. Adds all writes that it acknowledged.
 fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknowledged: &mut BTreeSet<u64>) {
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "recovery::child_writes_until_killed", "--nocapture", "--test-threads=1"])
-        .env(CHILD, format!("{durability} {from} {}", path.display()))
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child =
+        this_test(format!("{durability} {from} {}", path.display())).stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut seen = 0;
     dynamo_test_support::processes::in_time(child.id(), || {
@@ -102,6 +100,9 @@ fn converted() -> tempfile::TempDir {
 }
 
 fn kill_at_random_moments(name: &str) {
+    if let Some(order) = order() {
+        return child_writes_until_killed(&order);
+    }
     let dir = if name == "one-fsync" { tempfile::tempdir().unwrap() } else { converted() };
     let mut acknowledged = BTreeSet::new();
     for _ in 0..3 {
@@ -118,6 +119,7 @@ fn kill_at_random_moments(name: &str) {
     }
 }
 
+#[long]
 #[test]
 fn kill_9_loses_nothing_acknowledged_with_fsync() {
     kill_at_random_moments("fsync");
@@ -128,6 +130,7 @@ fn kill_9_loses_nothing_acknowledged_with_one_fsync() {
     kill_at_random_moments("one-fsync");
 }
 
+#[long]
 #[test]
 fn kill_9_loses_nothing_acknowledged_with_interval() {
     kill_at_random_moments("interval");
@@ -215,6 +218,7 @@ fn examine(dir: &Path, count: u64) -> Found {
     }
 }
 
+#[long]
 #[test]
 fn a_journal_cut_inside_what_was_synced_is_noticed() {
     let image = image(40);
@@ -228,6 +232,7 @@ fn a_journal_cut_inside_what_was_synced_is_noticed() {
     }
 }
 
+#[long]
 #[test]
 fn an_unfinished_end_after_what_was_synced_costs_nothing() {
     let image = image(40);
@@ -244,6 +249,7 @@ fn an_unfinished_end_after_what_was_synced_costs_nothing() {
     }
 }
 
+#[long]
 #[test]
 fn a_cut_file_of_any_kind_is_noticed_or_harmless() {
     let image = image(1_200);
@@ -275,6 +281,7 @@ fn a_cut_file_of_any_kind_is_noticed_or_harmless() {
     }
 }
 
+#[long]
 #[test]
 fn a_file_that_is_missing_is_noticed() {
     let image = image(1_200);
@@ -313,6 +320,7 @@ fn a_cut_journal_is_noticed_if_only_the_large_values_needed_it() {
     assert!(refused.to_string().contains("the large values have 1 batches and their keys 2"), "{refused}");
 }
 
+#[long]
 #[test]
 fn a_missing_tree_of_large_values_is_noticed() {
     let image = image(1_200);
@@ -322,6 +330,7 @@ fn a_missing_tree_of_large_values_is_noticed() {
     assert_eq!(examine(image.path(), 1_200), Found::Refused, "an empty one does not take its place");
 }
 
+#[long]
 #[test]
 fn a_damaged_large_value_is_a_damaged_record_that_can_be_mended() {
     let image = image(1_200);
@@ -340,6 +349,7 @@ fn a_damaged_large_value_is_a_damaged_record_that_can_be_mended() {
 }
 
 /// This is the state after an incomplete copy.
+#[long]
 #[test]
 fn nothing_is_deleted_of_a_tree_that_lacks_its_manifest_where_the_high_water_file_is_missing_too() {
     for tree in ["engine/keyspaces/1", "engine/keyspaces/2"] {
@@ -358,6 +368,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     /// Flipped bits anywhere in the journal never lose or change records without an error.
+    #[long]
     #[test]
     fn flipped_bits_in_the_journal_are_noticed(flips in prop::collection::vec((0.0..1.0f64, 0u8..8), 1..3)) {
         static IMAGE: std::sync::OnceLock<tempfile::TempDir> = std::sync::OnceLock::new();
@@ -374,6 +385,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn a_loss_is_told_at_each_opening_until_the_node_says_that_it_knows() {
     let image = image(40);

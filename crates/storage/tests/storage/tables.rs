@@ -12,6 +12,7 @@ use dynamo_storage::{
     engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space},
     tables::{Change, Chunk, Detail, TableOp, TableOutcome, TableRead},
 };
+use dynamo_test_long::long;
 use dynamo_version::SiblingSet;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -218,6 +219,7 @@ fn queries_by_sort_key_and_by_index_agree_with_a_sorted_map() {
     });
 }
 
+#[long]
 #[test]
 fn a_comparison_moves_only_what_differs_even_within_a_large_partition_key() {
     let ((leader_disk, leader), (follower_disk, follower)) = (memory(), memory());
@@ -469,6 +471,7 @@ fn copy_by_sums(leader: &Store<Tell>, follower: &Store<Tell>) -> Option<usize> {
     }
 }
 
+#[long]
 #[test]
 fn a_follower_that_has_missed_only_the_latest_writes_gets_just_these_by_the_sums_of_its_leaves() {
     let item = |number: u32, value: Option<&[u8]>| write(TABLE, key(b"large", &number.to_be_bytes()), value);

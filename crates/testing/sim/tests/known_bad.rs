@@ -1,8 +1,6 @@
 //! Checks that the checkers can fail. Each known-bad variant of the protocol is caught within a number of seeds, by a
 //! scenario that the correct protocol passes with the same seeds.
 
-#![cfg(feature = "known-bad")]
-
 use dynamo_sim::{Campaign, Scenario, Tally, Telling, Variant, run};
 
 /// The variant, the scenario, the number of seeds, and the checkers of which one must notice it.

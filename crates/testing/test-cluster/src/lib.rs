@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod counters;
 mod history;
 pub mod http;
+pub mod ledger;
 pub mod load;
 pub mod nodes;
 pub mod packages;

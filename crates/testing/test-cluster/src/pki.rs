@@ -14,6 +14,11 @@ use serde_json::{Value, json};
 /// The name of the cluster that `Nodes` starts.
 pub const CLUSTER: &str = "ours";
 
+/// How the nodes name an authority.
+pub fn fingerprint(authority: &Authority) -> String {
+    dynamo_tls::fingerprint(&authority.der[..].into())
+}
+
 /// The name in a node's certificate.
 pub fn node(name: &str) -> Name {
     Name::new(CLUSTER, Role::Node, name)

@@ -19,6 +19,11 @@ impl Chance {
         self.draw() % limit.max(1)
     }
 
+    /// An index into a list of this length.
+    pub fn index(&mut self, length: usize) -> usize {
+        self.below(length as u64) as usize
+    }
+
     /// True with this probability, in percent.
     pub fn percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
@@ -26,6 +31,15 @@ impl Chance {
 
     /// One of these, if there is any.
     pub fn pick<T: Clone>(&mut self, from: &[T]) -> Option<T> {
-        from.get(self.below(from.len() as u64) as usize).cloned()
+        from.get(self.index(from.len())).cloned()
     }
+}
+
+/// FNV-1a, which is simple and the same everywhere. The last bytes of a key hardly change its first bits, so these are
+/// mixed.
+pub fn hash(key: &[u8]) -> u64 {
+    let hash =
+        key.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
+    let hash = (hash ^ (hash >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (hash ^ (hash >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9)
 }

@@ -14,6 +14,7 @@ use rustix::process::{Pid, kill_process};
 
 /// It only turns a hang into a failure. `DYNAMO_TEST_SECONDS` adds to it.
 const DEADLINE: Duration = Duration::from_secs(300);
+const ORDER: &str = "DYNAMO_TEST_ORDER";
 
 /// A command for a process that the test will send signals to. Otherwise the process would ignore those that the test
 /// ignores, for example under `nohup`.
@@ -76,4 +77,17 @@ pub fn run_to_end(command: &mut Command) -> Output {
 pub fn run_tool(command: &mut Command) -> io::Result<Output> {
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     within(4 * DEADLINE, child.id(), || child.wait_with_output())
+}
+
+/// A command that runs the calling test again in a child process. There, [`order`] returns `order`.
+pub fn this_test(order: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    // With one thread, the harness would print the test's name at the start of the child's first line.
+    command.args(["--exact", thread::current().name().unwrap(), "--nocapture", "--test-threads=2"]).env(ORDER, order);
+    command
+}
+
+/// What the parent has passed to [`this_test`], if this process is its child.
+pub fn order() -> Option<String> {
+    std::env::var(ORDER).ok()
 }

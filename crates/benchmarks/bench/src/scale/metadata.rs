@@ -1,11 +1,6 @@
 //! Computes what a node has to know about the others, by the size of the cluster: the rounds and bytes of gossip, the
 //! ring, and contexts. It runs in virtual time, so the results do not depend on the machine.
 
-// The simulated network of gossip's own tests.
-#[path = "../../../../protocol/gossip/tests/gossip/world/mod.rs"]
-#[allow(dead_code, reason = "gossip's tests use all of it")]
-mod gossip_world;
-
 use bytes::Bytes;
 use dynamo_gossip::{Load, Message, NodeInfo};
 use dynamo_node::gossip_wire;
@@ -13,8 +8,8 @@ use dynamo_ring::{
     Member, NodeId, PartitionCount, Ring, planner,
     ring_config::{Move, Proposed, RingConfig},
 };
+use dynamo_test_hosts::gossip::{self as gossip_world, World};
 use dynamo_version::{Actor, Causality, ContextCodec, Dot, Mode, Payload, SiblingSet, Timestamp};
-use gossip_world::World;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 

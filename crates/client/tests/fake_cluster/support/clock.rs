@@ -41,3 +41,10 @@ impl Clock {
         }
     }
 }
+
+/// For a call that waits until its timeout: runs the clock fast meanwhile. Other calls can then have a long timeout.
+pub async fn hurried<F: Future>(future: F) -> F::Output {
+    let (ready, _) = Clock::stop().pass(future).await;
+    tokio::time::resume();
+    ready
+}

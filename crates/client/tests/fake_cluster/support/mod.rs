@@ -9,7 +9,10 @@ use bytes::Bytes;
 use dynamo_client::{Client, Error, Found, Put, Written};
 pub use dynamo_fake_node::{LONG, Node, Reply, RingAnswer, RingCall, RingReply, fail, key_of as key, normal, until};
 
-pub use self::{clock::Clock, cluster::Cluster};
+pub use self::{
+    clock::{Clock, hurried},
+    cluster::Cluster,
+};
 
 /// Repeats a request until the condition holds.
 pub async fn asked_until<F: Future>(what: &str, mut ask: impl FnMut() -> F, is_so: impl Fn() -> bool) {

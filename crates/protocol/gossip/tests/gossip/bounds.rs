@@ -1,11 +1,12 @@
 //! The size of a message and the memory of a node are bounded, whatever comes in.
 
-use crate::world::{self, SETTINGS, id, info};
 use dynamo_gossip::{
     BUCKETS_MAX, Bucket, BucketMode, BucketState, Digest, Effect, Effects, Failure, Gossip, Message, NodeInfo,
     PeerState, Version,
 };
 use dynamo_ring::NodeId;
+use dynamo_test_hosts::gossip::{SETTINGS, id, info, message_of};
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 const DELTA_NODES_MAX: usize = 256;
@@ -33,7 +34,7 @@ fn tell(gossip: &mut Gossip, message: Message) -> Effects {
 fn exchange(asker: &mut Gossip, asked: &mut Gossip) -> Vec<usize> {
     let mut effects = Effects::new();
     asker.on_tick(1, 0, &mut effects);
-    let asks = effects.into_iter().filter_map(world::message_of).find(|message| matches!(message, Message::Digest(_)));
+    let asks = effects.into_iter().filter_map(message_of).find(|message| matches!(message, Message::Digest(_)));
     let (mut sizes, mut said) = (Vec::new(), vec![asks.expect("a tick asks")]);
     for turn in 0.. {
         let (from, to) = if turn % 2 == 0 { (id(0), &mut *asked) } else { (id(1), &mut *asker) };
@@ -42,7 +43,7 @@ fn exchange(asker: &mut Gossip, asked: &mut Gossip) -> Vec<usize> {
             sizes.extend(size(&message));
             to.on_message(from, message, 1, &mut effects);
         }
-        said.extend(effects.into_iter().filter_map(world::message_of));
+        said.extend(effects.into_iter().filter_map(message_of));
         if said.is_empty() {
             break;
         }
@@ -93,6 +94,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
     /// Most of this knowledge is older than what their digests name.
+    #[long]
     #[test]
     fn whatever_two_nodes_know_of_hundreds_of_others_they_soon_know_the_same(
         told in prop::collection::vec((any::<bool>(), 1_000..2_000_usize, 1..600_usize, 1..4_u64), 1..8),
@@ -257,6 +259,7 @@ fn step(gossip: &mut Gossip, input: Input, now: u64, effects: &mut Effects) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn no_garbage_makes_a_node_panic_or_shout(inputs in prop::collection::vec(any_input(), 0..60)) {
         let mut gossip = Gossip::new(info(0), 1, vec!["a".into()], vec![info(1), info(2)], SETTINGS);

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::world::{SETTINGS, World, id, info};
 use dynamo_gossip::{
     BUCKETS_MAX, Bucket, BucketMode, BucketState, BucketTable, Creation, Digest, Effect, Effects, Gossip, Message,
 };
 use dynamo_ring::NodeId;
+use dynamo_test_hosts::gossip::{SETTINGS, World, id, info};
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 pub fn bucket(name: &str, created_ms: u64, node: usize) -> Bucket {
@@ -77,6 +78,7 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn a_bucket_created_on_both_sides_of_a_partition_has_one_winner(
         seed in any::<u64>(), left in any_bucket(), right in any_bucket(), loss in 0..=30u64,

@@ -1,7 +1,8 @@
 //! What a node says about itself reaches all nodes, whatever the network does (§4.8.1, 4.8.2).
 
-use crate::world::{self, Health, SETTINGS, World, address, info};
 use dynamo_gossip::{Gossip, Load, Message, PeerState, Target};
+use dynamo_test_hosts::gossip::{Health, ROUND, SETTINGS, World, address, id, info};
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 /// A rumour in a cluster of n nodes needs about log2 n + ln n rounds. With 30 % of messages and receipts lost, about
@@ -15,6 +16,7 @@ fn bound(nodes: usize) -> u64 {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn fifty_nodes_that_know_only_seeds_come_to_know_each_other(seed in any::<u64>(), loss in 0..=30u64) {
         let mut world = World::of_strangers(50, &[0, 1, 2], seed);
@@ -33,7 +35,7 @@ proptest! {
         let mut world = World::of_strangers(5, &[0, 1], seed);
         (world.loss, world.doubled) = (loss, doubled);
         if late {
-            world.delay = 2 * world::ROUND;
+            world.delay = 2 * ROUND;
         }
         world.rounds_until(bound(5) + if late { 10 } else { 0 }, "all know all", World::all_know_all);
     }
@@ -49,20 +51,21 @@ proptest! {
             world.cut_both_ways(left, right);
         }
         world.run(15);
-        assert!(!(0..4).any(|node| world.gossip(node).info(world::id(5)).is_some()), "apart");
+        assert!(!(0..4).any(|node| world.gossip(node).info(id(5)).is_some()), "apart");
         world.heal();
         world.loss = loss;
         world.rounds_until(bound(8), "all know all", World::all_know_all);
     }
 
+    #[long]
     #[test]
     fn a_newcomer_that_knows_one_node_is_soon_known_by_all(seed in any::<u64>(), loss in 0..=30u64) {
         let mut world = World::of_members(10, seed);
         world.stop(9, Health::Gone);
         world.run(10);
         world.loss = loss;
-        let newcomer = dynamo_gossip::NodeInfo { id: world::id(99), peer_addr: "new:1".into(), ..info(9) };
-        world.restart_as(9, world::id(99), Gossip::new(newcomer, 1, vec![address(3)], Vec::new(), SETTINGS));
+        let newcomer = dynamo_gossip::NodeInfo { id: id(99), peer_addr: "new:1".into(), ..info(9) };
+        world.restart_as(9, id(99), Gossip::new(newcomer, 1, vec![address(3)], Vec::new(), SETTINGS));
         world.rounds_until(bound(10), "all know the newcomer, and it knows all", World::all_know_all);
     }
 }
@@ -82,6 +85,7 @@ fn quiet_round(world: &mut World) -> (usize, usize) {
     (questions, answers)
 }
 
+#[long]
 #[test]
 fn with_nothing_new_a_round_is_one_question_and_one_empty_answer_for_each_node() {
     for nodes in [2, 5, 30] {
@@ -123,6 +127,7 @@ fn a_dead_node_costs_each_other_one_question_and_its_two_helpers_a_round() {
 }
 
 /// All nodes take writes, so what they store changes all the time.
+#[long]
 #[test]
 fn two_hundred_nodes_under_load_tell_each_other_little_and_all_of_them_hear_it() {
     let nodes = 200;
@@ -145,7 +150,7 @@ fn two_hundred_nodes_under_load_tell_each_other_little_and_all_of_them_hear_it()
     entries.sort_unstable();
     let median = entries[entries.len() / 2];
     assert!(median <= 100, "a digest names {median} of {nodes} nodes");
-    let told = |knows, of| world.gossip(knows).info(world::id(of)).expect("it is known").load.keys;
+    let told = |knows, of| world.gossip(knows).info(id(of)).expect("it is known").load.keys;
     let oldest = (0..nodes * nodes).map(|pair| told(pair % nodes, pair / nodes)).min();
     assert!(oldest >= Some(10), "in 50 rounds each had something to say twice, and it is known: {oldest:?}");
 }
@@ -155,7 +160,7 @@ fn what_a_few_nodes_store_is_news_each_second_and_that_they_hold_hints_at_once()
     let mut alone = Gossip::new(info(0), 1, Vec::new(), (1..100).map(info).collect(), SETTINGS);
     let mut said = |keys, hints_held, now_s: f64| {
         alone.set_load(Load { keys, hints_held, ..Load::default() }, (now_s * 1e6) as u64);
-        let load = alone.info(world::id(0)).unwrap().load;
+        let load = alone.info(id(0)).unwrap().load;
         (load.keys, load.hints_held)
     };
     assert_eq!(said(1, 0, 1.0), (1, 0));
@@ -171,7 +176,7 @@ fn what_a_few_nodes_store_is_news_each_second_and_that_they_hold_hints_at_once()
 fn a_seed_that_restarts_learns_again_of_the_nodes_that_joined_later() {
     for seed in 0..20 {
         let mut world = World::of_strangers(3, &[0], seed);
-        let settled = world.now + 30 * world::ROUND;
+        let settled = world.now + 30 * ROUND;
         world.rounds_until(40, "all have answered all", |world| world.now >= settled);
         world.restart(0, Gossip::new(info(0), 2, vec![address(0)], Vec::new(), SETTINGS));
         world.rounds_until(30, "all know all", World::all_know_all);

@@ -1,12 +1,11 @@
 //! Deleted buckets stay deleted, and a name that is used again gets a new generation.
 
 use dynamo_gossip::{BUCKETS_MAX, Bucket, BucketState, BucketTable, Creation, DELETIONS_MAX};
+use dynamo_test_hosts::gossip::World;
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
-use crate::{
-    buckets::{any_bucket, bucket, create, part, table},
-    world::World,
-};
+use crate::buckets::{any_bucket, bucket, create, part, table};
 
 /// The deletion of a later generation has a higher number, as in a cluster.
 fn any_table() -> impl Strategy<Value = BucketTable> {
@@ -45,6 +44,7 @@ fn after(numbers: impl Iterator<Item = usize>) -> BucketTable {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn the_merge_is_a_join(a in any_table(), b in any_table(), c in any_table()) {
         prop_assert_eq!(&joined(&a, &a), &a);

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::world::{self, DOWN_AFTER, Health, ROUND, World, configured, id};
 use dynamo_gossip::{Effects, Failure, Gossip, Message, PeerState};
 use dynamo_ring::NodeId;
+use dynamo_test_hosts::gossip::{
+    DOWN_AFTER, Health, ROUND, SETTINGS, World, configured, id, info, message_of, sent_to_node,
+};
+use dynamo_test_long::long;
+use dynamo_test_support::chance::Chance;
 use proptest::prelude::*;
 
 /// How many rounds it takes until a silent peer of a small cluster is down. In one round of four a node happens to ask
@@ -49,7 +53,7 @@ proptest! {
         }
         prop_assert_eq!(world.turns.len(), 4 * 2, "nothing else turned: {:?}", &world.turns);
         let configuration = (0..4).map(configured).collect();
-        world.restart(4, Gossip::new(world::info(4), 2, Vec::new(), configuration, world::SETTINGS));
+        world.restart(4, Gossip::new(info(4), 2, Vec::new(), configuration, SETTINGS));
         // The peer is the only silent one, so each node asks it in each round.
         world.rounds_until(3, "up for all", |world| (0..4).all(|node| world.state(node, 4) == PeerState::Up));
     }
@@ -81,6 +85,7 @@ proptest! {
         world.rounds_until(3, "up at both ends", |world| ends(world) == [PeerState::Up; 2]);
     }
 
+    #[long]
     #[test]
     fn each_of_many_suspects_is_asked_about_in_its_turn(seed in any::<u64>()) {
         let mut world = world_of_peers(9, seed);
@@ -96,6 +101,7 @@ proptest! {
         }
     }
 
+    #[long]
     #[test]
     fn a_node_that_starts_before_its_own_network_takes_nobody_for_down(seed in any::<u64>(), rounds in 1..5_u64) {
         let mut world = world_of_peers(5, seed);
@@ -104,7 +110,7 @@ proptest! {
         world.turns.clear();
         world.take_network(4);
         let configuration = (0..4).map(configured).collect();
-        world.restart(4, Gossip::new(world::info(4), 2, Vec::new(), configuration, world::SETTINGS));
+        world.restart(4, Gossip::new(info(4), 2, Vec::new(), configuration, SETTINGS));
         world.run(rounds);
         for peer in 0..4 {
             prop_assert_eq!(world.state(4, peer), PeerState::Unknown, "after {} rounds", rounds);
@@ -129,7 +135,7 @@ proptest! {
         // Messages that were under way have arrived.
         world.run(1);
         let configuration = (0..4).map(configured).collect();
-        world.restart(4, Gossip::new(world::info(4), 2, Vec::new(), configuration, world::SETTINGS));
+        world.restart(4, Gossip::new(info(4), 2, Vec::new(), configuration, SETTINGS));
         world.run(1);
         prop_assert!(world.gossip(4).suspects_itself(world.now));
         world.run(DOWN_AFTER / ROUND);
@@ -150,7 +156,7 @@ proptest! {
 
 /// One machine alone: node 0 of `nodes`, which knows all others from its configuration.
 fn alone(nodes: usize) -> Gossip {
-    Gossip::new(world::info(0), 1, Vec::new(), (1..nodes).map(configured).collect(), world::SETTINGS)
+    Gossip::new(info(0), 1, Vec::new(), (1..nodes).map(configured).collect(), SETTINGS)
 }
 
 fn states_after(gossip: &mut Gossip, inputs: impl FnOnce(&mut Gossip, &mut Effects)) -> PeerState {
@@ -169,9 +175,9 @@ fn a_peer_never_heard_of_stays_unknown_until_three_requests_in_a_row_time_out() 
     }
     gossip.failed(id(1), Failure::Timeout, 4, &mut effects);
     assert_eq!(gossip.state(id(1)), PeerState::Suspect);
-    gossip.on_tick(3 + world::DOWN_AFTER, 0, &mut effects);
+    gossip.on_tick(3 + DOWN_AFTER, 0, &mut effects);
     assert_eq!(gossip.state(id(1)), PeerState::Suspect, "a microsecond early");
-    gossip.on_tick(4 + world::DOWN_AFTER, 0, &mut effects);
+    gossip.on_tick(4 + DOWN_AFTER, 0, &mut effects);
     assert_eq!(gossip.state(id(1)), PeerState::Down);
     assert_eq!(gossip.state(id(7)), PeerState::Unknown, "a stranger");
 }
@@ -210,11 +216,11 @@ fn a_refusal_says_nothing_of_a_peer_until_somebody_is_heard_or_time_has_shown_th
     for heard in [false, true] {
         let mut gossip = alone(3);
         gossip.on_tick(START, 0, &mut effects);
-        for ago in [1, 2, 3, 4, world::DOWN_AFTER - 1] {
+        for ago in [1, 2, 3, 4, DOWN_AFTER - 1] {
             gossip.failed(id(1), Failure::Refused, START + ago, &mut effects);
             assert_eq!(gossip.state(id(1)), PeerState::Unknown, "{ago} us after the start");
         }
-        let mut now = START + world::DOWN_AFTER;
+        let mut now = START + DOWN_AFTER;
         if heard {
             // A peer is killed while the others are well. As soon as any peer answers, a refusal is the peer's own.
             now -= 1;
@@ -230,7 +236,7 @@ fn a_refusal_says_nothing_of_a_peer_until_somebody_is_heard_or_time_has_shown_th
 fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most() {
     let patient = dynamo_gossip::Settings { down_after_us: u64::MAX };
     let others = || vec![configured(1)];
-    let mut gossip = Gossip::new(world::info(0), 1, Vec::new(), others(), patient);
+    let mut gossip = Gossip::new(info(0), 1, Vec::new(), others(), patient);
     assert!(gossip.suspects_itself(7), "it has not begun to look for others");
     let mut effects = Effects::new();
     gossip.on_tick(7, 0, &mut effects);
@@ -240,7 +246,7 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
     gossip.failed(id(1), Failure::Refused, 5_000_007, &mut effects);
     assert_eq!(gossip.state(id(1)), PeerState::Down);
 
-    let mut gossip = Gossip::new(world::info(0), 1, vec!["seed:1".into()], others(), patient);
+    let mut gossip = Gossip::new(info(0), 1, vec!["seed:1".into()], others(), patient);
     gossip.on_tick(7, 0, &mut effects);
     gossip.heard_from(id(5), 8, &mut effects);
     assert!(!gossip.suspects_itself(9), "a stranger at a seed's address has answered");
@@ -248,12 +254,12 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
 
 #[test]
 fn only_an_answer_is_a_proof_of_life() {
-    let mut peer = Gossip::new(world::info(1), 1, Vec::new(), vec![configured(0)], world::SETTINGS);
+    let mut peer = Gossip::new(info(1), 1, Vec::new(), vec![configured(0)], SETTINGS);
     let mut said = Effects::new();
     peer.heard_from(id(0), 1, &mut said);
     peer.on_tick(1, 0, &mut said);
     peer.spread_now(&mut said);
-    let mut unasked: Vec<Message> = said.into_iter().filter_map(world::message_of).collect();
+    let mut unasked: Vec<Message> = said.into_iter().filter_map(message_of).collect();
     unasked.extend([Message::Ping { seq: 1 }, Message::PingRequest { target: id(2), seq: 1 }]);
     assert!(unasked.len() >= 5);
     for message in unasked {
@@ -281,7 +287,7 @@ fn questions(gossip: &mut Gossip, random: u64) -> Vec<(NodeId, NodeId, u64)> {
         Message::PingRequest { target, seq } => Some((to, target, seq)),
         _ => None,
     };
-    effects.into_iter().filter_map(world::sent_to_node).filter_map(question).collect()
+    effects.into_iter().filter_map(sent_to_node).filter_map(question).collect()
 }
 
 fn with_one_down(nodes: usize) -> Gossip {
@@ -300,7 +306,7 @@ fn two_different_helpers_are_asked_where_there_are_two() {
         let mut gossip = with_one_down(nodes);
         let mut all = BTreeSet::new();
         for random in 0..200_u64 {
-            let asked = questions(&mut gossip, random.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            let asked = questions(&mut gossip, Chance(random).draw());
             assert_eq!(asked.len(), helpers, "{nodes} nodes: {asked:?}");
             assert!(asked.iter().all(|(helper, target, _)| *target == id(1) && *helper > id(1)));
             assert!(helpers < 2 || asked[0].0 != asked[1].0, "{asked:?}");
@@ -336,14 +342,14 @@ fn an_errand_that_began_just_before_a_tick_is_still_run_after_it() {
         let mut gossip = alone(4);
         let mut effects = Effects::new();
         gossip.on_message(id(1), Message::PingRequest { target: id(2), seq: 77 }, 1, &mut effects);
-        let sent: Vec<_> = effects.drain(..).filter_map(world::sent_to_node).collect();
+        let sent: Vec<_> = effects.drain(..).filter_map(sent_to_node).collect();
         let [(to, Message::Ping { seq })] = sent[..] else { panic!("{sent:?}") };
         assert_eq!(to, id(2));
         (0..ticks).for_each(|tick| gossip.on_tick(2 + tick, 0, &mut Effects::new()));
         gossip.on_message(id(3), Message::Ack { seq }, 5, &mut effects);
-        assert!(effects.drain(..).filter_map(world::sent_to_node).next().is_none(), "that is not whom it pinged");
+        assert!(effects.drain(..).filter_map(sent_to_node).next().is_none(), "that is not whom it pinged");
         gossip.on_message(id(2), Message::Ack { seq }, 6, &mut effects);
-        let replies: Vec<_> = effects.drain(..).filter_map(world::sent_to_node).collect();
+        let replies: Vec<_> = effects.drain(..).filter_map(sent_to_node).collect();
         let expected = vec![(id(1), Message::PingReply { target: id(2), seq: 77 })];
         assert_eq!(replies, if runs { expected } else { Vec::new() }, "after {ticks} ticks");
         gossip.on_message(id(2), Message::Ack { seq }, 7, &mut effects);

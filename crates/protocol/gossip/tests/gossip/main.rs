@@ -6,4 +6,3 @@ mod convergence;
 mod deletion;
 mod detection;
 mod versions;
-mod world;

@@ -1,7 +1,9 @@
 //! The newest information that a node gave about itself wins (§4.8.1), even if the node has forgotten how new that was.
 
-use crate::world::{self, Chance, Health, SETTINGS, World, address, id, info};
 use dynamo_gossip::{Effects, Gossip, Message, NodeInfo, PeerState, Target, Version};
+use dynamo_test_hosts::gossip::{Health, ROUND, SETTINGS, World, address, configured, id, info, message_of};
+use dynamo_test_long::long;
+use dynamo_test_support::chance::Chance;
 use proptest::prelude::*;
 
 /// What node `node` said at some version. Everything in it follows from the version.
@@ -49,12 +51,13 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn a_change_reaches_all_while_messages_are_lost_late_and_doubled(
         seed in any::<u64>(), loss in 0..=30u64, changer in 0..8usize,
     ) {
         let mut world = World::of_members(8, seed);
-        (world.loss, world.doubled, world.delay) = (loss, 20, world::ROUND);
+        (world.loss, world.doubled, world.delay) = (loss, 20, ROUND);
         world.run(3);
         for keys in 1..=5 {
             world.at(changer, |gossip, _, _| gossip.set_self(|info| info.load.keys = keys));
@@ -84,6 +87,7 @@ proptest! {
         world.rounds_until(10, "it is up", |world| (0..4).all(|node| world.state(node, 4) == PeerState::Up));
     }
 
+    #[long]
     #[test]
     fn a_node_that_moves_while_it_runs_is_found_where_it_is(seed in any::<u64>(), loss in 0..=20u64) {
         let mut world = World::of_members(5, seed);
@@ -93,6 +97,7 @@ proptest! {
         world.rounds_until(20, "all know the new address", World::all_know_all);
     }
 
+    #[long]
     #[test]
     fn a_cluster_of_which_all_but_a_seed_move_at_once_finds_itself_again(seed in any::<u64>()) {
         let mut world = World::of_members(5, seed);
@@ -108,7 +113,7 @@ proptest! {
 /// A machine that knows the others from its configuration, at their first addresses.
 fn restarted(node: usize, at: &str, boot: u64, incarnation: u64) -> Gossip {
     let me = NodeInfo { peer_addr: at.into(), incarnation, ..info(node) };
-    let known = (0..5).filter(|other| *other != node).map(world::configured).collect();
+    let known = (0..5).filter(|other| *other != node).map(configured).collect();
     Gossip::new(me, boot, vec![address(0)], known, SETTINGS)
 }
 
@@ -174,7 +179,7 @@ fn told(news: (NodeInfo, Version)) -> Message {
 fn version_of(gossip: &mut Gossip) -> Version {
     let mut effects = Effects::new();
     gossip.on_message(id(0), Message::Digest(dynamo_gossip::Digest::default()), 1, &mut effects);
-    let answers = effects.into_iter().filter_map(world::message_of);
+    let answers = effects.into_iter().filter_map(message_of);
     let mut news = answers.filter_map(|message| match message {
         Message::Delta { nodes, .. } => nodes.into_iter().find(|(info, _)| info.id == id(1)),
         _ => None,

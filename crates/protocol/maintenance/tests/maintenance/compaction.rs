@@ -3,6 +3,7 @@
 use dynamo_maintenance::compaction::{CompactionTurn, SILENCE_MAX_US, TURN_MAX_US, rivals};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 use dynamo_storage::{CompactionPhase, CompactionStatus};
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 fn id(node: usize) -> NodeId {
@@ -171,6 +172,7 @@ fn nodes_that_share_no_partition_compact_at_the_same_time() {
 }
 
 proptest! {
+    #[long]
     #[test]
     fn two_rivals_never_have_the_turn_together_and_each_node_gets_it(
         nodes in 3..7_usize,

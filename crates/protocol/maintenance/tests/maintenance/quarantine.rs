@@ -1,6 +1,8 @@
 //! Disks that are older than what was collected since. They are emptied, and bring nothing back. Other disks keep
 //! everything that they have, whatever else happened to them.
 
+use dynamo_test_long::long;
+
 use crate::world::{Disk, Weather, World, id, member};
 
 const S: u64 = 1_000_000;
@@ -41,6 +43,7 @@ fn collect_more(world: &mut World) {
     });
 }
 
+#[long]
 #[test]
 fn a_disk_rolled_back_past_a_collection_is_emptied_and_resurrects_nothing() {
     for seed in 0..6 {
@@ -56,6 +59,7 @@ fn a_disk_rolled_back_past_a_collection_is_emptied_and_resurrects_nothing() {
 }
 
 /// The node hears of the newest ring before any other node says what it remembers of the disk.
+#[long]
 #[test]
 fn a_node_withholds_the_newest_ring_until_its_disk_is_verified() {
     let mut world = opened(21, 4);
@@ -94,6 +98,7 @@ fn an_old_copy_since_which_nothing_was_collected_keeps_what_it_has() {
 
 /// The copies differ in age, so most nodes find out that theirs are old. No majority votes any more, and all data is
 /// kept.
+#[long]
 #[test]
 fn a_cluster_restored_from_copies_is_not_emptied() {
     let mut world = World::new_collecting(4, 5, 0);
@@ -117,6 +122,7 @@ fn a_cluster_restored_from_copies_is_not_emptied() {
 
 /// The node may have what was deleted. Until it is sure that it has not, no tombstone is collected, and no node accepts
 /// data from it.
+#[long]
 #[test]
 fn a_quarantined_node_makes_no_promise_and_serves_no_records() {
     let mut world = World::new_collecting(5, 5, 0);
@@ -144,6 +150,7 @@ fn a_quarantined_node_makes_no_promise_and_serves_no_records() {
     world.run_until(60 * S, "all homes are equal", |world| world.settled() && world.equal());
 }
 
+#[long]
 #[test]
 fn the_end_of_a_quarantine_survives_a_crash() {
     let mut world = opened(6, 4);
@@ -169,6 +176,7 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 /// One disk at a time is put back by a while, again and again, with crashes, cuts, lost and stuck messages, and a join.
+#[long]
 #[test]
 fn no_rollback_resurrects_a_collected_key() {
     let (seeds, from) = (setting("MAINTENANCE_SEEDS", 5), setting("MAINTENANCE_FROM", 0));

@@ -1,5 +1,7 @@
 //! Quorum reads tell whether a node goes by the newest ring. They ask a majority and write nothing.
 
+use dynamo_test_long::long;
+
 use crate::world::{Weather, World, id, member};
 
 const S: u64 = 1_000_000;
@@ -44,6 +46,7 @@ fn a_settled_cluster_confirms_its_ring_at_once_and_writes_nothing_for_it() {
     assert!(before == after, "a look has written something");
 }
 
+#[long]
 #[test]
 fn concurrent_quorum_reads_do_not_block_a_change() {
     let mut world = World::new(2, 4);
@@ -82,6 +85,7 @@ fn a_partitioned_node_fails_its_quorum_read_and_catches_up_later() {
     assert_eq!((quorum_read(&mut world, 5, 3).0, world.version(5)), (Ok(2), 2));
 }
 
+#[long]
 #[test]
 fn a_quorum_read_finishes_an_abandoned_change() {
     let mut finished = 0;
@@ -103,6 +107,7 @@ fn a_quorum_read_finishes_an_abandoned_change() {
     assert!(finished > 3, "{finished} changes were finished by a look");
 }
 
+#[long]
 #[test]
 fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
     let mut confirmed = 0;

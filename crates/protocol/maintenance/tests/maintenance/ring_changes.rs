@@ -1,5 +1,7 @@
 //! Rings change while strict clients read and write. Every later read sees every acknowledged write.
 
+use dynamo_test_long::long;
+
 use crate::world::{Weather, World, id, member};
 
 const S: u64 = 1_000_000;
@@ -20,6 +22,7 @@ fn a_founded_cluster_votes_and_is_complete() {
     assert!(world.acknowledged > 100 && world.read > 100, "{} {}", world.acknowledged, world.read);
 }
 
+#[long]
 #[test]
 fn a_node_joins_in_steps_and_the_old_homes_delete_what_they_surrendered() {
     let mut world = World::new(2, 4);
@@ -38,6 +41,7 @@ fn a_node_joins_in_steps_and_the_old_homes_delete_what_they_surrendered() {
     assert!(world.maintenance(5).is_some_and(|maintenance| maintenance.votes()));
 }
 
+#[long]
 #[test]
 fn the_epoch_does_not_switch_while_the_gaining_node_is_cut_off_from_sealed_homes() {
     let mut world = World::new(9, 4);
@@ -80,6 +84,7 @@ fn a_node_leaves_and_holds_nothing_then() {
     world.check_nothing_lost();
 }
 
+#[long]
 #[test]
 fn a_change_is_cancelled_half_way() {
     let mut world = World::new(4, 4);
@@ -97,6 +102,7 @@ fn a_change_is_cancelled_half_way() {
     world.check_nothing_lost();
 }
 
+#[long]
 #[test]
 fn a_dead_node_is_removed_and_its_place_filled_from_the_others() {
     let mut world = World::new(5, 5);
@@ -128,6 +134,7 @@ fn one_dead_and_one_empty(seed: u64) -> World {
     world
 }
 
+#[long]
 #[test]
 fn a_home_that_is_not_complete_is_no_source_and_the_change_says_that_it_waits_for_it() {
     for seed in 0..4 {
@@ -150,6 +157,7 @@ fn a_home_that_is_not_complete_is_no_source_and_the_change_says_that_it_waits_fo
     }
 }
 
+#[long]
 #[test]
 fn a_loss_that_was_accepted_is_not_waited_for() {
     let mut world = one_dead_and_one_empty(220);
@@ -185,6 +193,7 @@ fn two_of_three_replace_the_third() {
 }
 
 /// Without a pause the disk would be asked again with every message that comes in.
+#[long]
 #[test]
 fn a_disk_that_takes_no_fence_is_left_alone_for_a_while() {
     let mut world = World::new(13, 4);
@@ -205,6 +214,7 @@ fn a_disk_that_takes_no_fence_is_left_alone_for_a_while() {
 }
 
 /// The node refuses all requests of the present epoch, and no other node knows of a newer one.
+#[long]
 #[test]
 fn a_node_that_crashed_between_fencing_and_storing_serves_again() {
     let mut world = World::new(12, 3);
@@ -267,6 +277,7 @@ fn a_damaged_record_is_fetched_again_and_strict_reads_are_refused_meanwhile() {
     world.check_nothing_lost();
 }
 
+#[long]
 #[test]
 fn two_administrators_cannot_fork_the_ring() {
     for seed in 0..20 {
@@ -292,6 +303,7 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 /// Joins, leaves, removals, cancellations, crashes, wiped disks and cuts, at random moments.
+#[long]
 #[test]
 fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them() {
     let (seeds, from) = (setting("MAINTENANCE_SEEDS", 10), setting("MAINTENANCE_FROM", 0));

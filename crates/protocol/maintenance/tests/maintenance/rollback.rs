@@ -1,5 +1,7 @@
 //! Disks that are put back to an old copy, or started twice. The other nodes notice, and no promise is broken.
 
+use dynamo_test_long::long;
+
 use crate::world::{Weather, World, id, member};
 use dynamo_maintenance::Superseded;
 
@@ -139,6 +141,7 @@ fn a_full_copy_of_a_superseded_incarnation_is_stale() {
     world.check_nothing_lost();
 }
 
+#[long]
 #[test]
 fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_incarnation_until_the_others_are_back() {
     let mut world = World::new(7, 3);
@@ -180,6 +183,7 @@ fn a_node_remembers_its_peers_boots_across_crashes() {
     settle(&mut world);
 }
 
+#[long]
 #[test]
 fn rollbacks_under_faults_reuse_no_dot_and_strict_reads_see_every_write() {
     for seed in 0..12 {

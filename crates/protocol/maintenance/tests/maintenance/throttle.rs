@@ -1,6 +1,8 @@
 //! A join among nodes whose requests suffer (§6.5). The sources give what the least rate allows. Work that may wait
 //! does not hold up work for which others wait. And the join ends.
 
+use dynamo_test_long::long;
+
 use crate::world::{self, World, id, member};
 use dynamo_ring::NodeId;
 use dynamo_transfer::SliceSettings;
@@ -42,6 +44,7 @@ fn join(world: &mut World, nodes: u128) -> u64 {
     world.now - began
 }
 
+#[long]
 #[test]
 fn a_source_gives_no_more_than_its_requests_bear_and_the_join_ends() {
     let mut world = suffering(1);
@@ -67,6 +70,7 @@ fn a_source_gives_no_more_than_its_requests_bear_and_the_join_ends() {
 }
 
 /// Requests wait for sealed partitions. So these are not limited by the rate, and all of them are compared at once.
+#[long]
 #[test]
 fn sealed_partitions_are_compared_all_at_once() {
     let mut world = suffering(2);
@@ -76,6 +80,7 @@ fn sealed_partitions_are_compared_all_at_once() {
     assert!(most > 9, "{most} at once");
 }
 
+#[long]
 #[test]
 fn surrendered_partitions_are_deleted_one_at_a_time_and_block_no_change() {
     [3, 13, 43].into_iter().for_each(two_joins);

@@ -1,6 +1,8 @@
 //! Tombstones are collected in the end, whatever happened before, and what was collected never comes back. The world
 //! checks that for each state that any home accepts.
 
+use dynamo_test_long::long;
+
 use crate::world::{Weather, World, id, member};
 
 const S: u64 = 1_000_000;
@@ -24,6 +26,7 @@ fn ends_clean(world: &mut World, what: &str) {
     world.check_deletes();
 }
 
+#[long]
 #[test]
 fn tombstones_go_while_writes_go_on_and_an_idle_cluster_switches_no_epoch() {
     let mut world = opened(1, 4, 200);
@@ -39,6 +42,7 @@ fn tombstones_go_while_writes_go_on_and_an_idle_cluster_switches_no_epoch() {
     assert!(rounds > 0 && collected as usize == world.deletes.collected);
 }
 
+#[long]
 #[test]
 fn a_member_that_does_not_answer_is_waited_for_and_named() {
     let mut world = opened(2, 5, 100);
@@ -57,6 +61,7 @@ fn a_member_that_does_not_answer_is_waited_for_and_named() {
 }
 
 /// The node has old versions, hints, and messages that it would send. No other node accepts them any more.
+#[long]
 #[test]
 fn a_node_that_was_removed_and_returns_after_all_was_collected_brings_nothing_back() {
     for seed in 0..6 {
@@ -89,6 +94,7 @@ fn a_node_that_was_removed_and_returns_after_all_was_collected_brings_nothing_ba
     }
 }
 
+#[long]
 #[test]
 fn a_node_that_leaves_is_waited_for_until_it_holds_nothing_and_its_names_go_from_the_records() {
     let mut world = opened(5, 5, 100);
@@ -105,6 +111,7 @@ fn a_node_that_leaves_is_waited_for_until_it_holds_nothing_and_its_names_go_from
     assert!(world.deletes.pruned > 0);
 }
 
+#[long]
 #[test]
 fn a_join_that_was_cancelled_is_waited_for_until_its_copies_are_gone() {
     let mut world = opened(6, 4, 100);
@@ -151,6 +158,7 @@ fn a_hint_that_came_and_went_while_the_epoch_switched_takes_the_promise_back() {
     ends_clean(&mut world, "the next round");
 }
 
+#[long]
 #[test]
 fn a_restart_voids_a_members_replies() {
     let mut world = at_the_switch(9);
@@ -167,6 +175,7 @@ fn setting(name: &str, default: u64) -> u64 {
 
 /// Crashes, cuts, joins, leaves, lost and stuck messages, and a wiped disk, while rounds follow each other as fast as
 /// they can.
+#[long]
 #[test]
 fn under_random_faults_tombstones_go_and_nothing_deleted_returns() {
     let (seeds, from) = (setting("MAINTENANCE_SEEDS", 6), setting("MAINTENANCE_FROM", 0));

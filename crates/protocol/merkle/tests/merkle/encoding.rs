@@ -1,5 +1,7 @@
 //! The encoding is canonical. Decoding accepts nothing else, whatever bytes come.
 
+use dynamo_test_long::long;
+
 use crate::rubbish;
 use dynamo_merkle::{
     Answer, Ask, Call, Covered, DecodeError, Entry, FORMAT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Reply,
@@ -102,6 +104,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn arbitrary_bytes_never_panic_and_are_canonical_or_refused() {
     bolero::check!().with_iterations(50_000).for_each(|bytes: &[u8]| {
@@ -114,6 +117,7 @@ fn arbitrary_bytes_never_panic_and_are_canonical_or_refused() {
     });
 }
 
+#[long]
 #[test]
 fn each_single_byte_changed_is_canonical_or_refused() {
     for good in samples().iter().map(Message::encode) {

@@ -1,5 +1,7 @@
 //! An exchange finds exactly the keys that differ, whatever the stores are and whatever is written meanwhile (§4.7).
 
+use dynamo_test_long::long;
+
 use crate::support::{Exchange, Store, compare_roots, exchange, hash, key, plain_diff};
 use dynamo_merkle::{Cursor, DEPTH_MAX, Ending, Key, Reason, Settings, Shape};
 use proptest::{collection, prelude::*, sample::Index};
@@ -36,6 +38,7 @@ fn settings() -> impl Strategy<Value = Settings> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
+    #[long]
     #[test]
     fn exactly_the_differing_keys_are_found_and_both_sides_end_with_the_join(
         (mut mine, mut theirs) in stores(),
@@ -53,6 +56,7 @@ proptest! {
         prop_assert_eq!(&mine, &theirs);
     }
 
+    #[long]
     #[test]
     fn with_writes_at_every_step_it_ends_and_a_quiet_one_makes_both_equal(
         (mut mine, mut theirs) in stores(),
@@ -79,6 +83,7 @@ proptest! {
         prop_assert_eq!(&mine, &theirs);
     }
 
+    #[long]
     #[test]
     fn after_a_lost_connection_only_what_is_left_is_found(
         (mut mine, mut theirs) in stores(),
@@ -102,6 +107,7 @@ proptest! {
         prop_assert!(second.requests <= most, "{} requests instead of {}", second.requests, uncut.requests);
     }
 
+    #[long]
     #[test]
     fn both_sides_may_ask_at_once((mut mine, mut theirs) in stores(), settings in settings()) {
         let mut there = Exchange::new(0, settings, Cursor::default(), &mine);
@@ -110,6 +116,7 @@ proptest! {
         prop_assert_eq!(&mine, &theirs);
     }
 
+    #[long]
     #[test]
     fn a_bound_on_requests_pauses_it_and_it_goes_on_where_it_was(
         (mut mine, mut theirs) in stores(),
@@ -155,6 +162,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn leaves_before_the_cursor_are_left_for_another_exchange() {
     let shape = Shape::new(2).expect("a depth in range");
@@ -191,6 +199,7 @@ fn numbered(keys: std::ops::Range<usize>, state: u32) -> Store {
     Store::with(Shape::default(), keys.map(|number| (key(number), state)))
 }
 
+#[long]
 #[test]
 fn one_key_in_a_hundred_thousand_costs_a_message_a_level_and_its_leaf() {
     let mut mine = numbered(0..100_000, 1);
@@ -205,6 +214,7 @@ fn one_key_in_a_hundred_thousand_costs_a_message_a_level_and_its_leaf() {
     assert!(report.entries < 60 && report.bytes() < 1_500, "{report:?}");
 }
 
+#[long]
 #[test]
 fn an_empty_store_gets_everything_in_large_messages() {
     for empty_asks in [true, false] {
@@ -221,6 +231,7 @@ fn an_empty_store_gets_everything_in_large_messages() {
     }
 }
 
+#[long]
 #[test]
 fn stores_that_differ_in_every_key_end_equal() {
     let (mut mine, mut theirs) = (numbered(0..20_000, 1), numbered(0..20_000, 2));

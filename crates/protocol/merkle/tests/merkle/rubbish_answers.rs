@@ -1,5 +1,7 @@
 //! A peer may answer anything. It gets an error or is ignored. Nothing panics, grows without bound or goes on for ever.
 
+use dynamo_test_long::long;
+
 use crate::rubbish;
 use crate::support::{Store, hash, key};
 use dynamo_merkle::{
@@ -313,6 +315,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     /// None of these false answers is taken for an error. So answers of honest peers are not the only ones that pass.
+    #[long]
     #[test]
     fn a_peer_that_lies_plausibly_does_not_keep_it_for_ever(
         choices in collection::vec(any::<Index>(), 1..30),

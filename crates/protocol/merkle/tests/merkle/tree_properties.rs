@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use dynamo_test_long::long;
+
 use crate::support::{hash, key};
 use dynamo_merkle::{DEPTH_MAX, Shape, Tree, entry_sum};
 use proptest::{collection, prelude::*};
@@ -47,6 +49,7 @@ fn build(shape: Shape, keys: impl IntoIterator<Item = (usize, u64)>) -> Tree {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
+    #[long]
     #[test]
     fn it_is_the_tree_built_from_scratch_after_any_writes_and_in_any_order(shape in shape(), writes in writes()) {
         let (tree, keys, _) = keep(shape, &writes);
@@ -54,6 +57,7 @@ proptest! {
         prop_assert_eq!(&tree, &build(shape, keys.into_iter().rev()));
     }
 
+    #[long]
     #[test]
     fn it_comes_back_from_the_leaves_that_were_stored_with_the_writes(shape in shape(), writes in writes()) {
         let (tree, keys, stored) = keep(shape, &writes);
@@ -67,6 +71,7 @@ proptest! {
         prop_assert_eq!((loaded.root(), loaded.leaves().count()), (0, 0));
     }
 
+    #[long]
     #[test]
     fn the_leaves_of_a_range_are_those_of_all_that_are_in_it(
         shape in shape(),
@@ -78,6 +83,7 @@ proptest! {
         prop_assert_eq!(tree.leaves_in(range).collect::<Vec<_>>(), all);
     }
 
+    #[long]
     #[test]
     fn the_root_is_the_sum_of_the_leaves_whatever_the_depth(one in shape(), other in shape(), writes in writes()) {
         let (tree, _, _) = keep(one, &writes);
@@ -85,6 +91,7 @@ proptest! {
         prop_assert_eq!(keep(other, &writes).0.root(), tree.root());
     }
 
+    #[long]
     #[test]
     fn a_change_that_was_not_committed_is_taken_back(shape in shape(), writes in writes(), lost in writes()) {
         let (tree, keys, _) = keep(shape, &writes);
@@ -104,6 +111,7 @@ proptest! {
         prop_assert_eq!(now, tree);
     }
 
+    #[long]
     #[test]
     fn other_keys_or_states_make_another_tree(shape in shape(), writes in writes(), other in writes()) {
         let (one, one_keys, _) = keep(shape, &writes);

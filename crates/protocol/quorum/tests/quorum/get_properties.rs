@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use dynamo_quorum::{Answer, Candidate, Get, GetEffect, GetEffects, GetSettings, NodeState, NotEnough, Refusal};
 use dynamo_ring::NodeId;
+use dynamo_test_long::long;
 use dynamo_version::{Actor, Dot, Mode, Payload, SiblingSet, Timestamp};
 use proptest::prelude::*;
 
@@ -207,6 +208,7 @@ fn run_out(get: &mut Get, observer: &mut Observer, mut now: u64) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3_000, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn any_interleaving_ends_in_one_honest_answer(
         candidates in candidates(),
@@ -249,6 +251,7 @@ proptest! {
         run_out(&mut get, &mut observer, now);
     }
 
+    #[long]
     #[test]
     fn enough_live_nodes_always_answer(
         candidates in candidates(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_quorum::{Candidate, Durability, NodeState, NotEnough, Put, PutEffect, PutEffects, PutSettings, Refusal};
 use dynamo_ring::NodeId;
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 const REPLICA_TIMEOUT: u64 = 100;
@@ -216,6 +217,7 @@ fn run_out(put: &mut Put, observer: &mut Observer, mut now: u64, began: u64) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3_000, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn any_interleaving_ends_in_one_honest_verdict(case in case(), events in prop::collection::vec(event(), 0..40)) {
         let began = 1_000;
@@ -257,6 +259,7 @@ proptest! {
         prop_assert!(effects.is_empty() && before == observer.sends, "it has ended");
     }
 
+    #[long]
     #[test]
     fn enough_live_nodes_always_acknowledge(
         case in case(),

@@ -1,13 +1,14 @@
 //! Timelines, and the reports of slow requests.
 
 use dynamo_request::coordinator;
+use dynamo_test_hosts::request::Caller;
 
-use crate::{cluster::Caller, *};
+use crate::*;
 
 impl Cluster {
     fn begin_explained(&mut self, node: usize, request: ClientRequest) {
         self.at = node;
-        coordinator::begin(request, Caller::Explained, self);
+        coordinator::begin(request, Caller::Explained, &mut self.0);
     }
 
     fn finish(&mut self) -> Result<usize, ErrorCode> {
@@ -65,5 +66,5 @@ fn only_a_slow_request_is_reported_and_with_the_replica_that_it_has_waited_for()
     cluster.begin(first, get(STRICT, 2));
     let late = cluster.id(cluster.queue[0].0);
     cluster.now_us += cluster.settings.slow_us;
-    assert_eq!((cluster.finish(), cluster.late), (Ok(0), vec![late]));
+    assert_eq!((cluster.finish(), cluster.0.late), (Ok(0), vec![late]));
 }

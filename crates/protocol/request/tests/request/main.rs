@@ -1,11 +1,12 @@
 //! Examples of the request path's rules, one step at a time. The simulator runs the same code under random faults.
 
 mod choosing;
-mod cluster;
 mod explaining;
 mod forwarding;
 mod reading;
 mod retrying;
+
+use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use dynamo_request::{
@@ -14,15 +15,31 @@ use dynamo_request::{
 };
 use dynamo_ring::{Member, NodeId, PartitionCount, Position, Ring};
 use dynamo_storage::{Op, Outcome, Read, RecordKey};
+use dynamo_test_hosts::request as host;
 use dynamo_version::{Mode, SiblingSet};
 use dynamo_wire::v1::{ErrorCode, GetRequest, PutRequest};
-
-use crate::cluster::Cluster;
 
 const KEY: Bytes = Bytes::from_static(b"cart");
 const SLOPPY: &str = "default";
 const STRICT: &str = "strict";
 const TABLE: &str = "table";
+
+/// The host, with the steps that only these tests take.
+struct Cluster(host::Cluster);
+
+impl Deref for Cluster {
+    type Target = host::Cluster;
+
+    fn deref(&self) -> &host::Cluster {
+        &self.0
+    }
+}
+
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut host::Cluster {
+        &mut self.0
+    }
+}
 
 /// Five nodes, and the preference list of [`KEY`]: three homes, then two fallbacks.
 fn cluster() -> (Cluster, [usize; 5]) {
@@ -31,7 +48,7 @@ fn cluster() -> (Cluster, [usize; 5]) {
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(&KEY)));
     let list = std::array::from_fn(|place| usize::from(walk[place]));
     let strict = BucketSettings { name: STRICT.into(), strict: true, ..BucketSettings::default_bucket() };
-    (Cluster::new(ring, BucketTable::new([strict, BucketSettings::table(TABLE).unwrap()])), list)
+    (Cluster(host::Cluster::new(ring, BucketTable::new([strict, BucketSettings::table(TABLE).unwrap()]))), list)
 }
 
 fn put(bucket: &str) -> ClientRequest {
@@ -61,9 +78,9 @@ impl Cluster {
     /// Lets time pass until the only request is due. Returns how long that took.
     fn wait(&mut self) -> u64 {
         let [(id, _, request)] = &self.requests[..] else { panic!("{} requests", self.requests.len()) };
-        let pause = request.next_time() - self.now_us;
+        let (id, pause) = (*id, request.next_time() - self.now_us);
         self.now_us += pause;
-        self.step(*id, News::time());
+        self.step(id, News::time());
         pause
     }
 
@@ -71,7 +88,7 @@ impl Cluster {
     fn lose(&mut self, peer: usize, lost: Lost) {
         self.queue.retain(|(to, _)| *to != peer);
         self.nodes[peer].connected = false;
-        self.step(self.requests[0].0, News::peer_lost(self.id(peer), lost));
+        self.0.step(self.0.requests[0].0, News::peer_lost(self.0.id(peer), lost));
     }
 
     fn record(&self, bucket: &str) -> RecordKey {

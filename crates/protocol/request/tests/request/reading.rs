@@ -33,6 +33,6 @@ fn a_replica_reports_the_damage_that_a_peer_has_asked_for() {
     let (mut cluster, _) = cluster();
     let record = cluster.record(STRICT);
     let error = StoreError::Corrupt { key: "cart".into(), record: Some(record.clone()) };
-    Waiter::Peer(1, 7, Default::default()).done(Err(error), &mut cluster);
+    Waiter::Peer(1, 7, Default::default()).done(Err(error), &mut cluster.0);
     assert!(matches!(&cluster.notices[..], [(0, Notice::Damaged(damaged))] if *damaged == record));
 }

@@ -1,6 +1,8 @@
 //! Requests that meet an epoch switch, or streams that are being opened.
 
-use crate::{cluster::Work, *};
+use dynamo_test_hosts::request::Work;
+
+use crate::*;
 
 #[test]
 fn a_request_waits_for_a_stream_and_a_write_keeps_its_one_version() {

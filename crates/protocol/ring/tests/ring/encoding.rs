@@ -1,5 +1,7 @@
 //! A ring can be decoded from its bytes. Damaged bytes, and bytes that are no ring, are refused without a panic.
 
+use dynamo_test_long::long;
+
 use crate::members::{clusters, even};
 use dynamo_ring::{FORMAT, PartitionCount, Ring, RingError};
 use md5::{Digest, Md5};
@@ -39,6 +41,7 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
+    #[long]
     #[test]
     fn damage_is_noticed(at: Index, bit in 0..8_u8, length: Index) {
         let good = even(3, 16, 3, 2).ring().encode();
@@ -48,6 +51,7 @@ proptest! {
         prop_assert!(Ring::decode(&good[..length.index(good.len())]).is_err());
     }
 
+    #[long]
     #[test]
     fn changed_bytes_with_a_fitting_check_never_panic(
         changes in collection::vec((any::<Index>(), any::<u8>()), 1..4),
@@ -64,6 +68,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn each_byte_changed_under_a_fitting_check_never_panics() {
     let good = even(3, 8, 2, 2).ring().encode();

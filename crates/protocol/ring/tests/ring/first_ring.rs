@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_test_long::long;
+
 use crate::members::{clusters, even, member, partitions, reference_walk};
 use dynamo_ring::{FALLBACKS, Partition, PartitionCount, Ring, RingError};
 use proptest::prelude::*;
@@ -10,6 +12,7 @@ use proptest::prelude::*;
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
+    #[long]
     #[test]
     fn preference_lists_have_all_the_nodes_and_zones_they_can(cluster in clusters()) {
         let ring = cluster.ring();
@@ -36,6 +39,7 @@ proptest! {
         prop_assert_eq!(owners.len(), cluster.members.len());
     }
 
+    #[long]
     #[test]
     fn walks_are_those_of_the_paper(cluster in clusters()) {
         let ring = cluster.ring();
@@ -51,6 +55,7 @@ proptest! {
         }
     }
 
+    #[long]
     #[test]
     fn the_order_of_members_does_not_matter(cluster in clusters(), shuffled in any::<u64>()) {
         let mut other = cluster.clone();
@@ -75,6 +80,7 @@ fn a_node_that_weighs_next_to_nothing_owns_a_token() {
 }
 
 /// The time to compute all walks grows with the number of partitions, not with its square, which would take minutes.
+#[long]
 #[test]
 fn a_ring_of_the_most_partitions_is_made_in_seconds() {
     let mut nodes = even(3, 1, 3, 4).members;

@@ -4,6 +4,8 @@
 //! Whether the limits hold exactly, or arithmetic prevents it, depends on how many of its possible places the largest
 //! zone has ([`crowding`]). The planner's documentation explains why.
 
+use dynamo_test_long::long;
+
 use crate::planner_clusters::*;
 use dynamo_ring::{Ring, planner};
 use proptest::prelude::*;
@@ -42,6 +44,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
     /// From 1 to 200 nodes, up to Q = 8192. At most two seams more than are forced.
+    #[long]
     #[test]
     fn a_first_ring_is_fair_and_skips_where_it_must((kind, members) in clusters(kinds(200, 2..=5))) {
         let ring = ring(kind.n, kind.count(), &members);
@@ -61,6 +64,7 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(4))]
 
+    #[long]
     #[test]
     fn thirty_changes_one_after_the_other_stay_within_the_bars(
         (kind, members) in clusters(kinds(60, 2..=4)),
@@ -76,6 +80,7 @@ proptest! {
     }
 
     /// Equal nodes in N zones, or in so many that there is room. Skipped walks must not add up over many changes.
+    #[long]
     #[test]
     fn nodes_that_come_and_go_in_equal_zones_leave_hardly_a_walk_skipping(
         n in 1..=5_u8,
@@ -134,6 +139,7 @@ proptest! {
 }
 
 /// The largest clusters, once.
+#[long]
 #[test]
 fn two_hundred_nodes_on_8192_partitions() {
     for (n, zones) in [(3, 3), (3, 7), (5, 7)] {

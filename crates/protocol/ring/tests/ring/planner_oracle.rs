@@ -6,6 +6,8 @@
 //!
 //! [`Plan::replicas_least`]: dynamo_ring::planner::Plan::replicas_least
 
+use dynamo_test_long::long;
+
 use crate::planner_clusters::*;
 use dynamo_ring::{Member, Ring, planner};
 use proptest::prelude::*;
@@ -114,6 +116,7 @@ fn least(walker: &Walker, fair: &[f64], before: &[u8; Q], good: &Seen) -> usize 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn no_ring_as_good_is_much_nearer(
         n in 1..=3_u8,

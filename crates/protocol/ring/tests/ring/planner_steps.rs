@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_test_long::long;
+
 use crate::planner_clusters::*;
 use dynamo_ring::{NodeId, Partition, Ring, planner};
 use proptest::prelude::*;
@@ -16,6 +18,7 @@ fn comes(before: &Ring, after: &Ring) -> BTreeSet<(Partition, NodeId)> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
+    #[long]
     #[test]
     fn steps_keep_lists_complete_and_move_no_replica_twice(
         (kind, members) in clusters(kinds(40, 2..=3)),

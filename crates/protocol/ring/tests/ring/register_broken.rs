@@ -1,6 +1,8 @@
 //! Proves that the tests can fail. Each rule of the register is broken on purpose, and that is noticed within a few
 //! hundred seeds. Where possible, it is noticed from what users of the register are told, and not from the disks.
 
+use dynamo_test_long::long;
+
 use crate::register_world::{Broken, World};
 
 const STEPS: usize = 4000;
@@ -31,6 +33,7 @@ fn answers_before_the_disk_has_them_are_noticed() {
     noticed(Broken::ReplyBeforePersist, told);
 }
 
+#[long]
 #[test]
 fn changes_accepted_by_the_new_voters_alone_are_noticed() {
     noticed(Broken::AcceptByNewVotersOnly, told);
@@ -51,6 +54,7 @@ fn values_finished_without_their_own_voters_promises_are_noticed() {
     noticed(Broken::FinishWithoutNewVoters, told);
 }
 
+#[long]
 #[test]
 fn values_finished_without_their_previous_voters_promises_are_noticed() {
     noticed(Broken::FinishWithoutPreviousVoters, told);
@@ -61,6 +65,7 @@ fn a_wiped_disk_that_votes_again_is_noticed() {
     noticed(Broken::WipedVotesAgain, told);
 }
 
+#[long]
 #[test]
 fn a_ballot_that_is_used_again_after_a_crash_is_noticed() {
     noticed(Broken::BallotsForgotten, told);

@@ -1,6 +1,8 @@
 //! The register under loss, doubling, reordering, crashes, wiped disks, cut networks, and proposers that know only old
 //! voters. Its values form one chain, and everything that users are told is true (Lamport 2001; Rystsov 2018).
 
+use dynamo_test_long::long;
+
 use crate::register_world::{Broken, World};
 use dynamo_ring::register::Outcome;
 use proptest::prelude::*;
@@ -29,6 +31,7 @@ fn all_is_right(world: &mut World) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
+    #[long]
     #[test]
     fn chosen_values_are_one_chain_and_what_is_reported_is_true(seed: u64) {
         let mut world = weathered(seed, STEPS);
@@ -54,6 +57,7 @@ fn a_quorum_read_sees_the_newest_value_under_faults_and_writes_nothing() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
+    #[long]
     #[test]
     fn with_a_majority_a_change_is_made_within_few_attempts(seed: u64) {
         let mut world = weathered(seed, STEPS / 2);
@@ -64,6 +68,7 @@ proptest! {
         all_is_right(&mut world);
     }
 
+    #[long]
     #[test]
     fn without_a_majority_a_change_says_so(seed: u64) {
         let mut world = weathered(seed, STEPS / 2);
@@ -75,6 +80,7 @@ proptest! {
         all_is_right(&mut world);
     }
 
+    #[long]
     #[test]
     fn several_proposers_at_once_get_on(seed: u64) {
         let mut world = weathered(seed, STEPS / 4);

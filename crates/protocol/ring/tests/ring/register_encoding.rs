@@ -5,6 +5,7 @@ use dynamo_ring::{
     NodeId,
     register::{Acceptor, AcceptorEffect, Ask, Ballot, REGISTER_FORMAT, RegisterError, Request, State, Value, Voter},
 };
+use dynamo_test_long::long;
 use md5::{Digest, Md5};
 use proptest::{collection, prelude::*, sample::Index};
 
@@ -98,6 +99,7 @@ proptest! {
         prop_assert_eq!(encode(voters), encode(others));
     }
 
+    #[long]
     #[test]
     fn damage_is_noticed(at: Index, bit in 0..8_u8, length: Index) {
         let (value, state) = (sample_value().encode(), sample_state().encode());
@@ -111,6 +113,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn each_byte_changed_under_a_fitting_check_never_panics() {
     for good in [sample_value().encode(), sample_state().encode()] {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use dynamo_ring::register::Voter;
 use dynamo_ring::ring_config::{Barrier, Gone, Move, Proposed, RingConfig, RingConfigError};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring};
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 const Q: u32 = 32;
@@ -223,6 +224,7 @@ proptest! {
 
     /// Whenever a change is taken back, all tokens end where they were. Each value has an epoch of its own, or the same
     /// owners as the one before. Decoding gives back the same value.
+    #[long]
     #[test]
     fn a_change_ends_where_it_is_to_or_where_it_began(
         tokens in proptest::collection::btree_set(0..Q as u16, 1..12),

@@ -1,7 +1,5 @@
 //! Examples of the rules of scans and restores, one step at a time. The simulator runs the same code among faults.
 
-#[path = "../../../request/tests/request/cluster.rs"]
-mod cluster;
 mod coverage;
 mod pages;
 mod restoring;
@@ -15,10 +13,9 @@ use dynamo_request::{
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring};
 use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, Surveys, Wanted, serve};
 use dynamo_storage::{Op, RecordKey};
+use dynamo_test_hosts::request::{Cluster, Node};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
 use dynamo_wire::v1::{Bucket, ScanRequest, ScanResponse};
-
-use crate::cluster::Cluster;
 
 const SLOPPY: &str = "default";
 const STRICT: &str = "strict";
@@ -88,7 +85,7 @@ impl Scene {
         self.cluster.id(self.index(node))
     }
 
-    fn node(&mut self, node: usize) -> &mut cluster::Node {
+    fn node(&mut self, node: usize) -> &mut Node {
         let index = self.index(node);
         &mut self.cluster.nodes[index]
     }

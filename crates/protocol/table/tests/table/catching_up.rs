@@ -9,6 +9,7 @@ use dynamo_table::{
     Event,
     message::{Answer, Ask},
 };
+use dynamo_test_long::long;
 
 use crate::cluster::{Cluster, delete, put};
 
@@ -34,6 +35,7 @@ fn a_comparison_does_not_undo_the_writes_that_overtook_it() {
     assert_eq!(cluster.nodes[2].items(), cluster.nodes[0].items());
 }
 
+#[long]
 #[test]
 fn a_large_partition_key_is_compared_in_chunks() {
     let mut cluster = Cluster::new(3);

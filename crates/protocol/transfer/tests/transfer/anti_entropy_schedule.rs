@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use dynamo_merkle::{PeerError, Roots, RootsAnswer};
 use dynamo_ring::NodeId;
+use dynamo_test_long::long;
 use dynamo_transfer::{
     DecodeError, Ended, FORMAT, RootsQuestion, RootsReply, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings,
     digest_of,
@@ -182,6 +183,7 @@ impl Cluster {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
+    #[long]
     #[test]
     fn after_trouble_all_that_differs_is_compared_and_everybody_knows_what_is_equal(
         roots in vec(vec(1u64..4, 5), 3),

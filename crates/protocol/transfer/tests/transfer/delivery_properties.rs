@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use dynamo_ring::NodeId;
+use dynamo_test_long::long;
 use dynamo_transfer::{Delivery, DeliverySettings, Effect, Effects, HintMeta, Refusal};
 use proptest::prelude::*;
 
@@ -194,6 +195,7 @@ fn event() -> impl Strategy<Value = Event> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1_000, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn every_hint_reaches_its_target_before_it_is_dropped(
         hints in 0..15usize,

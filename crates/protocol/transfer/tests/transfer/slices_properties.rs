@@ -1,5 +1,6 @@
 //! Background work stays within its rate and yields to the foreground, and no class of it starves (§6.5).
 
+use dynamo_test_long::long;
 use dynamo_transfer::{CLASSES, Class, SliceSettings, Slices};
 use proptest::{collection::vec, option, prelude::*, sample::select};
 
@@ -114,6 +115,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
 
     /// Some classes ask all the time, and some only when they were told that they may.
+    #[long]
     #[test]
     fn each_class_that_wants_something_gets_its_share_of_all_there_is(
         weights in [1u32..9, 1u32..9, 1u32..9, 1u32..9, 1u32..9, 1u32..9],

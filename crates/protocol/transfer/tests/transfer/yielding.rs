@@ -1,5 +1,6 @@
 //! The controller with a simulated foreground that suffers from background work (§6.5).
 
+use dynamo_test_long::long;
 use dynamo_transfer::{Class, SliceSettings, Slices};
 use proptest::prelude::*;
 
@@ -63,6 +64,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
     /// The controller finds within a minute about what the foreground bears: neither far more nor next to nothing.
+    #[long]
     #[test]
     fn background_work_finds_what_the_foreground_bears(quiet_us in 1_000u64..30_000, bears in 8 * MIB..800 * MIB) {
         let mut machine = Machine::new(quiet_us, bears);
@@ -76,6 +78,7 @@ proptest! {
 
     /// With some tens of requests a second a percentile takes ten seconds. The bearable rate is still found within
     /// minutes.
+    #[long]
     #[test]
     fn where_requests_are_few_it_is_found_in_larger_steps(quiet_us in 1_000u64..30_000, bears in 64 * MIB..800 * MIB) {
         let mut machine = Machine::new(quiet_us, bears);
@@ -90,6 +93,7 @@ proptest! {
 
     /// A join that takes hours, while requests become slower by themselves. The controller measures again what is
     /// bearable, and work goes on.
+    #[long]
     #[test]
     fn what_is_bearable_follows_the_load_of_the_day(quiet_us in 1_000u64..8_000) {
         let mut machine = Machine::new(quiet_us, 200 * MIB);
@@ -117,6 +121,7 @@ fn nothing_is_worse_than_the_configured_target() {
     assert!(moved >= 110 * MIB, "{moved}: it ends some day");
 }
 
+#[long]
 #[test]
 fn work_begins_gently_and_rests_now_and_then() {
     let mut machine = Machine::new(2_000, 10_000 * MIB);

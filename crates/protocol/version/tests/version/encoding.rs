@@ -1,5 +1,7 @@
 //! The encoding is canonical. Decoding accepts nothing else, whatever bytes come (§4.4).
 
+use dynamo_test_long::long;
+
 use crate::support::{World, mode, steps};
 use bytes::Bytes;
 use dynamo_version::{Actor, Causality, DecodeError, Dot, FORMAT, Mode, Payload, SiblingSet, Timestamp};
@@ -69,6 +71,7 @@ fn arbitrary_bytes_never_panic_and_are_canonical_or_refused() {
     });
 }
 
+#[long]
 #[test]
 fn each_single_byte_changed_is_canonical_or_refused() {
     let good = sample().encode();

@@ -1,6 +1,8 @@
 //! States that arrive late, twice and in any order, and nodes that come back with an empty disk (§4.4). The tests check
 //! what a context covers, which siblings there are, and that merging is still a join.
 
+use dynamo_test_long::long;
+
 use crate::support::{Tracked, World, dots_of, mode, steps};
 use dynamo_version::{Mode, SiblingSet};
 use proptest::prelude::*;
@@ -66,6 +68,7 @@ proptest! {
         }
     }
 
+    #[long]
     #[test]
     fn merge_is_a_join(mode in mode(), steps in steps(60)) {
         let world = World::run(mode, &steps, |_| ());

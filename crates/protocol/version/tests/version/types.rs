@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use dynamo_test_long::long;
 use dynamo_version::{Actor, Causality, Dot, Mode, SiblingSet, Size, Timestamp, Update, UpdateError};
 use proptest::{collection::vec, prelude::*, sample::select};
 
@@ -30,16 +31,19 @@ fn histories(changes: &'static [Change]) -> impl Strategy<Value = Vec<Step>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
+    #[long]
     #[test]
     fn maps_follow_the_model(steps in histories(OF_MAPS)) {
         World::after(&steps).then(Round(3));
     }
 
+    #[long]
     #[test]
     fn counters_follow_the_model(steps in histories(OF_COUNTERS)) {
         World::after(&steps).then(Round(3));
     }
 
+    #[long]
     #[test]
     fn a_changed_encoding_is_refused_or_canonical(steps in histories(OF_MAPS), at: usize, byte in 0..6u8) {
         let mut bytes = World::after(&steps).then(At(0, Increment(1))).replicas[0].set.encode().to_vec();
@@ -52,6 +56,7 @@ proptest! {
     }
 }
 
+#[long]
 #[test]
 fn all_histories_of_three_updates_follow_the_model() {
     for changes in [&[Put("a"), Remove("a"), Clear][..], &[Increment(1), Clear]] {
@@ -191,6 +196,7 @@ fn the_bytes_of_format_2_stay() {
 }
 
 /// Three coordinators take turns, and each one lacks the last update when it makes the next.
+#[long]
 #[test]
 fn a_key_stays_as_small_over_a_million_adds_and_removes() {
     let (mut homes, mut largest) = ([(); 3].map(|()| SiblingSet::new()), [0; 10]);

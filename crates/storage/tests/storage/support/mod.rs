@@ -6,6 +6,7 @@ use dynamo_storage::engine::{Batch, Engine, FjallEngine, FjallSettings, MemoryEn
 use dynamo_storage::{
     Applied, Completion, DataDir, Identity, Op, Opened, Outcome, Read, RecordKey, Settings, Store, StoreError,
 };
+pub use dynamo_test_support::files::copy_folder as copy;
 use dynamo_version::{Causality, Mode, Payload, SiblingSet, Timestamp};
 use rand::prelude::*;
 use smallvec::SmallVec;
@@ -239,19 +240,6 @@ pub fn change(engine: &dyn Engine, changes: impl IntoIterator<Item = (u32, Optio
 
 pub fn first(limit: usize) -> Scan<'static> {
     Scan { space: Space::Data, prefix: &[], after: None, until: None, limit, bytes_max: usize::MAX }
-}
-
-pub fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), &target).unwrap();
-        }
-    }
 }
 
 pub fn files(of: &Path, into: &mut Vec<PathBuf>) {

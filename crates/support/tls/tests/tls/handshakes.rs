@@ -8,7 +8,7 @@ use tokio::{
     net::TcpListener,
 };
 
-use crate::authority::{Authority, Folder, node};
+use crate::authority::{Authority, Folder, Life, node};
 
 /// The outcome at both ends: the names that the server sees, and whether the client can read.
 struct Met {
@@ -50,7 +50,10 @@ fn as_node(material: &Material, whom: &'static str) -> Connector {
 }
 
 fn material(authority: &Authority, name: &str, expired: bool, trusted: &Authority) -> Material {
-    Material::load(&Folder::new().files_of(authority.sign(&node(name), expired), trusted)).unwrap()
+    Material::load(
+        &Folder::new().files_of(authority.sign(&node(name), if expired { Life::Past } else { Life::Now }), trusted),
+    )
+    .unwrap()
 }
 
 const REQUIRED: server::Certificates = server::Certificates::Required;

@@ -72,7 +72,7 @@ impl Node {
 
     /// The quorum read has ended.
     pub(super) fn tell_operator(&self, request: u64, confirmed: bool, kernel: &mut Kernel) {
-        debug_assert!(request & MARK != 0, "an administrator's question");
+        assert!(request & MARK != 0, "an administrator's question");
         let ring = Box::new(self.ring_view(confirmed, &kernel.shape));
         kernel.news.push(News::Looked { request, node: self.me, ring });
     }

@@ -2,13 +2,9 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
-mod alerts;
-mod charts;
 mod documentation;
 mod drift;
-#[path = "../../src/helm.rs"]
-mod helm;
-mod installed;
 mod layers;
-mod scenarios;
+mod reachable;
 mod style;
+mod turns;

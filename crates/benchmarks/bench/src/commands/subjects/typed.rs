@@ -58,7 +58,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
 
 async fn send_all(ports: &Api, requests: Vec<String>) -> Result<Vec<String>> {
     let send = async |at: usize| insist(|| ports.node(at).send(&requests[at])).await.map(drop);
-    stream::iter((0..requests.len()).map(Ok)).try_for_each_concurrent(WRITERS, |at| send(at)).await?;
+    stream::iter((0..requests.len()).map(Ok)).try_for_each_concurrent(WRITERS, send).await?;
     Ok(requests)
 }
 

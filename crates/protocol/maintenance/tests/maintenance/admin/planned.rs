@@ -8,6 +8,7 @@ use dynamo_ring::{
     NodeId,
     ring_config::{Gone, RingConfig},
 };
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 use super::cluster::{Cluster, founded, id, incarnation_of, join, leave, remove, replace, update};
@@ -49,6 +50,7 @@ fn edits() -> impl Strategy<Value = (Vec<Edit>, Vec<u128>)> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[long]
     #[test]
     fn a_change_ends_with_the_ring_that_was_shown_and_its_steps_are_no_larger_than_was_asked(
         (edits, dead) in edits(), at_once in 1..12_usize,
@@ -96,6 +98,7 @@ proptest! {
         }
     }
 
+    #[long]
     #[test]
     fn a_replacement_gets_exactly_the_old_tokens_and_weight(
         pairs in 1..=2_usize, weight in 1..5_u32, at_once in 1..12_usize,

@@ -2,6 +2,7 @@
 
 use dynamo_gossip::PeerState;
 use dynamo_maintenance::admin::receipt::Receipt;
+use dynamo_test_long::long;
 use proptest::prelude::*;
 
 use super::cluster::{Cluster, Q, id, incarnation_of, join, leave, remove};
@@ -154,6 +155,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     /// The first homes and all homes of a ring add up over its members, whatever the ring is like.
+    #[long]
     #[test]
     fn receipts_of_all_members_add_up_to_the_ring(nodes in 1..12_u128, goes in 1..12_u128) {
         let mut cluster = Cluster::of(nodes, 0);

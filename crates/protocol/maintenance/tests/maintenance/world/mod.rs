@@ -10,21 +10,23 @@ mod disk;
 mod mishaps;
 mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
+use clients::{Read, Write};
+use disk::digest;
 use dynamo_maintenance::{
     Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, StoreDone, Superseded,
     consensus::registry,
 };
 use dynamo_merkle::Shape;
-use dynamo_ring::ring_config::RingConfig;
-use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
+use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
+use dynamo_test_support::chance::Chance;
 use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
 
-use clients::{Read, Write};
-use disk::digest;
 pub use disk::{Disk, State};
 pub use watch::Watch;
 
@@ -59,27 +61,6 @@ pub fn id(number: u128) -> NodeId {
 
 pub fn member(number: u128) -> Member {
     Member { id: id(number), name: format!("n{number}"), zone: format!("z{}", number % 3), weight: 1 }
-}
-
-/// A small generator. It is the tests' only source of randomness.
-pub struct Chance(pub u64);
-
-impl Chance {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
-    }
-
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
-    }
-
-    pub fn percent(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
 }
 
 struct Node {
@@ -260,7 +241,7 @@ impl World {
     }
 
     fn start(&mut self, node: NodeId) {
-        let (random, settings) = (self.chance.next(), self.settings());
+        let (random, settings) = (self.chance.draw(), self.settings());
         let first = self.first.clone();
         let entry = self.nodes.get_mut(&node).unwrap();
         entry.process += 1;
@@ -332,7 +313,7 @@ impl World {
     }
 
     fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
-        let (now, random) = (self.now, self.chance.next());
+        let (now, random) = (self.now, self.chance.draw());
         let entry = self.nodes.get_mut(&node).unwrap();
         let Some(maintenance) = &mut entry.maintenance else { return };
         let mut effects = Effects::new();

@@ -9,15 +9,7 @@ use dynamo_merkle::{
     Answer, Ask, Cursor, Difference, Effect, Effects, Ending, Entry, Initiator, Key, LeafRead, Message, PeerError,
     Reply, Request, Responder, ResponderEffect, ResponderEffects, Roots, Settings, Shape, Tree,
 };
-
-/// FNV-1a, which is simple and the same everywhere. The last bytes of a key hardly change its first bits, so these are
-/// mixed.
-pub fn hash(key: &[u8]) -> u64 {
-    let hash =
-        key.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
-    let hash = (hash ^ (hash >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    (hash ^ (hash >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9)
-}
+pub use dynamo_test_support::chance::hash;
 
 /// A state is a set of bits, and their union is the join.
 pub fn digest(state: u32) -> u64 {

@@ -8,7 +8,7 @@ impl World {
     /// A node crashes, comes back, or loses its disk.
     pub(super) fn mishap(&mut self) {
         let some = if self.chance.percent(50) { self.proposers } else { self.nodes.len() };
-        let node = self.chance.below(some);
+        let node = self.chance.index(some);
         if self.chance.percent(15) {
             self.blackout();
         } else if self.chance.percent(self.wipes) && self.may_lose(node) {
@@ -39,7 +39,7 @@ impl World {
 
     /// What is not on disk is lost. Some writes may be on disk although no node was told.
     pub fn crash(&mut self, node: usize) {
-        let done = self.chance.below(self.nodes[node].writes.len() + 1);
+        let done = self.chance.index(self.nodes[node].writes.len() + 1);
         self.put_on_disk(node, done);
         let known = self.something_older(&self.nodes[node].known.clone());
         let node = &mut self.nodes[node];
@@ -131,7 +131,7 @@ impl World {
         let mut up: Vec<usize> = newest.voters().iter().map(|voter| index(*voter)).collect();
         up.retain(|node| self.nodes[*node].up && newest.voters().contains(&self.nodes[*node].voter));
         while up.len() * 2 > newest.voters().len() {
-            let node = up.swap_remove(self.chance.below(up.len()));
+            let node = up.swap_remove(self.chance.index(up.len()));
             self.crash(node);
         }
         let up: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].up).collect();
@@ -159,7 +159,7 @@ impl World {
         self.drain();
         let told: Vec<Value> = self.judge.told.values().rev().take(8).cloned().collect();
         for known in told {
-            let node = self.chance.below(self.proposers);
+            let node = self.chance.index(self.proposers);
             (self.nodes[node].known, self.nodes[node].job) = (known, None);
             self.begin_read(node);
             while self.nodes[node].job.is_some() {

@@ -85,20 +85,20 @@ impl World {
         let mut others: Vec<Voter> =
             self.nodes.iter().map(|node| node.voter).filter(|voter| !voters.contains(voter)).collect();
         if self.chance.percent(30) && !others.is_empty() {
-            let count = 1 + self.chance.below(4);
+            let count = 1 + self.chance.index(4);
             while others.len() > count {
-                others.swap_remove(self.chance.below(others.len()));
+                others.swap_remove(self.chance.index(others.len()));
             }
             return others;
         }
         if self.chance.percent(50) {
             voters.iter_mut().for_each(|voter| *voter = self.nodes[index(*voter)].voter);
         }
-        for _ in 0..self.chance.below(4) {
+        for _ in 0..self.chance.index(4) {
             if voters.len() > 1 && self.chance.percent(80) {
-                voters.swap_remove(self.chance.below(voters.len()));
+                voters.swap_remove(self.chance.index(voters.len()));
             }
-            let new = self.chance.below(self.nodes.len());
+            let new = self.chance.index(self.nodes.len());
             let new = self.nodes[new].voter;
             voters.retain(|voter| voter.id != new.id);
             voters.push(new);

@@ -4,7 +4,6 @@
 //! proposers go on from old values.
 
 mod broken;
-mod chance;
 mod faults;
 mod jobs;
 mod judge;
@@ -13,11 +12,11 @@ mod quorum_reads;
 use std::collections::{BTreeSet, VecDeque};
 
 pub use broken::Broken;
-pub use chance::Chance;
 use dynamo_ring::{
     NodeId,
     register::{Acceptor, AcceptorEffect, Ask, Outcome, ProposerEffect, Reply, Request, State, Value, Voter},
 };
+use dynamo_test_support::chance::Chance;
 pub use jobs::Job;
 pub use judge::Judge;
 
@@ -65,16 +64,16 @@ pub struct World {
     /// How many of the nodes propose.
     pub proposers: usize,
     /// In percent of packets.
-    pub loss: usize,
+    pub loss: u64,
     /// How fast disks are, how often something goes wrong, how often that concerns a disk, how often nodes gossip, and
     /// how often proposers want something. All in percent of the possible cases.
-    disks: usize,
-    mishaps: usize,
+    disks: u64,
+    mishaps: u64,
     /// How often something goes wrong in delicate phases.
-    tension: usize,
-    wipes: usize,
-    gossip: usize,
-    haste: usize,
+    tension: u64,
+    wipes: u64,
+    gossip: u64,
+    haste: u64,
     network: Vec<Packet>,
     /// For how many more steps faults and rivals come often. An attempt is in its last phase then, where they do the
     /// most harm.
@@ -102,9 +101,9 @@ impl World {
     /// 3 to 7 voters and some more nodes, 2 to 4 of which propose.
     pub fn new(seed: u64, broken: Broken) -> World {
         let mut chance = Chance(seed);
-        let voters = [3, 3, 3, 4, 5, 6, 7][chance.below(7)];
-        let count = voters + 1 + chance.below(4);
-        let proposers = 2 + chance.below(3);
+        let voters = [3, 3, 3, 4, 5, 6, 7][chance.index(7)];
+        let count = voters + 1 + chance.index(4);
+        let proposers = 2 + chance.index(3);
         let incarnations: Vec<Voter> = (0..count).map(|index| Voter { id: id(index), incarnation: 1 }).collect();
         let first = Value::first(incarnations[..voters].to_vec(), b"first".to_vec()).expect("a value");
         let node = |voter: &Voter| Node {
@@ -122,7 +121,7 @@ impl World {
         World {
             loss: chance.below(15),
             disks: 10 + chance.below(90),
-            mishaps: 1 + [10, 40, 99][chance.below(3)] * chance.below(100) / 100,
+            mishaps: 1 + [10, 40, 99][chance.index(3)] * chance.below(100) / 100,
             tension: chance.below(15),
             wipes: chance.below(60),
             gossip: 10 + chance.below(90),
@@ -144,17 +143,17 @@ impl World {
 
     /// One thing happens.
     pub fn step(&mut self) {
-        let proposer = self.chance.below(self.proposers);
-        let node = self.chance.below(self.nodes.len());
+        let proposer = self.chance.index(self.proposers);
+        let node = self.chance.index(self.nodes.len());
         self.delicate = self.delicate.saturating_sub(1);
         if self.delicate > 0 && self.mishaps > 0 && self.chance.percent(self.tension) {
-            return match self.chance.below(4) {
+            return match self.chance.index(4) {
                 0 => self.cut(),
                 1 => self.mishap(),
                 _ => self.begin(proposer),
             };
         }
-        match self.chance.below(1000) {
+        match self.chance.index(1000) {
             0..650 => self.deliver(),
             650..850 if self.chance.percent(self.disks) => self.some_write(),
             850..890 if self.chance.percent(self.haste) => self.begin(proposer),
@@ -187,7 +186,7 @@ impl World {
             let (from, to) = packet.ends();
             self.nodes[from].apart == self.nodes[to].apart
         };
-        let tries: [usize; 4] = std::array::from_fn(|_| self.chance.below(self.network.len()));
+        let tries: [usize; 4] = std::array::from_fn(|_| self.chance.index(self.network.len()));
         let Some(at) = tries.into_iter().find(|at| reachable(&self.network[*at])) else { return };
         if self.loss > 0 && self.chance.percent(self.loss) {
             self.network.swap_remove(at);
@@ -254,7 +253,7 @@ impl World {
         if !self.nodes[node].up || count == 0 {
             return;
         }
-        let done = 1 + self.chance.below(count);
+        let done = 1 + self.chance.index(count);
         let ticket = self.put_on_disk(node, done);
         let mut effects = Vec::new();
         self.nodes[node].acceptor.on_persisted(ticket, &mut effects);

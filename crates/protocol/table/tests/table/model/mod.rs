@@ -10,6 +10,7 @@ mod steps;
 
 use std::collections::{HashSet, VecDeque};
 
+use dynamo_test_long::long;
 use state::{Bounds, Flaw, State};
 use steps::Step;
 
@@ -48,6 +49,7 @@ fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
     Ok(seen.len())
 }
 
+#[long]
 #[test]
 fn no_order_of_events_gives_a_client_a_wrong_answer() {
     let single = [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES];
@@ -57,6 +59,7 @@ fn no_order_of_events_gives_a_client_a_wrong_answer() {
     }
 }
 
+#[long]
 #[test]
 fn each_rule_is_needed() {
     for (flaw, bounds) in [

@@ -9,6 +9,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Call, Entry, Key, LeafRead, Shape, Tree};
 use dynamo_ring::NodeId;
+pub use dynamo_test_support::chance::hash;
 use dynamo_transfer::{
     Answer, Answering, AnsweringEffect, AnsweringEffects, AnsweringSettings, Ask, Comparison, ComparisonEffect,
     ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, Page, PartitionView, Purpose, Question,
@@ -18,14 +19,6 @@ use dynamo_transfer::{
 pub const PARTITION: u16 = 7;
 pub const EPOCH: u64 = 3;
 pub const PEER: NodeId = NodeId(1);
-
-/// FNV-1a, mixed so that all of its bits are usable.
-pub fn hash(key: &[u8]) -> u64 {
-    let hash =
-        key.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
-    let hash: u64 = hash ^ (hash >> 32);
-    hash.wrapping_mul(0x9e37_79b9_7f4a_7c15)
-}
 
 pub fn key(number: usize) -> Key {
     format!("user:{number:04}").into_bytes().into()

@@ -1,0 +1,33 @@
+//! The parts that are measured do what their names say.
+
+use bytes::Bytes;
+use dynamo_bench_micro::{parts::*, request::Cluster};
+
+#[test]
+fn what_is_measured_does_what_it_says() {
+    let (ring, wanted) = (ring(), key(7));
+    let (partition, homes) = look_up(&ring, &wanted);
+    assert_eq!((homes.len(), partition), (3, record_key(&wanted).partition()));
+    let (mine, theirs) = (siblings(3, 2), siblings(2, 5));
+    assert_eq!((mine.siblings().len(), theirs.siblings().len()), (3, 2));
+    assert_eq!(merge(&mine, &theirs).siblings().len(), 3, "two have gone on, the third has not");
+    assert_eq!(&context(&contexts(), &wanted, mine.causality()), mine.causality());
+    assert_eq!(record(&record_key(&wanted), &mine), mine);
+    let mut changed = tree(1000);
+    let before = changed.root();
+    assert_ne!(update(&mut changed, 500), before);
+}
+
+#[test]
+fn what_was_put_is_got_from_any_and_superseded_by_its_context() {
+    let mut cluster = Cluster::with_keys(10);
+    let (values, context) = cluster.get(key(3));
+    assert_eq!(values, [value(3)]);
+    assert_eq!(cluster.get(key(99)).0, Vec::<Bytes>::new());
+    cluster.put(key(3), value(4), context.clone());
+    assert_eq!(cluster.get(key(3)).0, [value(4)]);
+    cluster.put(key(3), value(5), context);
+    assert_eq!(cluster.get(key(3)).0.len(), 2, "neither had seen the other");
+    assert!(cluster.0.nodes.iter().all(|node| node.store.counters().keys() == 10));
+    assert!(cluster.0.requests.is_empty());
+}

@@ -1,0 +1,158 @@
+//! Checks which steps and scenarios CI takes by turns, and that `.ci/run full` has them all.
+
+use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt, path::PathBuf, process::Command};
+
+use crate::style::{files, top};
+
+/// Each scenario that a change brings in adds minutes to CI. These two limits keep an ordinary change to a few.
+const FILES_OF_A_SUBJECT_MAX: usize = 25;
+const SCENARIOS_OF_A_FILE_MAX: usize = 2;
+
+#[test]
+fn each_scenario_declares_a_narrow_subject() {
+    let mut scenarios_of: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
+    for entry in fs::read_dir(top().join("e2e/scenarios")).unwrap().map(Result::unwrap) {
+        let (name, text) = (entry.file_name().into_string().unwrap(), fs::read_to_string(entry.path()).unwrap());
+        let lines = text.lines().filter_map(|line| line.strip_prefix("# subject: "));
+        let paths: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
+        assert!(
+            !paths.is_empty(),
+            "e2e/scenarios/{name} has no subject: below its summary, add a line `# subject: PATH...` with the few \
+             files whose change has to run it (e2e/README.md)"
+        );
+        for path in &paths {
+            assert!(
+                top().join(path).exists(),
+                "the subject of e2e/scenarios/{name} names {path}, which does not exist"
+            );
+        }
+        let subject: Vec<PathBuf> = paths.into_iter().flat_map(files).collect();
+        assert!(subject.len() <= FILES_OF_A_SUBJECT_MAX, "the subject of {name} is too broad: {subject:#?}");
+        subject.into_iter().for_each(|file| scenarios_of.entry(file).or_default().push(name.clone()));
+    }
+    for (file, names) in scenarios_of {
+        assert!(names.len() <= SCENARIOS_OF_A_FILE_MAX, "{file:?} is the subject of too many scenarios: {names:?}");
+    }
+}
+
+fn rows(file: &str) -> Vec<Vec<String>> {
+    let text = fs::read_to_string(top().join(file)).unwrap();
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    lines.map(|line| line.split_whitespace().map(str::to_owned).collect()).collect()
+}
+
+#[test]
+fn each_step_that_takes_turns_has_a_subject_and_a_shard() {
+    let function = |step: &str| step.split(':').next().unwrap().to_owned();
+    let in_full: Vec<String> = rows(".ci/shards").iter().flat_map(|row| &row[1..]).map(|step| function(step)).collect();
+    for row in rows(".ci/turns") {
+        assert!(in_full.contains(&function(&row[0])), ".ci/shards lacks {}", row[0]);
+        assert!(row.len() > 3 && row[3..].iter().all(|path| top().join(path).exists()), "a path is missing: {row:?}");
+    }
+}
+
+/// A repository with the real `.ci/choose`, the step `suite:0`, and six scenarios. The subject of number N is the
+/// folder `src/N` and the file `N.rs`.
+struct Repository(tempfile::TempDir);
+
+impl Repository {
+    fn new() -> Self {
+        let repository = Self(tempfile::tempdir().unwrap());
+        repository.write(".ci/choose", &fs::read_to_string(top().join(".ci/choose")).unwrap());
+        repository.write(
+            ".ci/turns",
+            "# A comment.
+suite:0 300 100 src/0 0.rs
+",
+        );
+        (1..=6).for_each(|number| repository.write_scenario(number, "true"));
+        repository.ok("git init --quiet");
+        repository.commit(0, "1.rs", "old");
+        repository
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn write_scenario(&self, number: u32, steps: &str) {
+        let text = format!("#\n# A summary.\n# subject: src/{number}\n# subject: {number}.rs\n{steps}\n");
+        self.write(&format!("e2e/scenarios/{number}.sh"), &text);
+    }
+
+    fn commit(&self, hour: u32, file: &str, line: &str) {
+        self.write(file, &format!("{line}\n"));
+        let date = 1_700_000_000 + hour * 3600;
+        let git = "git -c user.name=test -c user.email=test@example.com";
+        self.ok(&format!("git add . && GIT_COMMITTER_DATE='{date} +0000' {git} commit --quiet --message change"));
+    }
+
+    fn run(&self, line: &str) -> (bool, String) {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&self.0).env_clear();
+        bash.env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", self.0.path().join(".git/home"));
+        let output = bash.output().unwrap();
+        (output.status.success(), String::from_utf8(output.stdout).unwrap())
+    }
+
+    fn ok(&self, line: &str) -> String {
+        let (succeeded, said) = self.run(line);
+        assert!(succeeded, "{line}: {said}");
+        said
+    }
+
+    /// The numbers that a command chooses, in their order.
+    fn ran(&self, line: &str) -> String {
+        self.ok(line).lines().filter_map(|line| line.strip_prefix("run ")?.split_once(':')?.1.get(..1)).collect()
+    }
+}
+
+#[test]
+fn the_steps_whose_subject_any_commit_of_the_change_touched_come_first() {
+    let repository = Repository::new();
+    repository.commit(10, "1.rs", "an earlier change");
+    repository.commit(20, "src/5/deep/file.rs", "#[code]");
+    repository.commit(21, "2.rs", "three\nnew\nlines");
+    repository.commit(22, "3.rs", "  // a comment");
+    repository.write_scenario(4, "# a comment\ntrue");
+    repository.write_scenario(6, "true again");
+    repository.commit(23, "src/4/tests.rs", "code");
+    repository.commit(24, "README.md", "words");
+
+    assert_eq!(repository.ran(".ci/choose"), "26");
+    let said = repository.ok(".ci/choose");
+    assert!(said.contains("the change: 5 commits") && said.contains("left  scenarios:5"), "{said}");
+    assert_eq!(said.matches("lines changed").count(), 3, "{said}");
+    let with_time = repository.ran("DYNAMO_CI_SECONDS=9000 .ci/choose");
+    assert!(with_time.starts_with("265") && with_time.len() == 7, "{with_time}");
+    assert!(repository.ran("DYNAMO_CI_BASE=HEAD~2 .ci/choose").starts_with('6'));
+    let (succeeded, said) = repository.run("DYNAMO_CI_BASE=nowhere .ci/choose");
+    assert!(!succeeded && said.contains("no commit 'nowhere'") && !said.contains("run "), "{said}");
+
+    // A scenario would fit beside the suite, but not with empty caches.
+    repository.commit(
+        25,
+        "0.rs",
+        &"code
+"
+        .repeat(9),
+    );
+    assert_eq!(repository.ran(".ci/choose"), "0");
+}
+
+#[test]
+fn other_steps_take_turns_by_the_commit_and_each_clone_runs_the_same() {
+    let repository = Repository::new();
+    let mut choices = Vec::new();
+    for hour in 1..=6 {
+        repository.commit(hour, "README.md", &format!("words {hour}"));
+        let choice = repository.ran(".ci/choose");
+        assert!(!choice.is_empty());
+        assert_eq!(repository.ran(&format!("git clone --quiet . .git/{hour} && .git/{hour}/.ci/choose")), choice);
+        choices.push(choice);
+    }
+    assert!(choices.iter().any(|choice| *choice != choices[0]), "{choices:?}");
+}

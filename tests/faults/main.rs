@@ -1,0 +1,15 @@
+//! The suite `faults`: real clusters whose nodes die, lose their disks, join and leave.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
+
+mod alone;
+mod disks_first_start;
+mod handing_over;
+mod losses;
+mod no_home_left;
+mod old_disks;
+mod retired;
+mod ring_changes;
+mod sets;
+mod table_failures;
+mod table_refusals;

@@ -24,7 +24,10 @@ PATHS = {**ATTRIBUTES, "m.n": "N", "m.t": "S", "m.l": "L", "m.l[0]": "N", "l[0]"
 WRONG_VALUES = [{}, {"N": "x"}, {"N": "1e126"}, {"N": "1" * 39}, {"SS": []}, {"NS": ["1", "1.0"]}, {"S": "", "N": "1"}]
 COMPARISONS = {
     **dict.fromkeys(["EQ", "LT", "LE", "GT", "GE", "BEGINS_WITH", "NE", "CONTAINS"], 1),
-    **{"BETWEEN": 2, "IN": 3, "NULL": 0, "NOT_NULL": 0},
+    "BETWEEN": 2,
+    "IN": 3,
+    "NULL": 0,
+    "NOT_NULL": 0,
 }
 KEY_OPERATORS = {
     "EQ": "{} = {}",

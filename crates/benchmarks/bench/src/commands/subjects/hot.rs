@@ -2,7 +2,8 @@
 //!
 //! The cost is the throughput with a running sample over that without. A shared machine's speed changes by more than
 //! that within seconds. So one load runs throughout, and its reads are counted in many pairs of short windows, each
-//! pair in a random order. The load is the worst for the sketches: only reads, of small values, nearly each of a new key.
+//! pair in a random order. The load is the worst for the sketches: only reads, of small values, nearly each of a new
+//! key.
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join_all;

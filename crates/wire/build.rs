@@ -39,24 +39,5 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".dynamo.v1.SessionResponse.response.fetch")
         .boxed(".dynamo.v1.ForwardedUpdate.update")
         .compile_fds(descriptors)?;
-    fs::write(out.join("servers.rs"), native_servers(&fs::read_to_string(out.join("dynamo.v1.rs"))?))?;
     Ok(())
-}
-
-/// The server modules of the generated code, with traits whose methods return `impl Future`.
-fn native_servers(generated: &str) -> String {
-    let mut servers = String::new();
-    for rest in generated.split("/// Generated server implementations.\n").skip(1) {
-        let (module, _) = rest.split_once("\n}\n").expect("the end of the module");
-        let module = module.replace("#[async_trait]", "");
-        let mut methods = module.split("async fn ");
-        servers.extend(methods.next());
-        for method in methods {
-            let (head, rest) = method.split_once(" -> ").expect("a result");
-            let (result, rest) = rest.split_once(';').expect("the end of the method");
-            servers += &format!("fn {head} -> impl Future<Output = {result}> + Send;{rest}");
-        }
-        servers += "\n}\n";
-    }
-    servers
 }

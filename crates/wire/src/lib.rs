@@ -61,16 +61,5 @@ pub mod v1 {
     tonic::include_proto!("dynamo.v1");
 }
 
-/// The servers of [`v1`], for implementations with plain `async fn`.
-///
-/// The node uses these. With `async_trait`, the compiler proves again in each method that all of the node's state is
-/// `Sync`, which slows that crate's build.
-#[allow(missing_docs, clippy::all, clippy::pedantic)]
-pub mod servers {
-    use crate::v1::*;
-
-    include!(concat!(env!("OUT_DIR"), "/servers.rs"));
-}
-
 /// The compiled descriptors, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dynamo_descriptor.bin"));

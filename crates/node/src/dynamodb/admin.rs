@@ -4,12 +4,9 @@
 use std::sync::Arc;
 
 use dynamo_dynamodb::{ApiError, Call, Operation, Rights};
-use dynamo_wire::{
-    servers::dynamo_db_admin_server::DynamoDbAdmin,
-    v1::{
-        AccessKeyRights, DynamoDbCallRequest, DynamoDbCallResponse, DynamoDbError, ListAccessKeysRequest,
-        ListAccessKeysResponse, dynamo_db_call_response,
-    },
+use dynamo_wire::v1::{
+    AccessKeyRights, DynamoDbCallRequest, DynamoDbCallResponse, DynamoDbError, ListAccessKeysRequest,
+    ListAccessKeysResponse, dynamo_db_admin_server::DynamoDbAdmin, dynamo_db_call_response,
 };
 use tonic::{Request, Response, Status};
 
@@ -51,6 +48,7 @@ impl DynamoDbAdminService {
     }
 }
 
+#[tonic::async_trait]
 impl DynamoDbAdmin for DynamoDbAdminService {
     async fn call(&self, request: Request<DynamoDbCallRequest>) -> Result<Response<DynamoDbCallResponse>, Status> {
         let DynamoDbCallRequest { operation, json } = request.into_inner();

@@ -6,13 +6,10 @@ use bytes::Bytes;
 use dynamo_item::partition_of;
 use dynamo_request::{ClientRequest, ClientResponse, Refused, Standing};
 use dynamo_ring::{NodeId, Partition, Ring};
-use dynamo_wire::{
-    servers::{insight_peer_server::InsightPeer, insight_server::Insight},
-    v1::{
-        ErrorCode, Explanation, FetchRequest, GetRequest, HotKeysRequest, HotKeysResponse, LoadRequest, LoadResponse,
-        MissingNode, NodeLoad, NodeSample, PutRequest, PutResponse, UpdateRequest, explanation,
-        insight_peer_client::InsightPeerClient,
-    },
+use dynamo_wire::v1::{
+    ErrorCode, Explanation, FetchRequest, GetRequest, HotKeysRequest, HotKeysResponse, LoadRequest, LoadResponse,
+    MissingNode, NodeLoad, NodeSample, PutRequest, PutResponse, UpdateRequest, explanation,
+    insight_peer_client::InsightPeerClient, insight_peer_server::InsightPeer, insight_server::Insight,
 };
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -122,6 +119,7 @@ fn why_missing(status: &Status) -> String {
     }
 }
 
+#[tonic::async_trait]
 impl Insight for InsightService {
     async fn hot_keys(&self, request: Request<HotKeysRequest>) -> Result<Response<HotKeysResponse>, Status> {
         let (_, extensions, request) = request.into_parts();
@@ -180,6 +178,7 @@ impl Insight for InsightService {
     }
 }
 
+#[tonic::async_trait]
 impl InsightPeer for InsightService {
     async fn sample(&self, request: Request<HotKeysRequest>) -> Result<Response<NodeSample>, Status> {
         self.sample_of(self.node.cluster.me, admit_peer(&self.node, request)?).await.map(Response::new)

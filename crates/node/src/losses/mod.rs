@@ -11,10 +11,7 @@ use std::{
 use dynamo_maintenance::{ChangeError, Maintenance, loss::PossibleLoss};
 use dynamo_request::Refused;
 use dynamo_ring::ring_config::RingConfig;
-use dynamo_wire::{
-    servers::losses_server::Losses,
-    v1::{self, AcceptLossRequest, AcceptLossResponse, ErrorCode},
-};
+use dynamo_wire::v1::{self, AcceptLossRequest, AcceptLossResponse, ErrorCode, losses_server::Losses};
 use jiff::Timestamp;
 use metrics::{Gauge, describe_gauge, gauge};
 use parking_lot::Mutex;
@@ -24,13 +21,13 @@ use tokio::{
 };
 use tonic::{Request, Response, Status};
 
+pub use self::given_up::save_given_up;
 use crate::{
     local_node::LocalNode,
     maintenance::{self, Asked, MaintenanceEvent},
     requests::reply::status,
 };
 
-pub use self::given_up::save_given_up;
 /// How long an acceptance waits until the other nodes have it.
 const SPREAD: Duration = Duration::from_secs(2);
 
@@ -142,6 +139,7 @@ fn shown(loss: &PossibleLoss, config: &RingConfig) -> v1::PossibleLoss {
 /// Serves `dynamo.v1.Losses`.
 pub struct LossesService(pub Arc<LocalNode>);
 
+#[tonic::async_trait]
 impl Losses for LossesService {
     /// Waits a moment until the other nodes know. The user's next call may go to one of them.
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {

@@ -7,9 +7,9 @@ use dynamo_item::codec::Codec;
 use dynamo_request::{Host, Notice};
 use dynamo_scan::{Answer, Question, Served, serve};
 use dynamo_storage::{Outcome, Read, StoreError};
-use dynamo_wire::{
-    servers::scan_peer_server::{ScanPeer, ScanPeerServer},
-    v1::{GossipMessage, KnownBucketsRequest, ScanMessage},
+use dynamo_wire::v1::{
+    GossipMessage, KnownBucketsRequest, ScanMessage,
+    scan_peer_server::{ScanPeer, ScanPeerServer},
 };
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
@@ -49,6 +49,7 @@ impl NodeRecords {
     }
 }
 
+#[tonic::async_trait]
 impl ScanPeer for NodeRecords {
     async fn ask(&self, request: Request<ScanMessage>) -> Result<Response<ScanMessage>, Status> {
         let question = Question::decode(admit_peer(&self.node, request)?.body);

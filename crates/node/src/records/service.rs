@@ -7,13 +7,11 @@ use axum::{
     extract::State,
     middleware::{Next, from_fn_with_state},
 };
-use dynamo_wire::{
-    servers::records_server::{Records, RecordsServer},
-    v1::{
-        ArchiveRequest, ArchiveResponse, CreateDatasetRequest, CreateDatasetResponse, DescribeDatasetsRequest,
-        DescribeDatasetsResponse, ListKeysRequest, ListKeysResponse, ReadStreamRequest, ReadStreamResponse,
-        ScanRequest, ScanResponse, StoreRequest, StoreResponse,
-    },
+use dynamo_wire::v1::{
+    ArchiveRequest, ArchiveResponse, CreateDatasetRequest, CreateDatasetResponse, DescribeDatasetsRequest,
+    DescribeDatasetsResponse, ListKeysRequest, ListKeysResponse, ReadStreamRequest, ReadStreamResponse, ScanRequest,
+    ScanResponse, StoreRequest, StoreResponse,
+    records_server::{Records, RecordsServer},
 };
 use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
 use http_body_util::BodyExt;
@@ -69,6 +67,7 @@ struct RecordsService(Arc<NodeRecords>);
 
 type Answer<T> = Result<Response<T>, Status>;
 
+#[tonic::async_trait]
 impl Records for RecordsService {
     type ListKeysStream = BoxStream<'static, Result<ListKeysResponse, Status>>;
 

@@ -5,13 +5,10 @@ use std::sync::Arc;
 use dynamo_gossip::{Creation, Detector, Disk, NodeInfo, PeerState, Phase};
 use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_storage::CompactionPhase;
-use dynamo_wire::{
-    servers::admin_server::Admin,
-    v1::{
-        Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
-        DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember,
-        StatusRequest, StatusResponse,
-    },
+use dynamo_wire::v1::{
+    Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
+    DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest,
+    StatusResponse, admin_server::Admin,
 };
 use tonic::{Request, Response, Status};
 
@@ -201,6 +198,7 @@ fn conflict(bucket @ BucketSettings { name, r, w, strict, .. }: &BucketSettings)
     Refused::new(ErrorCode::BucketConflict, message)
 }
 
+#[tonic::async_trait]
 impl Admin for AdminService {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         let me = self.node.cluster.me;

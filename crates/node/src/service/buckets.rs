@@ -8,10 +8,9 @@ use dynamo_request::{
 };
 use dynamo_wire::{
     DEFAULT_BUCKET,
-    servers::buckets_server::Buckets,
     v1::{
         BucketDeletionRequest, BucketDeletionResponse, BucketState, DescribeBucketRequest, ErrorCode,
-        ListBucketStatesResponse, ListBucketsRequest,
+        ListBucketStatesResponse, ListBucketsRequest, buckets_server::Buckets,
     },
 };
 use tonic::{Request, Response, Status};
@@ -90,6 +89,7 @@ fn unknown(name: &str) -> Refused {
 
 type Answer<T> = Result<Response<T>, Status>;
 
+#[tonic::async_trait]
 impl Buckets for BucketsService {
     async fn list_states(&self, _: Request<ListBucketsRequest>) -> Answer<ListBucketStatesResponse> {
         let buckets = self.node.buckets.all().iter().map(|bucket| state(bucket)).collect();

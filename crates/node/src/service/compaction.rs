@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_wire::{
-    servers::compaction_turns_server::CompactionTurns,
-    v1::{CompactionTurnRequest, CompactionTurnResponse},
-};
+use dynamo_wire::v1::{CompactionTurnRequest, CompactionTurnResponse, compaction_turns_server::CompactionTurns};
 use tonic::{Request, Response, Status};
 
 use super::gossip::sender;
@@ -14,6 +11,7 @@ use crate::local_node::LocalNode;
 /// Serves `dynamo.v1.CompactionTurns`.
 pub struct CompactionService(pub Arc<LocalNode>);
 
+#[tonic::async_trait]
 impl CompactionTurns for CompactionService {
     async fn ask(&self, request: Request<CompactionTurnRequest>) -> Result<Response<CompactionTurnResponse>, Status> {
         let (_, extensions, request) = request.into_parts();

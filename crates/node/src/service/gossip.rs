@@ -7,8 +7,7 @@ use dynamo_gossip::{Bucket, Message};
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     PEER_PROTOCOL_SCANS,
-    servers::{bucket_sync_server::BucketSync, gossip_server::Gossip},
-    v1::{GossipEnvelope, GossipReceipt, SyncBucketsResponse},
+    v1::{GossipEnvelope, GossipReceipt, SyncBucketsResponse, bucket_sync_server::BucketSync, gossip_server::Gossip},
 };
 use tonic::{Extensions, Request, Response, Status};
 
@@ -60,6 +59,7 @@ pub fn sender(ours: &str, extensions: &Extensions, cluster: &str, id: &[u8]) -> 
     Ok(from)
 }
 
+#[tonic::async_trait]
 impl Gossip for GossipService {
     async fn tell(&self, request: Request<GossipEnvelope>) -> Result<Response<GossipReceipt>, Status> {
         if let (from, Some(message)) = self.open(request).await? {
@@ -69,6 +69,7 @@ impl Gossip for GossipService {
     }
 }
 
+#[tonic::async_trait]
 impl BucketSync for GossipService {
     async fn sync_buckets(&self, request: Request<GossipEnvelope>) -> Result<Response<SyncBucketsResponse>, Status> {
         let (_, Some(Message::Buckets(entries))) = self.open(request).await? else {

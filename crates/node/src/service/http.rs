@@ -19,7 +19,7 @@ use axum::{
     serve::IncomingStream,
 };
 use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
-use dynamo_wire::servers::{
+use dynamo_wire::v1::{
     admin_server::AdminServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server,
 };
 use tokio::{

@@ -5,13 +5,10 @@
 use std::sync::Arc;
 
 use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
-use dynamo_wire::{
-    servers::kv_server::Kv,
-    v1::{
-        BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
-        DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
-        batch_get_response, batch_put_response,
-    },
+use dynamo_wire::v1::{
+    BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
+    DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
+    batch_get_response, batch_put_response, kv_server::Kv,
 };
 use tonic::{Request, Response, Status};
 
@@ -19,10 +16,8 @@ use super::admin::describe_ring;
 use crate::{
     cluster::membership::Membership,
     local_node::LocalNode,
-    requests::{
-        self,
-        reply::{failure, status},
-    },
+    requests,
+    requests::reply::{failure, status},
 };
 
 /// Serves `dynamo.v1.Kv`.
@@ -67,6 +62,7 @@ fn found(answer: Answer) -> Result<GetResponse, Refused> {
     }
 }
 
+#[tonic::async_trait]
 impl Kv for KvService {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
         found(self.call(ClientRequest::Get(request.into_inner())).await).map(Response::new).map_err(status)

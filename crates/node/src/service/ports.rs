@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use dynamo_process::metrics::Metrics;
-use dynamo_wire::servers::{
+use dynamo_wire::v1::{
     admin_server::AdminServer, bucket_sync_server::BucketSyncServer, buckets_server::BucketsServer,
     compaction_turns_server::CompactionTurnsServer, dynamo_db_admin_server::DynamoDbAdminServer,
     gossip_server::GossipServer, insight_peer_server::InsightPeerServer, insight_server::InsightServer,

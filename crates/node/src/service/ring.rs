@@ -16,13 +16,10 @@ use dynamo_maintenance::{
     },
 };
 use dynamo_ring::{NodeId, Ring, planner, ring_config::RingConfig};
-use dynamo_wire::{
-    servers::ring_admin_server::RingAdmin,
-    v1::{
-        ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, PlanRequest, PlanResponse, PlannedNode,
-        PlannedZone, ProgressRequest, ProgressResponse, ReceiptRequest, ReceiptResponse, RingChange, RingEdit,
-        ViewRequest, ViewResponse, ring_edit,
-    },
+use dynamo_wire::v1::{
+    ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, PlanRequest, PlanResponse, PlannedNode, PlannedZone,
+    ProgressRequest, ProgressResponse, ReceiptRequest, ReceiptResponse, RingChange, RingEdit, ViewRequest,
+    ViewResponse, ring_admin_server::RingAdmin, ring_edit,
 };
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
@@ -292,6 +289,7 @@ fn compared(before: &Ring, wanted: &Wanted, known: &[Known]) -> (Vec<PlannedNode
     (nodes, zones.into_values().collect())
 }
 
+#[tonic::async_trait]
 impl RingAdmin for RingService {
     async fn plan(&self, request: Request<PlanRequest>) -> Result<Response<PlanResponse>, Status> {
         let PlanRequest { edits, allow_fewer_than_n, accept_loss } = request.into_inner();

@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use dynamo_request::{Refused, buckets::BucketSettings};
-use dynamo_wire::{
-    servers::tables_server::Tables,
-    v1::{CreateBucketResponse, CreateTableRequest, WriteRequest, WriteResponse},
-};
+use dynamo_wire::v1::{CreateBucketResponse, CreateTableRequest, WriteRequest, WriteResponse, tables_server::Tables};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
@@ -30,6 +27,7 @@ impl TablesService {
     }
 }
 
+#[tonic::async_trait]
 impl Tables for TablesService {
     async fn create(&self, request: Request<CreateTableRequest>) -> Result<Response<CreateBucketResponse>, Status> {
         let settings = BucketSettings::table(&request.into_inner().name).map_err(status)?;

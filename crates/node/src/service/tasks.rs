@@ -6,10 +6,7 @@ use arc_swap::ArcSwap;
 use dynamo_database::tasks::{TaskKind, TaskReport};
 use dynamo_storage::{CompactionPhase, CompactionStatus};
 use dynamo_table::Tables;
-use dynamo_wire::{
-    servers::tasks_server::Tasks,
-    v1::{ListTasksRequest, ListTasksResponse, Task},
-};
+use dynamo_wire::v1::{ListTasksRequest, ListTasksResponse, Task, tasks_server::Tasks};
 use tonic::{Request, Response, Status};
 
 use crate::{
@@ -28,6 +25,7 @@ pub struct TasksService {
     pub maintenance: Arc<ArcSwap<MaintenanceStatus>>,
 }
 
+#[tonic::async_trait]
 impl Tasks for TasksService {
     async fn list(&self, _: Request<ListTasksRequest>) -> Result<Response<ListTasksResponse>, Status> {
         let (status, tables) = (self.maintenance.load_full(), self.node.tables.summary());

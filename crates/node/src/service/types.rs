@@ -3,12 +3,9 @@
 use std::sync::Arc;
 
 use dynamo_request::{ClientRequest, ClientResponse, Refused, buckets::BucketSettings};
-use dynamo_wire::{
-    servers::types_server::Types,
-    v1::{
-        CreateBucketRequest, CreateBucketResponse, ErrorCode, FetchRequest, FetchResponse, UpdateRequest,
-        UpdateResponse,
-    },
+use dynamo_wire::v1::{
+    CreateBucketRequest, CreateBucketResponse, ErrorCode, FetchRequest, FetchResponse, UpdateRequest, UpdateResponse,
+    types_server::Types,
 };
 use tonic::{Request, Response, Status};
 
@@ -25,6 +22,7 @@ pub struct TypesService {
     pub membership: Arc<Membership>,
 }
 
+#[tonic::async_trait]
 impl Types for TypesService {
     async fn create(&self, request: Request<CreateBucketRequest>) -> Result<Response<CreateBucketResponse>, Status> {
         let Some(bucket) = request.into_inner().bucket.filter(|bucket| bucket.data_type().is_some()) else {

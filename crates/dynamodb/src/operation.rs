@@ -103,17 +103,3 @@ fn wishes_for_items(body: &[u8]) -> usize {
         ["ALL_OLD", r"\u004", r"\u005", r"\u006", r"\u007"].map(|word| memchr::memmem::find_iter(body, word).count());
     in_statements.count() + others.iter().sum::<usize>()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_statements_that_return_items_reserve_memory_for_them() {
-        let mib = |text: &str| Operation::BatchExecuteStatement.memory_bytes(text.repeat(20).as_bytes()) / MIB;
-        assert_eq!(mib("INSERT INTO things VALUE {'p': 'text'}"), 1);
-        for text in ["SeLeCt * FROM t", "DELETE FROM t returning ALL OLD *", "ALL_OLD", r"\u0053ELECT"] {
-            assert_eq!(mib(text), 20, "{text}");
-        }
-    }
-}

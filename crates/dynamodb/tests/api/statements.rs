@@ -1,6 +1,6 @@
 //! PartiQL: what statements read and write, alone, in batches and in transactions.
 
-use dynamo_dynamodb::Rights;
+use dynamo_dynamodb::{Operation, Rights};
 use dynamo_item::{Action, Error};
 use dynamo_test_long::long;
 use proptest::prelude::*;
@@ -275,4 +275,13 @@ fn a_statement_needs_the_rights_of_its_operation() {
     writer.refuses(TOGETHER, several(&[&format!("EXISTS({select})")]), "AccessDeniedException");
     assert_eq!(run(&reader, select)[0]["i"]["N"], "9");
     run(&writer, delete);
+}
+
+#[test]
+fn only_statements_that_return_items_reserve_memory_for_them() {
+    let mib = |text: &str| Operation::BatchExecuteStatement.memory_bytes(text.repeat(20).as_bytes()) >> 20;
+    assert_eq!(mib("INSERT INTO things VALUE {'p': 'text'}"), 1);
+    for text in ["SeLeCt * FROM t", "DELETE FROM t returning ALL OLD *", "ALL_OLD", r"\u0053ELECT"] {
+        assert_eq!(mib(text), 20, "{text}");
+    }
 }

@@ -61,6 +61,8 @@ pub(super) async fn join(lab: &Lab, &Join { keys, rate, seconds, before }: &Join
         Ok(())
     };
     let ((join_s, cpu_s), ()) = tokio::try_join!(grow, ask)?;
+    // A node updates this metric only once a second.
+    bed.settle().await?;
     let got = bed.cluster.metric("dynamo_keys").await?[NODES] as u64;
     let mut row = json!({
         "what": if rate > 0 { "join" } else { "quick" }, "keys": keys, "rate": rate, "keys_got": got,
@@ -100,10 +102,10 @@ pub(super) async fn idle(lab: &Lab, &Idle { keys, seconds }: &Idle) -> Result<()
     finish(&mut bed.dynamo("bucket create strict --strict")).await?;
     let (last, mut key) = (NODES - 1, 0);
     let has_key = async || {
-        let before = bed.cluster.metric("dynamo_keys").await?[last];
         key += 1;
-        finish(&mut bed.dynamo(&format!("put probe-{key} value --bucket strict -w 3"))).await?;
-        Ok(bed.cluster.metric("dynamo_keys").await?[last] > before)
+        let put = format!("put probe-{key} value --bucket strict -w 3 --explain -o json");
+        let homes = finish(&mut bed.dynamo(&put)).await?["explain"]["homes"].take();
+        Ok(homes.as_array().context("the put has named no homes")?.contains(&json!(format!("node-{NODES}"))))
     };
     until("a key of the last node", 0.0, has_key).await?;
     bed.cluster.kill_one(last).await?;

@@ -101,6 +101,13 @@ has_nodes() {
   [ "${serving:-0} $pods" = "$2 $2" ] || { echo "${serving:-0} nodes serve, there are $pods pods, and $2 are wanted"; return 1; }
 }
 
+# has_another_disk NODE CLAIM: the node has a new claim, and shop has three healthy nodes. For wait_for. Right after a
+# fault, the status alone may still be the one from before.
+has_another_disk() {
+  [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
+  has_nodes shop 3
+}
+
 # degraded_for NAME REASON [WORDS]: whether the cluster is Degraded for REASON, with WORDS in the message. For wait_for.
 degraded_for() {
   k get dynamocluster "$1" -o json | jq -r --arg reason "$2" --arg words "${3:-}" '

@@ -1,11 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A pod is deleted, one is killed without a warning, and one loses its volume claim with it.
 # subject: crates/operator/src/act/claims.rs crates/node/src/lifecycle/prestop.rs
-# Whether the node has a new claim and the cluster is healthy. For wait_for.
-has_another_disk() { # NODE CLAIM
-  [ "$(claim_of "$1")" != "$2" ] || { echo "data-$1 is still the claim that was deleted"; return 1; }
-  has_nodes shop 3
-}
 
 begins "three nodes, and a test client"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'

@@ -32,6 +32,7 @@ wait_for 240 "three nodes serve, and nothing is left to do" has_nodes shop 3
 figure machine-back-to-settled-s $((SECONDS - began))
 
 begins "the machine of zone c is killed, and taken out of Kubernetes; another one of its zone is there"
+claim=$(claim_of shop-c-0)
 machine_dies "$c"
 client_writes 200
 "$kubectl" delete node "$c" >/dev/null
@@ -39,7 +40,7 @@ control=$("$kubectl" get nodes -l node-role.kubernetes.io/control-plane -o jsonp
 undoes "machine_is_no_zone $control"
 machine_is_of_zone "$control" c
 began=$SECONDS
-wait_for 400 "three nodes serve, and nothing is left to do" has_nodes shop 3
+wait_for 400 "shop-c-0 has another disk, and nothing is left to do" has_another_disk shop-c-0 "$claim"
 figure machine-gone-to-settled-s $((SECONDS - began))
 is "$(k get pod shop-c-0 -o jsonpath='{.spec.nodeName}')" "$control" "where shop-c-0 is"
 client_writes 100

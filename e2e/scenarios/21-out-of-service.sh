@@ -1,10 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A dead machine is tainted as out of service, so its disk is given up. Then the machine returns after all.
 # subject: crates/operator/src/observe/machines.rs
-is_there_anew() { # NODE CLAIM: for wait_for
-  [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
-  has_nodes shop 3
-}
 
 begins "three nodes, and a test client"
 cluster_begins shop 3 <<'Y'
@@ -27,7 +23,7 @@ machine_is_of_zone "$control" c
 undoes "$kubectl taint node $c node.kubernetes.io/out-of-service-"
 began=$SECONDS
 "$kubectl" taint node "$c" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute >/dev/null
-wait_for 300 "shop-c-0 has another disk, and nothing is left to do" is_there_anew shop-c-0 "$claim"
+wait_for 300 "shop-c-0 has another disk, and nothing is left to do" has_another_disk shop-c-0 "$claim"
 figure given-up-to-settled-s $((SECONDS - began))
 is "$(k get pod shop-c-0 -o jsonpath='{.spec.nodeName}')" "$control" "where shop-c-0 is"
 client_writes 100

@@ -99,10 +99,11 @@ has_nodes() {
   serving=$(k get dynamocluster "$1" -o jsonpath='{.status.readyReplicas}')
   pods=$(k get pods -l "dynamo-k8s.io/cluster=$1" -o name | wc -l)
   [ "${serving:-0} $pods" = "$2 $2" ] || { echo "${serving:-0} nodes serve, there are $pods pods, and $2 are wanted"; return 1; }
+  # Right after a pod was replaced, the status may still be the one from before.
+  k wait pods -l "dynamo-k8s.io/cluster=$1" --for=condition=Ready --timeout=0 2>&1 >/dev/null
 }
 
-# has_another_disk NODE CLAIM: the node has a new claim, and shop has three healthy nodes. For wait_for. Right after a
-# fault, the status alone may still be the one from before.
+# has_another_disk NODE CLAIM: the node has a new claim, and shop has three healthy nodes. For wait_for.
 has_another_disk() {
   [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
   has_nodes shop 3

@@ -138,6 +138,7 @@ instructions() {
 # In kind
 
 scenarios() { # [NAME...]
+  echo "in the $DYNAMO_KUBERNETES supported Kubernetes"
   e2e/kind/docker-up
   e2e/kind/build
   programs --bin={dynamo,dynamo-node,dynamo-operator,dynamo-e2e-client,kubectl-dynamo,kubectl_complete-dynamo}

@@ -59,12 +59,7 @@ impl Repository {
     fn new() -> Self {
         let repository = Self(tempfile::tempdir().unwrap());
         repository.write(".ci/choose", &fs::read_to_string(top().join(".ci/choose")).unwrap());
-        repository.write(
-            ".ci/turns",
-            "# A comment.
-suite:0 300 100 src/0 0.rs
-",
-        );
+        repository.write(".ci/turns", "# A comment.\nsuite:0 150 300 src/0 0.rs\n");
         (1..=6).for_each(|number| repository.write_scenario(number, "true"));
         repository.ok("git init --quiet");
         repository.commit(0, "1.rs", "old");
@@ -133,13 +128,7 @@ fn the_steps_whose_subject_any_commit_of_the_change_touched_come_first() {
     assert!(!succeeded && said.contains("no commit 'nowhere'") && !said.contains("run "), "{said}");
 
     // A scenario would fit beside the suite, but not with empty caches.
-    repository.commit(
-        25,
-        "0.rs",
-        &"code
-"
-        .repeat(9),
-    );
+    repository.commit(25, "0.rs", &"code\n".repeat(9));
     assert_eq!(repository.ran(".ci/choose"), "0");
 }
 

@@ -27,7 +27,8 @@ debian() { # PROGRAM [PACKAGE...]: installs them if the program is missing
 format() { cargo fmt --all -- --check; }
 
 clippy() {
-  cargo clippy --workspace --locked --features dynamo-sim/known-bad --lib --bins --examples --benches --tests \
+  # With --tests or --all-targets, cargo would leave out the named suites. --benches brings the unit tests.
+  cargo clippy --workspace --locked --features dynamo-sim/known-bad --lib --bins --examples --benches \
     --test '*' -- -D warnings
   .ci/purity
 }

@@ -1,18 +1,12 @@
 //! A real small file system fills up. The test mounts it in a user namespace of its own.
 
 use std::{
-    path::{Path, PathBuf},
+    path::Path,
     process::Command,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
     time::{Duration, Instant},
 };
 
-use dynamo_storage::{
-    Completion, DataDir, DiskState, Op, Settings, Store, StoreError, disk_probe, engine::MemoryEngine,
-};
+use dynamo_storage::{DataDir, Settings, Store, disk_probe};
 use dynamo_test_support::processes::{order, run_to_end, this_test};
 use dynamo_version::Causality;
 

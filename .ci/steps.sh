@@ -51,6 +51,8 @@ operator() { # and the other crates that need Kubernetes' libraries, which take 
     suite --lib --bin kubectl-dynamo --bin dynamo-e2e-client --bin xtask --test rules --test xtask
 }
 
+recorded() { suite --test recorded; }
+
 commands() { suite --test commands; }
 
 faults() { suite --test faults; }

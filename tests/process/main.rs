@@ -6,7 +6,6 @@ mod alerts;
 mod backups;
 mod dynamodb_port;
 mod output;
-mod released;
 mod tables;
 mod tasks;
 mod tour;

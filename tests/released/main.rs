@@ -4,7 +4,7 @@
 //! configuration, command lines and clients. `.ci/released` builds it.
 //!
 //! `fixtures` has what earlier releases stored, sent and printed. The quick tests of those are in
-//! `tests/process/released`.
+//! `tests/recorded`.
 
 mod commands;
 mod conversion;

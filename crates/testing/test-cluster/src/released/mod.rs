@@ -1,4 +1,4 @@
-//! What the tests of compatibility share. `tests/released` runs the last release, and `tests/process/released` reads
+//! What the tests of compatibility share. `tests/released` runs the last release, and `tests/recorded` reads
 //! what earlier ones have left.
 
 pub mod api;

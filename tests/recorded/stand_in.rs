@@ -22,7 +22,7 @@ use tonic::{
 };
 
 /// The fields and calls of 0.1.0.
-const KNOWN: &str = include_str!("../../../crates/wire/tests/released-0.1.0.txt");
+const KNOWN: &str = include_str!("../../crates/wire/tests/released-0.1.0.txt");
 
 /// A listener on a free port, and its address.
 pub fn listen() -> (TcpListener, String) {

@@ -32,7 +32,7 @@ pub struct DataDir {
     path: PathBuf,
     /// Two threads raise it.
     format: Mutex<u32>,
-    _lock: File,
+    lock: File,
 }
 
 impl DataDir {
@@ -54,7 +54,7 @@ impl DataDir {
             Err(error) => return Err(StoreError::unusable(&lock_path, &error.into())),
         }
         let format = Mutex::new(check_format(&path)?);
-        Ok(DataDir { path, format, _lock: lock })
+        Ok(DataDir { path, format, lock })
     }
 
     /// The directory's path.
@@ -82,6 +82,13 @@ impl DataDir {
             *format = to;
         }
         Ok(())
+    }
+}
+
+impl Drop for DataDir {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process that another thread is starting has a copy of the descriptor.
+        let _ = rustix::fs::flock(&self.lock, FlockOperation::Unlock);
     }
 }
 
@@ -144,4 +151,18 @@ pub(crate) fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(4096).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_descriptor_does_not_keep_the_directory_locked() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = DataDir::take(folder.path()).unwrap();
+        let _inherited = directory.lock.try_clone().unwrap();
+        drop(directory);
+        DataDir::take(folder.path()).unwrap();
+    }
 }

@@ -53,8 +53,10 @@ impl DataDir {
             Err(Errno::WOULDBLOCK) => return Err(StoreError::InUse(path)),
             Err(error) => return Err(StoreError::unusable(&lock_path, &error.into())),
         }
-        let format = Mutex::new(check_format(&path)?);
-        Ok(DataDir { path, format, lock })
+        // Built before the check, so that a refusal unlocks it, too.
+        let directory = DataDir { path, format: Mutex::new(DIRECTORY_FORMAT), lock };
+        *directory.format.lock() = check_format(&directory.path)?;
+        Ok(directory)
     }
 
     /// The directory's path.

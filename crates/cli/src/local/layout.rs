@@ -272,7 +272,8 @@ mod tests {
         let layout = Layout::new(dir.path()).unwrap();
         let held = layout.lock().unwrap();
         assert!(matches!(layout.lock(), Err(Failure::Told(..))));
-        drop(held);
+        // A process that another test is starting has a copy of the descriptor, so closing it is not enough.
+        held.unlock().unwrap();
         assert!(layout.lock().is_ok());
     }
 

@@ -141,11 +141,16 @@ instructions() {
 # In kind
 
 scenarios() { # [NAME...]
+  local folder plain=(dynamo dynamo-operator dynamo-e2e-client kubectl-dynamo kubectl_complete-dynamo)
   echo "in the $DYNAMO_KUBERNETES supported Kubernetes"
   e2e/kind/docker-up
   e2e/kind/build
-  programs --bin={dynamo,dynamo-node,dynamo-operator,dynamo-e2e-client,kubectl-dynamo,kubectl_complete-dynamo}
-  DYNAMO_BINARIES=$CARGO_TARGET_DIR/debug e2e/run "$@"
+  programs "${plain[@]/#/--bin=}"
+  # Six unoptimised nodes on two slow cores keep a moving partition sealed for longer than a write waits.
+  programs "${optimised[@]}" --bin=dynamo-node
+  folder=$(mktemp -d -p "$scratch")
+  ln -sr "${plain[@]/#/$CARGO_TARGET_DIR/debug/}" "$CARGO_TARGET_DIR/checked/dynamo-node" "$folder"
+  DYNAMO_BINARIES=$folder e2e/run "$@"
 }
 
 share() { # I N: every Nth scenario, from the Ith on

@@ -89,7 +89,8 @@ impl Repository {
         let mut bash = Command::new("bash");
         bash.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&self.0).env_clear();
         bash.env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", self.0.path().join(".git/home"));
-        let output = bash.output().unwrap();
+        // Time for two scenarios.
+        let output = bash.env("DYNAMO_CI_SECONDS", "600").output().unwrap();
         (output.status.success(), String::from_utf8(output.stdout).unwrap())
     }
 

@@ -103,6 +103,7 @@ impl Shared {
                         self.nodes.answered(&address);
                         return Ok(response);
                     }
+                    Err(failed) if Instant::now() >= until => tries.cut_short(failed),
                     Err(failed) => failed,
                 };
                 if failed.avoid {
@@ -281,6 +282,14 @@ impl Tries {
         !goes_on
     }
 
+    /// An attempt that had no time left to connect must not hide that the one before it met another cluster.
+    fn cut_short(&self, failed: Failed) -> Failed {
+        match self.last.clone() {
+            Some(last) => Failed { error: last.followed_by(failed.error), ..failed },
+            None => failed,
+        }
+    }
+
     fn error(self) -> Error {
         let nobody = || Error::new(Code::Unreachable, "no node of the cluster is known: nothing was read or written");
         let error = self.opinion.or(self.last).unwrap_or_else(nobody);
@@ -335,6 +344,15 @@ mod tests {
         assert!(!tries.end_with(failed(Next::OneOther, "one"), Kind::Put));
         assert!(tries.end_with(failed(Next::SecondOpinion, "it may be written"), Kind::Put));
         assert_eq!(tries.error().message, "it may be written");
+    }
+
+    #[test]
+    fn the_deadline_hides_neither_another_cluster_nor_a_write_that_may_have_happened() {
+        let with = |code| Failed { error: Error::new(code, "words"), next: Next::Elsewhere, avoid: true };
+        let mut tries = Tries::default();
+        assert!(!tries.end_with(with(Code::BadEndpoint), Kind::Put));
+        assert_eq!(tries.cut_short(with(Code::Unreachable)).error.code, Code::BadEndpoint);
+        assert_eq!(tries.cut_short(with(Code::Timeout)).error.code, Code::Timeout);
     }
 
     #[test]

@@ -8,6 +8,8 @@ use tokio::time::Instant;
 const STEP: Duration = Duration::from_millis(250);
 /// Real time after each step, so that messages can arrive.
 const SETTLE: Duration = Duration::from_millis(5);
+/// On a busy machine that time may pass while this thread does not run. So all tasks also get this many turns.
+const TURNS: u32 = 32;
 
 /// A stopped clock.
 pub struct Clock {
@@ -30,15 +32,21 @@ impl Clock {
         let began = Instant::now();
         let mut future = pin!(future);
         loop {
-            let settled = tokio::task::spawn_blocking(|| std::thread::sleep(SETTLE));
             tokio::select! {
                 biased;
                 ready = &mut future => return (ready, began.elapsed()),
-                _ = settled => {}
+                () = settled() => {}
             }
             tokio::time::advance(STEP).await;
             assert!(began.elapsed() < Duration::from_secs(3600), "it waits for ever");
         }
+    }
+}
+
+async fn settled() {
+    tokio::task::spawn_blocking(|| std::thread::sleep(SETTLE)).await.unwrap();
+    for _ in 0..TURNS {
+        tokio::task::yield_now().await;
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod alone;
 mod disks_first_start;
+mod founders_gone;
 mod handing_over;
 mod losses;
 mod no_home_left;

@@ -61,6 +61,7 @@ fn a_node_of_another_cluster_is_never_heard_of() {
     });
     let words = ["no node \"stranger\" is known", "this cluster's name", "nothing was changed"];
     refused(&nodes.run(&["node", "join", "stranger", "--yes"]), &words);
+    assert!(!nodes.is_ready("stranger"));
 }
 
 #[test]

@@ -78,7 +78,8 @@ impl Peer {
 pub struct View {
     /// The ring configuration.
     pub config: RingConfig,
-    /// All nodes that this node talks to, sorted by id: the ring's members, the nodes that are joining, and this node.
+    /// All nodes that this node talks to, sorted by id: the ring's members, the nodes that are joining, those that
+    /// know a newer ring, and this node.
     peers: Vec<Arc<Peer>>,
     /// For each member of the ring, its index in `peers`.
     members: Vec<u16>,

@@ -35,7 +35,7 @@ use crate::{
     lifecycle::{
         drain::Drain,
         identity::{self, Identity},
-        startup_peers::StartupPeers,
+        startup_peers::{FIRST_VERSION, StartupPeers},
     },
     local_node::LocalNode,
     losses::{self, NodeLosses},
@@ -208,6 +208,8 @@ struct Assembly {
     network: Arc<Network>,
     tls: Option<Arc<NodeTls>>,
     signer: Option<Signer>,
+    /// Whether the node knows only the ring of its configuration, and has no data of that ring.
+    lacks_ring: bool,
 }
 
 impl Assembly {
@@ -279,12 +281,12 @@ impl Assembly {
         let mut machine = Gossip::new(info, identity.boot, config.cluster.seeds.clone(), known, settings);
         machine.restore_buckets(membership::stored_buckets(&store));
         let membership = Membership::new(machine, node.clone(), address, connect_timeout, tls.clone());
-        node.cluster.adopt(maintenance::view(&network, &membership, &ring_config));
+        node.cluster.adopt(maintenance::view(&network, &membership, version, &ring_config));
         let queue = (maintenance_events, maintenance_inbox);
         let maintenance =
             MaintenanceTask::new(maintenance, node.clone(), membership.clone(), network.clone(), queue, start);
-        let signer = None;
-        Ok(Self { node, membership, handoff, maintenance, network, tls, signer })
+        let lacks_ring = version == FIRST_VERSION && (start.empty || config.me().is_none());
+        Ok(Self { node, membership, handoff, maintenance, network, tls, signer: None, lacks_ring })
     }
 
     async fn serve(
@@ -294,7 +296,7 @@ impl Assembly {
         metrics: Metrics,
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<Verdict> {
-        let Self { node, membership, handoff, maintenance, network, tls, signer } = self;
+        let Self { node, membership, handoff, maintenance, network, tls, signer, lacks_ring } = self;
         // The tasks run until the requests in flight are done, which is after `stop` turns true.
         let (ended, end) = watch::channel(false);
         let mut tasks = JoinSet::new();
@@ -307,7 +309,7 @@ impl Assembly {
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
             config.cluster.founding_name().to_owned(),
         );
-        let mut verdict = maintenance.verdict();
+        let (mut verdict, status) = (maintenance.verdict(), maintenance.status());
         tasks.spawn(maintenance.run(end.clone()));
         tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
         tasks.spawn(tables::run_ticker(node.clone(), end.clone()));
@@ -381,8 +383,14 @@ impl Assembly {
         // Peers that are up soon report what they remember about this disk. The node does not wait for the others.
         let patience = Duration::from_millis(config.timeouts.connect_ms);
         let peers = StartupPeers { node: &node, membership: &membership, answered: &answered, patience };
+        let met = async {
+            peers.wait(&mut verdict).await;
+            if lacks_ring {
+                peers.learn_ring(&status, &verdict).await;
+            }
+        };
         tokio::select! {
-            () = peers.wait(&mut verdict) => {}
+            () = met => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
         node.requests.open();

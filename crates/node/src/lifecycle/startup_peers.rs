@@ -1,22 +1,33 @@
 //! Lets a node that starts find its peers before it takes requests (§4.8). A node without connections to them would
-//! find too few replicas for its first requests. It never waits long: one node has to be the first, and it may be the
-//! only one.
+//! find too few replicas for its first requests. A member of the ring never waits long: one node has to be the first,
+//! and it may be the only one.
 
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use dynamo_gossip::PeerState;
 use dynamo_maintenance::driver::Verdict;
 use dynamo_request::Standing;
 use dynamo_ring::NodeId;
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 use crate::{
     cluster::{Peer, membership::Membership},
     local_node::LocalNode,
+    maintenance::MaintenanceStatus,
 };
 
 /// How often the node checks which peers are connected.
 const LOOK: Duration = Duration::from_millis(5);
+/// The version of the ring configuration that `cluster.members` makes.
+pub const FIRST_VERSION: u64 = 1;
+/// How long a member of the first ring waits for gossip, if a node has answered it. Each round tries another seed.
+const GOSSIP: Duration = Duration::from_secs(10);
+/// How often the log says that the node still lacks the ring.
+const REMINDER: Duration = Duration::from_secs(30);
 
 /// A starting node, and what it knows about its peers.
 pub struct StartupPeers<'a> {
@@ -48,6 +59,54 @@ impl StartupPeers<'_> {
         let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| self.is_settled(peer))) };
         let _ = timeout(self.patience, met).await;
+    }
+
+    /// Waits until a node with an empty disk goes by the cluster's ring. Under the first ring it would look for keys
+    /// on nodes that have left, and would report that it has nothing to fetch.
+    pub async fn learn_ring(&self, status: &ArcSwap<MaintenanceStatus>, verdict: &watch::Receiver<Verdict>) {
+        let (me, began) = (self.node.cluster.me, Instant::now());
+        let is_founder = self.node.cluster.view().ring().member(me).is_some();
+        let has_answer = self.has_answer();
+        let mut remind_at = began + self.patience;
+        loop {
+            let version = status.load().version;
+            let is_behind = self.membership.with(|gossip| gossip.ahead_of(version).next().is_some());
+            let gives_up = is_founder && (!has_answer || began.elapsed() >= GOSSIP);
+            if !is_behind && (version > FIRST_VERSION || self.has_heard_member() || gives_up) {
+                break;
+            }
+            if matches!(*verdict.borrow(), Verdict::Superseded(_) | Verdict::Outlived) {
+                return;
+            }
+            if Instant::now() >= remind_at {
+                remind_at = Instant::now() + REMINDER;
+                tracing::warn!(target: "dynamo_node::meeting", "this node has not learnt the cluster's ring yet, and \
+                    takes no requests before it has: check that cluster.seeds names members that are up");
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+        if status.load().version > FIRST_VERSION {
+            let _ = timeout(self.patience, self.until(|peer| self.is_settled(peer))).await;
+        }
+    }
+
+    /// Whether any other node has answered. Gossip may not know a seed yet that has.
+    fn has_answer(&self) -> bool {
+        self.membership.with(|gossip| {
+            let up =
+                gossip.members().filter(|(_, detector)| detector.state() == PeerState::Up).map(|(info, _)| &info.id);
+            up.chain(self.answered).any(|id| *id != self.node.cluster.me)
+        })
+    }
+
+    /// Whether another member of this node's ring is up, and gossip has said by which ring it goes.
+    fn has_heard_member(&self) -> bool {
+        let view = self.node.cluster.view();
+        let mut others = view.ring().members().iter().map(|member| member.id).filter(|id| *id != self.node.cluster.me);
+        self.membership.with(|gossip| {
+            others
+                .any(|id| gossip.state(id) == PeerState::Up && gossip.info(id).is_some_and(|its| its.ring_version > 0))
+        })
     }
 
     async fn until(&self, holds: impl Fn(&Peer) -> bool) {

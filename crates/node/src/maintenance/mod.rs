@@ -154,10 +154,7 @@ impl MaintenanceTask {
         node.cluster.set_complete(Arc::new(maintenance.complete().to_vec()));
         node.cluster.set_quarantined(maintenance.is_quarantined());
         node.losses.update(&maintenance);
-        // Published at once: a caller that waits for the end of a refill must not mistake one that has not begun for
-        // one that is done.
-        let behind = tables::exchange(&node, &mut maintenance).behind;
-        membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(behind) as u32);
+        publish_upkeep(&node, &membership, &mut maintenance);
         Self {
             maintenance,
             node,
@@ -239,9 +236,7 @@ impl MaintenanceTask {
             self.node.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
-        // The operator restarts the next node only when no home is behind.
-        let behind = tables::exchange(&self.node, &mut self.maintenance).behind;
-        self.membership.set_upkeep(status.surrendered as u32, status.refilling.max(behind) as u32);
+        publish_upkeep(&self.node, &self.membership, &mut self.maintenance);
         self.node.metrics.maintenance(&status);
     }
 
@@ -280,7 +275,13 @@ impl MaintenanceTask {
                 );
                 self.drive(|maintenance, _, effects| maintenance.damaged(key, effects));
             }
-            MaintenanceEvent::Version(of, version) => self.maintenance.on_version(of, version),
+            MaintenanceEvent::Version(of, version) => {
+                self.maintenance.on_version(of, version);
+                if version > self.maintenance.version() && self.node.cluster.view().peer(of).is_none() {
+                    let (version, ring_config) = (self.maintenance.version(), self.maintenance.ring_config());
+                    self.node.cluster.adopt(view(&self.network, &self.membership, version, ring_config));
+                }
+            }
         }
     }
 
@@ -384,8 +385,8 @@ impl MaintenanceTask {
             settled,
             "the ring has changed"
         );
-        self.node.cluster.adopt(view(&self.network, &self.membership, ring_config));
-        tables::exchange(&self.node, &mut self.maintenance);
+        self.node.cluster.adopt(view(&self.network, &self.membership, version, ring_config));
+        publish_upkeep(&self.node, &self.membership, &mut self.maintenance);
         self.membership.ring_changed(ring.epoch(), version);
         self.node.handoff.send(hinted_handoff::Event::RingChanged);
         self.publish();
@@ -400,12 +401,21 @@ impl MaintenanceTask {
     }
 }
 
-/// The view for requests under a ring configuration.
-pub fn view(network: &Network, membership: &Membership, ring_config: &RingConfig) -> View {
-    let ring = ring_config.ring().clone();
-    let joining = ring_config.change().map(|change| change.members.clone()).unwrap_or_default();
-    let ids: Vec<NodeId> = ring.members().iter().chain(&joining).map(|member| member.id).collect();
-    let peers = network.set(ids, |id| membership.address(id));
+/// Tells the tables the ring, and gossip what is left to fill. Call this before gossip names a ring, so that a refill
+/// that has not begun does not look like one that is done.
+fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &mut Maintenance) {
+    // The operator restarts the next node only when no home is behind.
+    let behind = tables::exchange(node, maintenance).behind;
+    membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(behind) as u32);
+}
+
+/// The view for requests under a ring configuration. It also has links to the nodes that know a newer one, because no
+/// member of this one may be left to tell it.
+pub fn view(network: &Network, membership: &Membership, version: u64, ring_config: &RingConfig) -> View {
+    let joining = ring_config.change().into_iter().flat_map(|change| &change.members);
+    let members = ring_config.ring().members().iter().chain(joining).map(|member| member.id);
+    let ahead: Vec<NodeId> = membership.with(|gossip| gossip.ahead_of(version).collect());
+    let peers = network.set(members.chain(ahead), |id| membership.address(id));
     View::new(ring_config.clone(), peers, network.me())
 }
 

@@ -1,5 +1,5 @@
-//! The peers of this node. Each node that is in the ring or joining it has two links. They are created when the node
-//! is first heard of, and retired when it has left.
+//! The peers of this node. Each node that is in the ring, joins it, or knows a newer one has two links. They are
+//! created when the node is first heard of, and retired when it has left.
 
 use std::{
     collections::BTreeMap,

@@ -6,7 +6,7 @@
 //!
 //! `POST /prestop` drains the node before a stop. Only callers on this machine may use it, and no web pages.
 //!
-//! Readiness never depends on peers. If nodes waited for a quorum before they are ready, there would never be one.
+//! Readiness never depends on a quorum. If nodes waited for one before they are ready, there would never be one.
 
 use std::{sync::Arc, time::Duration};
 

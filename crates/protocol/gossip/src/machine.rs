@@ -303,6 +303,15 @@ impl Gossip {
         self.nodes.all().map(|known| (&known.info, &known.detector))
     }
 
+    /// The nodes that go by a newer version of the ring configuration than this one, and are not known to be silent.
+    /// They need not be in the ring of that version: all its members may have left.
+    pub fn ahead_of(&self, version: u64) -> impl Iterator<Item = NodeId> {
+        self.members()
+            .filter(move |(info, _)| info.ring_version > version && info.id != self.nodes.my_id())
+            .filter(|(_, detector)| matches!(detector.state(), PeerState::Up | PeerState::Unknown))
+            .map(|(info, _)| info.id)
+    }
+
     /// What a node says about itself, or None if it was never heard of.
     pub fn info(&self, id: NodeId) -> Option<&NodeInfo> {
         self.nodes.get(id).map(|known| &known.info)

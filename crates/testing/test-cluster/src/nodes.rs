@@ -156,7 +156,7 @@ impl Nodes {
 
     /// Starts a node that joins later. The present nodes are its seeds.
     pub fn add(&self, name: &str, zone: &str) {
-        self.add_of(name, zone, &self.ours);
+        self.add_with(name, zone, &[]);
     }
 
     /// As [`Nodes::add`], with additional flags.
@@ -174,11 +174,11 @@ impl Nodes {
         self.launch(name);
     }
 
-    /// As [`Nodes::add`], for the cluster with this name.
+    /// As [`Nodes::add`], for the cluster with this name. It does not wait for the node.
     pub fn add_of(&self, name: &str, zone: &str, cluster: &str) {
         let port = self.ports.lock().unwrap().remove(0);
         self.put_down(name, zone, port, cluster);
-        self.restart(name);
+        self.launch(name);
     }
 
     /// Prepares a node with a copy of another node's disk, and does not start it. The other node must not run.

@@ -159,10 +159,8 @@ share() { # I N: every Nth scenario, from the Ith on
   scenarios "${names[@]}"
 }
 
-kind_tour() {
-  # The page's own PATH has the oldest Kubernetes' kubectl.
-  PATH=$(e2e/kind/build control-plane):$PATH .ci/tour docs/operating/KIND.md
-}
+# As a reader runs it, with the default Kubernetes. The newest would have to be compiled, too.
+kind_tour() { env -u DYNAMO_KUBERNETES .ci/tour docs/operating/KIND.md; }
 
 # What users install
 

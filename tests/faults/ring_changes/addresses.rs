@@ -8,6 +8,7 @@ use dynamo_test_cluster::{
 
 #[test]
 fn all_addresses_change_at_once() {
+    let _turn = super::turn();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     nodes.add("node-6", &zone(6));

@@ -19,6 +19,7 @@ fn finish(nodes: &Nodes, load: Load) {
 
 #[test]
 fn two_nodes_join_under_load() {
+    let _turn = super::turn();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     nodes.add("node-6", &zone(6));
@@ -31,6 +32,7 @@ fn two_nodes_join_under_load() {
 
 #[test]
 fn two_nodes_leave_under_load_and_are_switched_off() {
+    let _turn = super::turn();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     let before = load.writes();
@@ -45,6 +47,7 @@ fn two_nodes_leave_under_load_and_are_switched_off() {
 
 #[test]
 fn a_node_that_lost_its_disk_is_filled_again_under_load() {
+    let _turn = super::turn();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     nodes.kill("node-3");
@@ -62,6 +65,7 @@ fn a_node_that_lost_its_disk_is_filled_again_under_load() {
 
 #[test]
 fn a_node_that_is_dead_is_replaced_by_another_under_load() {
+    let _turn = super::turn();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     nodes.add("node-8", &zone(2));
@@ -96,6 +100,7 @@ fn two_that_are_dead_are_removed_only_by_who_accepts_a_loss() {
 
 #[test]
 fn a_node_that_is_dead_is_removed_under_load() {
+    let _turn = super::turn();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     nodes.kill("node-5");

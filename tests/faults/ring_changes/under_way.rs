@@ -85,6 +85,7 @@ fn round(nodes: &Nodes, spared: &Spared) {
 
 #[test]
 fn nodes_are_killed_at_random_while_the_ring_changes() {
+    let _turn = super::turn();
     let seconds = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SECONDS);
     let until = Instant::now() + Duration::from_secs(seconds);
     let seed: u64 = rand::random();

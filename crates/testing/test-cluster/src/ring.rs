@@ -65,7 +65,8 @@ impl Nodes {
         let mut wanted: Vec<String> = wanted.iter().map(|&name| name.to_owned()).collect();
         wanted.sort();
         let mut refused = String::new();
-        let until = Instant::now() + PATIENCE;
+        // A change has up to a dozen steps, and each waits for all nodes.
+        let until = Instant::now() + 5 * PATIENCE;
         while !self.is_settled_with(&wanted, &mut refused) {
             assert!(Instant::now() < until, "the members are not {wanted:?} in time: {refused}");
             std::thread::sleep(Duration::from_millis(200));

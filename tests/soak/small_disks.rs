@@ -23,8 +23,9 @@ const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 const ROUNDS: u64 = 3;
 /// The cluster is full when it has refused a write this often in a row, with no compaction in between.
 const REFUSALS: u32 = 15;
-/// A stream keeps the images of deleted items until they are old.
-const SETTINGS: [&str; 3] = ["storage.reserve_mib=16", "storage.memtable_mib=1", "dynamodb.stream_retention_ms=2000"];
+/// The last one keeps the wait for a stream's young records below that of [`REFUSALS`].
+const SETTINGS: [&str; 3] =
+    ["storage.reserve_mib=16", "storage.memtable_mib=1", "dynamodb.stream_retention_min_ms=1000"];
 
 fn on_small_disks(dir: &Path) -> Command {
     let mount = |node| format!("mkdir -p \"$0/{node}\" && mount -t tmpfs -o size=80m tmpfs \"$0/{node}\" && ");

@@ -237,6 +237,20 @@ groups:
           description: >-
             The cluster has repaired them from the table. Reads of the index may have returned wrong items until then.
             See docs/operating/tasks/TABLES.md.
+      - alert: DynamoStreamDroppedRecords
+        expr: >-
+          count by (namespace, dynamo_k8s_io_cluster, table)
+          (increase(dynamo_dynamodb_stream_dropped_records_total[1h]) > 0
+          or (dynamo_dynamodb_stream_dropped_records_total > 0
+          unless last_over_time(dynamo_dynamodb_stream_dropped_records_total[1h] offset 1h)))
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: the stream of {{ $labels.table }} has lost its
+            oldest records
+          description: >-
+            They have made room for deletions on full disks. A reader that was far behind has missed them.
+            See docs/operating/tasks/DISKS.md.
       - alert: DynamoTasksFail
         expr: dynamo_tasks_failing > 0
         for: 15m

@@ -399,6 +399,26 @@ tests:
                 The cluster has repaired them from the table. Reads of the index may have returned wrong items until
                 then. See docs/operating/tasks/TABLES.md.
       - {eval_time: 75m, alertname: DynamoIndexRepaired, exp_alerts: []}
+  - name: DynamoStreamDroppedRecords
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_dynamodb_stream_dropped_records_total{namespace="prod", dynamo_k8s_io_cluster="shop",
+          pod="shop-a-0", table="Orders"}
+        values: '0x129 40x90'
+    alert_rule_test:
+      - {eval_time: 129m, alertname: DynamoStreamDroppedRecords, exp_alerts: []}
+      - eval_time: 130m
+        alertname: DynamoStreamDroppedRecords
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop: the stream of Orders has lost its oldest records
+              description: >-
+                They have made room for deletions on full disks. A reader that was far behind has missed them.
+                See docs/operating/tasks/DISKS.md.
+      - {eval_time: 195m, alertname: DynamoStreamDroppedRecords, exp_alerts: []}
   - name: DynamoTasksFail
     interval: 1m
     input_series:

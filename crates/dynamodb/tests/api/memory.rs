@@ -295,6 +295,10 @@ impl TaskBackend for Memory {
         1 << 20
     }
 
+    fn is_full(&self, _: u16) -> bool {
+        self.0.lock().is_full
+    }
+
     fn full_partitions(&self) -> Vec<u16> {
         if self.0.lock().is_full { (0..PARTITIONS).collect() } else { Vec::new() }
     }

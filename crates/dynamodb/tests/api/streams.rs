@@ -225,6 +225,65 @@ fn a_table_with_a_stream_can_be_deleted_on_full_disks() {
     assert_eq!(describe(&node, &arn)["StreamStatus"], "DISABLED");
 }
 
+/// Runs the tasks. Returns how many records they have deleted before their time.
+fn dropped_within(node: &Node, duration_ms: u64) -> u64 {
+    node.sweep(duration_ms).iter().filter_map(|worked| worked.dropped.as_ref()).map(|(_, records)| records).sum()
+}
+
+/// A stream with 20 records of 10 KB, one for each item.
+fn with_large_records() -> (Node, Json) {
+    let (node, arn) = streamed(BOTH);
+    for value in 0..20 {
+        node.put(with(item("a", value, value), json!({"text": {"S": "x".repeat(10_000)}})));
+        node.keep_indexes(500);
+    }
+    (node, arn)
+}
+
+#[test]
+fn on_full_disks_the_oldest_records_pay_for_the_images_of_deleted_items() {
+    let (node, arn) = with_large_records();
+    let late = iterator(&node, with(place(&node, &arn, "AT_TIMESTAMP"), json!({"Timestamp": 0})));
+    node.state().is_full = true;
+    for value in 0..3 {
+        node.ok("DeleteItem", json!({"Key": key("a", value)}));
+    }
+    node.keep_indexes(500);
+    assert_eq!(dropped_within(&node, 30_000), 0, "all records are young");
+    assert_eq!(dropped_within(&node, 2 * MINUTE_MS), 6);
+
+    node.refuses("GetRecords", late, "TrimmedDataAccessException");
+    let (records, _) = follow(&node, &mut follower()).unwrap();
+    assert_eq!((records.len(), values(&records[..14])), (17, Vec::from_iter(6..20)));
+}
+
+#[test]
+fn no_record_goes_early_without_both_full_disks_and_deletions_or_if_the_setting_forbids_it() {
+    for (is_full, deletes, retention_min_ms) in [(true, false, 1000), (false, true, 1000), (true, true, u64::MAX)] {
+        let (node, _) = with_large_records();
+        node.state().is_full = is_full;
+        node.state().stream_limits.retention_min_ms = retention_min_ms;
+        if deletes {
+            node.ok("DeleteItem", json!({"Key": key("a", 0)}));
+            node.keep_indexes(500);
+        }
+        assert_eq!(dropped_within(&node, 20_000), 0);
+        assert_eq!(follow(&node, &mut follower()).unwrap().0.len(), 20 + usize::from(deletes));
+    }
+}
+
+#[test]
+fn the_stream_of_a_deleted_table_goes_early_only_on_full_disks() {
+    let (node, arn) = with_large_records();
+    node.ok("DeleteTable", json!({}));
+    node.sweep(2 * MINUTE_MS);
+    assert_eq!(describe(&node, &arn)["StreamStatus"], "DISABLED");
+    node.state().is_full = true;
+    node.sweep(MINUTE_MS);
+    node.refuses("DescribeStream", json!({"StreamArn": arn}), "ResourceNotFound");
+    assert!(node.state().items.iter().all(|((_, table), items)| !table.is_stream() || items.is_empty()));
+}
+
 #[long]
 #[test]
 fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {

@@ -139,6 +139,7 @@ impl Config {
             ("dynamodb.quiet_ms", dynamodb.quiet_ms, 0..=MS),
             ("dynamodb.stream_shard_ms", dynamodb.stream_shard_ms, 1000..=MS),
             ("dynamodb.stream_retention_ms", dynamodb.stream_retention_ms, 1000..=7 * MS),
+            ("dynamodb.stream_retention_min_ms", dynamodb.stream_retention_min_ms, 1000..=7 * MS),
         ]
     }
 

@@ -51,6 +51,8 @@ pub struct DynamoDbConfig {
     pub stream_shard_ms: u64,
     /// Milliseconds for which streams keep their records.
     pub stream_retention_ms: u64,
+    /// Milliseconds for which they keep them at least, if deletions have to free a full disk.
+    pub stream_retention_min_ms: u64,
     /// Makes global indexes and streams show each acknowledged write at once. Each read of them asks all partitions.
     pub deliver_before_reads: bool,
 }
@@ -73,6 +75,7 @@ impl Default for DynamoDbConfig {
             volumes_encrypted: false,
             stream_shard_ms: StreamLimits::default().shard_ms,
             stream_retention_ms: StreamLimits::default().retention_ms,
+            stream_retention_min_ms: StreamLimits::default().retention_min_ms,
             deliver_before_reads: false,
         }
     }
@@ -80,19 +83,25 @@ impl Default for DynamoDbConfig {
 
 impl DynamoDbConfig {
     /// The keys that nodes of release 0.2 refuse.
-    pub(super) const NEWER_KEYS: [&str; 7] = [
+    pub(super) const NEWER_KEYS: [&str; 8] = [
         "max_age_ms",
         "quiet_ms",
         "allowed_origins",
         "volumes_encrypted",
         "stream_shard_ms",
         "stream_retention_ms",
+        "stream_retention_min_ms",
         "deliver_before_reads",
     ];
 
     /// The limits of streams. They apply also to a node without the port.
     pub fn stream_limits(&self) -> StreamLimits {
-        StreamLimits { shard_ms: self.stream_shard_ms, retention_ms: self.stream_retention_ms, ..Default::default() }
+        StreamLimits {
+            shard_ms: self.stream_shard_ms,
+            retention_ms: self.stream_retention_ms,
+            retention_min_ms: self.stream_retention_min_ms,
+            ..Default::default()
+        }
     }
 
     pub(super) fn check(&self, found: &mut Problems) {

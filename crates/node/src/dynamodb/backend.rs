@@ -109,6 +109,10 @@ impl NodeApi {
         }
         let worked = self.api().work(&Background(self)).await;
         worked.expired.iter().for_each(|(table, items)| self.metrics.expired(table, *items));
+        if let Some((table, records)) = &worked.dropped {
+            tracing::warn!(%table, records, "the disks are full, so a stream's oldest records have made room for deletions");
+            self.metrics.dropped(table, *records);
+        }
         self.node.scans.charge(worked.bytes);
         match worked.pause_ms {
             0 => yield_now().await,
@@ -231,6 +235,10 @@ impl TaskBackend for Background<'_> {
 
     fn full_partitions(&self) -> Vec<u16> {
         self.0.node.tables.look(Tables::full_partitions)
+    }
+
+    fn is_full(&self, partition: u16) -> bool {
+        self.0.node.tables.look(|tables| tables.is_full(partition))
     }
 
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {

@@ -46,6 +46,7 @@ impl ApiMetrics {
         );
         describe_gauge!("dynamo_dynamodb_index_backlog_entries", "Log entries that an index or a stream lacks");
         describe_counter!("dynamo_dynamodb_index_repairs_total", "Wrong index entries that the checker has found");
+        describe_counter!("dynamo_dynamodb_stream_dropped_records_total", "Records deleted early, on full disks");
         describe_gauge!("dynamo_dynamodb_archive_age_seconds", "How far the archive is behind. One node reports it");
         describe_gauge!("dynamo_tasks_failing", "Lines of `dynamo tasks` in the state failing");
         describe_gauge!("dynamo_dynamodb_reserved_bytes", "Memory that calls have reserved, of dynamodb.memory_mib");
@@ -82,6 +83,10 @@ impl ApiMetrics {
 
     pub fn expired(&self, table: &Arc<str>, items: u64) {
         self.of(table).expired.increment(items);
+    }
+
+    pub fn dropped(&self, table: &Arc<str>, records: u64) {
+        self.of(table).dropped.increment(records);
     }
 
     pub fn sample(&self, tasks: &[TaskReport], repairs: BTreeMap<Arc<str>, u64>) {
@@ -128,6 +133,7 @@ struct Series {
     index_backlog: Gauge,
     index_lag: Gauge,
     repairs: Counter,
+    dropped: Counter,
 }
 
 impl Series {
@@ -143,6 +149,7 @@ impl Series {
             index_backlog: gauge!("dynamo_dynamodb_index_backlog_entries", &labels),
             index_lag: gauge!("dynamo_dynamodb_index_lag_seconds", &labels),
             repairs: counter!("dynamo_dynamodb_index_repairs_total", &labels),
+            dropped: counter!("dynamo_dynamodb_stream_dropped_records_total", &labels),
         }
     }
 

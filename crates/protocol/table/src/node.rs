@@ -15,6 +15,7 @@ use crate::{
     Effect, Event,
     background::CopyQueue,
     clocks::Clocks,
+    homes::Homes,
     message::{Answer, Ask, Health, Moment, Question, Served},
     peers::{Peers, SILENCE_US},
 };
@@ -239,6 +240,11 @@ impl Node {
     /// A time between `us` and twice as much, which differs between nodes and between calls.
     pub fn jitter(&mut self, us: u64) -> u64 {
         us + ((self.fresh() ^ self.settings.nonce).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % us
+    }
+
+    /// Whether too few of the homes have room for other writes than deletions.
+    pub fn are_most_full(&self, homes: &Homes) -> bool {
+        homes.all.iter().filter(|home| self.health(**home) != Health::ReadOnly).count() < homes.majority()
     }
 
     /// The health of a peer, or of this node.

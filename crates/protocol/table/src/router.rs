@@ -369,6 +369,12 @@ impl Tables {
         self.replicas.iter().filter(|(_, replica)| replica.leads_full_homes(&self.node)).map(|(its, _)| *its).collect()
     }
 
+    /// The same for a partition that any node leads. A node that is no neighbour counts as not full.
+    pub fn is_full(&self, partition: u16) -> bool {
+        let homes = self.config.as_ref().map(|config| Homes::new(config, None, Partition(partition)));
+        homes.is_some_and(|homes| self.node.are_most_full(&homes))
+    }
+
     /// Tells the machine the time since 1970. Call this at the start, and before each [`Tables::exchange`].
     pub fn set_wall_clock(&mut self, reading: ClockReading, now: u64) {
         self.node.clocks.on_reading(reading, now);

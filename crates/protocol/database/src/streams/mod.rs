@@ -33,12 +33,20 @@ pub struct StreamLimits {
     pub split_bytes_per_s: u64,
     /// How long records stay, and streams that have ended.
     pub retention_ms: u64,
+    /// How long they stay at least, if deletions have to free a full disk.
+    pub retention_min_ms: u64,
 }
 
 impl Default for StreamLimits {
     fn default() -> Self {
         const HOUR_MS: u64 = 60 * 60 * 1000;
-        Self { shard_ms: 4 * HOUR_MS, shard_bytes: 4 << 30, split_bytes_per_s: 2_000_000, retention_ms: 24 * HOUR_MS }
+        Self {
+            shard_ms: 4 * HOUR_MS,
+            shard_bytes: 4 << 30,
+            split_bytes_per_s: 2_000_000,
+            retention_ms: 24 * HOUR_MS,
+            retention_min_ms: 60_000,
+        }
     }
 }
 

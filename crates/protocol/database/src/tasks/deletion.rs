@@ -76,7 +76,7 @@ impl<S: TableSchema> Task<S> for Purge {
             let deleted = if left { STEP_ITEMS } else { items.min(STEP_ITEMS) };
             let progress = Progress { left: *self.left.insert(items.saturating_sub(deleted)), backlog: 0 };
             let bytes = deleted as usize * DELETION_BYTES;
-            Ok(Step { bytes, expired: 0, next: if left { Next::Work(progress) } else { Next::End } })
+            Ok(Step { bytes, next: if left { Next::Work(progress) } else { Next::End }, ..Step::default() })
         })
     }
 }

@@ -58,7 +58,7 @@ impl<S: TableSchema> Fill<S> {
         }
         self.unswept = (!end).then(|| records.last().map(|(key, _)| key.clone()));
         let bytes = records.iter().map(|(_, record)| record.value.len()).sum();
-        Ok(Step { bytes, expired: 0, next: Next::Work(Progress { left: turn.items, backlog: 0 }) })
+        Ok(Step { bytes, next: Next::Work(Progress { left: turn.items, backlog: 0 }), ..Step::default() })
     }
 
     async fn copy_page(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
@@ -88,7 +88,7 @@ impl<S: TableSchema> Fill<S> {
         let copied = self.copied + keys.len() as u64;
         log.change(LogAction::Copy { consumer, after, keys, end }).await?;
         self.copied = if end { 0 } else { copied };
-        Ok(Step { bytes, expired: 0, next: Next::Work(left(copied)) })
+        Ok(Step { bytes, next: Next::Work(left(copied)), ..Step::default() })
     }
 }
 

@@ -10,6 +10,7 @@ mod archive;
 mod deletion;
 mod expiry;
 mod indexing;
+mod stream_debt;
 mod streams;
 mod survey;
 mod task;
@@ -83,6 +84,8 @@ pub struct Worked {
     pub bytes: usize,
     /// A table, and how many of its expired items the step has deleted.
     pub expired: Option<(Arc<str>, u64)>,
+    /// A table, and how many records of its stream the step has deleted before their time, for a full disk.
+    pub dropped: Option<(Arc<str>, u64)>,
     /// Whether the step was a survey.
     pub surveyed: bool,
 }
@@ -255,19 +258,19 @@ impl<S: TableSchema> Schedule<S> {
         let undeleted = task.undeleted();
         (slot.lag_ms, slot.lead_ms) = (task.lag_ms(), task.lead_ms());
         (slot.task, slot.problem) = (Some(task), result.as_ref().err().cloned());
-        let Ok(Step { bytes, expired, next }) = result else {
+        let Ok(Step { bytes, expired, dropped, next }) = result else {
             let progress = slot.progress.get_or_insert_default();
             progress.backlog = progress.backlog.max(undeleted);
             self.queue(id, now_ms + RETRY_MS);
             return Worked::default();
         };
-        let expired = (expired > 0).then(|| (slot.name.clone(), expired));
+        let [expired, dropped] = [expired, dropped].map(|count| (count > 0).then(|| (slot.name.clone(), count)));
         slot.progress = if let Next::Work(progress) | Next::Wait(progress, _) = next { Some(progress) } else { None };
         match next {
             Next::Work(_) => self.queue(id, now_ms),
             Next::Wait(_, rest_ms) | Next::Rest(rest_ms) => self.queue(id, now_ms + rest_ms),
             Next::End => drop(self.slots.remove(&id)),
         }
-        Worked { bytes, expired, ..Worked::default() }
+        Worked { bytes, expired, dropped, ..Worked::default() }
     }
 }

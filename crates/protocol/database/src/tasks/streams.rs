@@ -10,9 +10,12 @@ use dynamo_item::{
 };
 use futures_util::future::BoxFuture;
 
-use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use super::{
+    stream_debt::Debt,
+    task::{DELETION_BYTES, Next, Progress, Step, Task, Turn},
+};
 use crate::{
-    TableSchema,
+    Backend, TableSchema,
     definition::Table,
     error::Result,
     streams::{self, Shard, ShardEnd, Stream, ended, shards},
@@ -20,7 +23,7 @@ use crate::{
 
 /// How often an open shard's age and size are checked.
 const LOOK_MS: u64 = 2000;
-const TRIM_PAGE: PageSize = PageSize { items: 256, bytes: 4 << 20 };
+pub(super) const TRIM_PAGE: PageSize = PageSize { items: 256, bytes: 4 << 20 };
 /// Records stay longer by up to this part of their time, so that many go in one write.
 const SLACK: u64 = 100;
 
@@ -38,11 +41,12 @@ pub(super) struct Shards<S> {
     table: Arc<Table<S>>,
     /// For each shard: the time before which it has nothing to delete.
     quiet_until_ms: BTreeMap<u64, u64>,
+    debt: Debt,
 }
 
 impl<S: TableSchema> Shards<S> {
     pub fn new(table: Arc<Table<S>>) -> Self {
-        Shards { table, quiet_until_ms: BTreeMap::new() }
+        Shards { table, quiet_until_ms: BTreeMap::new(), debt: Debt::default() }
     }
 
     async fn look(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
@@ -61,10 +65,11 @@ impl<S: TableSchema> Shards<S> {
             turn.catalog.change_streams(turn.backend, &table, &set_back).await?;
             return Ok(Step::default());
         }
+        let is_full = turn.backend.is_full(turn.leadership.partition);
         // The open shards first, so that they do not wait for the deletion of old records.
         for shard in stream.shards.iter().rev() {
             let is_quiet = self.quiet_until_ms.get(&shard.id).is_some_and(|until_ms| now_ms < *until_ms);
-            if shard.partition != turn.leadership.partition || is_quiet && shard.end.is_some() {
+            if shard.partition != turn.leadership.partition || is_quiet && shard.end.is_some() && !is_full {
                 continue;
             }
             let state = shards::state(turn.backend, stream, shard).await?.unwrap_or_default();
@@ -75,8 +80,11 @@ impl<S: TableSchema> Shards<S> {
             if !is_quiet && let Some(step) = self.trim(turn, stream, shard, &state, now_ms).await? {
                 return Ok(step);
             }
+            if is_full && let Some(step) = self.debt.count(turn.backend, (stream, shard, &state), now_ms).await? {
+                return Ok(step);
+            }
         }
-        Ok(rest)
+        Ok(self.debt.pay(turn.backend, stream, now_ms).await?.unwrap_or(rest))
     }
 
     /// Deletes a page of old records, or the shard itself. `None` if nothing is old enough.
@@ -96,18 +104,11 @@ impl<S: TableSchema> Shards<S> {
             // Wrong clocks may have dated a chunk behind its shard's end.
             let time_ms = |chunk: &Chunk| shard.end.map_or(u64::MAX, |end| end.at_ms).min(chunk.time_us / 1000);
             oldest_ms = chunks.first().map_or(now_ms, |(_, chunk)| time_ms(chunk));
-            let old = Vec::from_iter(chunks.iter().take_while(|(_, chunk)| is_old(time_ms(chunk))));
+            let old = &chunks[..chunks.iter().take_while(|(_, chunk)| is_old(time_ms(chunk))).count()];
             if let Some((last, _)) = old.last() {
-                let trim = ShardAction::Trim(old.iter().map(|(last, _)| *last).collect());
-                shards::change(backend, stream.table(), shard, trim).await?;
-                // Clients have written these at full speed, so their reading counts only in part.
-                let read: usize = old.iter().flat_map(|(_, chunk)| &chunk.records).map(Bytes::len).sum();
-                let progress = Progress { left: state.last.saturating_sub(*last), backlog: 0 };
-                return Ok(Some(Step {
-                    bytes: old.len() * DELETION_BYTES + read / 8,
-                    expired: 0,
-                    next: Next::Work(progress),
-                }));
+                let bytes = delete_chunks(backend, stream, shard, old).await?;
+                let next = Next::Work(Progress { left: state.last.saturating_sub(*last), backlog: 0 });
+                return Ok(Some(Step { bytes, next, ..Step::default() }));
             }
         } else if shard.end.is_some_and(|end| is_old(end.at_ms)) {
             shards::change(backend, stream.table(), shard, ShardAction::Remove).await?;
@@ -120,6 +121,20 @@ impl<S: TableSchema> Shards<S> {
         self.quiet_until_ms.insert(shard.id, oldest_ms.saturating_add(retention_ms + retention_ms / SLACK));
         Ok(None)
     }
+}
+
+/// Deletes a shard's oldest chunks. Returns what that counts for in the rate of background work.
+pub(super) async fn delete_chunks(
+    backend: &dyn Backend,
+    stream: &Stream,
+    shard: &Shard,
+    chunks: &[(u64, Chunk)],
+) -> Result<usize> {
+    let trim = ShardAction::Trim(chunks.iter().map(|(last, _)| *last).collect());
+    shards::change(backend, stream.table(), shard, trim).await?;
+    // Clients have written these at full speed, so their reading counts only in part.
+    let read: usize = chunks.iter().flat_map(|(_, chunk)| &chunk.records).map(Bytes::len).sum();
+    Ok(chunks.len() * DELETION_BYTES + read / 8)
 }
 
 /// The shards to close now because of this one: itself, or all of a stream that has no records left.
@@ -155,28 +170,39 @@ impl<S: TableSchema> Task<S> for Shards<S> {
     }
 }
 
-/// Reads the ended streams in passes.
+/// Reads the ended streams in passes. A stream with a shard on full disks goes early.
 #[derive(Default)]
 pub(super) struct EndedStreams {
     after: Bytes,
+    /// The next pass begins then, or as soon as a partition is full.
+    quiet_until_ms: u64,
 }
 
 impl<S: TableSchema> Task<S> for EndedStreams {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let retention_ms = turn.backend.stream_limits().retention_ms;
-            let page = ended::page(turn.backend, None, &self.after).await?;
-            let (Some(now_ms), Some(last)) = (turn.backend.cluster_ms(), page.last()) else {
-                self.after.clear();
-                return Ok(Step { next: Next::Rest(LOOK_MS.max(retention_ms / SLACK)), ..Step::default() });
+            let (backend, limits) = (turn.backend, turn.backend.stream_limits());
+            let rest = Step { next: Next::Rest(LOOK_MS), ..Step::default() };
+            let is_quiet = self.after.is_empty() && backend.now_ms() < self.quiet_until_ms;
+            if is_quiet && !backend.partitions().iter().any(|partition| backend.is_full(partition.0)) {
+                return Ok(rest);
+            }
+            let page = ended::page(backend, None, &self.after).await?;
+            let (Some(now_ms), Some(last)) = (backend.cluster_ms(), page.last()) else {
+                (self.after, self.quiet_until_ms) = (Bytes::new(), backend.now_ms() + limits.retention_ms / SLACK);
+                return Ok(rest);
             };
-            let is_old = |shard: &Shard| shard.end.is_some_and(|end| end.at_ms.saturating_add(retention_ms) <= now_ms);
-            let old = page.iter().find(|ended| ended.stream.shards.iter().all(is_old));
+            let is_old = |shards: &[Shard]| {
+                let is_full = shards.iter().any(|shard| backend.is_full(shard.partition));
+                let kept_ms = limits.retention_ms.min(if is_full { limits.retention_min_ms } else { u64::MAX });
+                shards.iter().all(|shard| shard.end.is_some_and(|end| end.at_ms.saturating_add(kept_ms) <= now_ms))
+            };
+            let old = page.iter().find(|ended| is_old(&ended.stream.shards));
             if let Some(old) = old {
-                ended::remove(turn.backend, old).await?;
+                ended::remove(backend, old).await?;
             }
             self.after = old.unwrap_or(last).sort_key();
-            Ok(Step { bytes: page.len() * DELETION_BYTES, expired: 0, next: Next::Work(Progress::default()) })
+            Ok(Step { bytes: page.len() * DELETION_BYTES, next: Next::Work(Progress::default()), ..Step::default() })
         })
     }
 }

@@ -19,6 +19,9 @@ pub trait TaskBackend: Backend {
     /// Those of them that take only deletions, because most of their homes' disks are full.
     fn full_partitions(&self) -> Vec<u16>;
 
+    /// The same for a partition that any node leads. A disk of which this node hears nothing counts as not full.
+    fn is_full(&self, partition: u16) -> bool;
+
     /// How large the logs of all partitions that the node leads may get while they wait for the archiver.
     fn log_bytes_max(&self) -> u64;
 
@@ -121,6 +124,8 @@ pub(super) struct Step {
     pub bytes: usize,
     /// The expired items that it has deleted.
     pub expired: u64,
+    /// The records of a stream that it has deleted before their time.
+    pub dropped: u64,
     pub next: Next,
 }
 

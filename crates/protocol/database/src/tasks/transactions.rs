@@ -31,7 +31,7 @@ impl<S: TableSchema> Task<S> for Resolve {
             old.retain(|lock| lock.number <= self.looked_at);
             resolve(backend, leadership.partition, &old).await?;
             self.looked_at = leadership.chosen;
-            Ok(Step { bytes: old.len() * DELETION_BYTES, expired: 0, next: Next::Rest(LOOK_MS) })
+            Ok(Step { bytes: old.len() * DELETION_BYTES, next: Next::Rest(LOOK_MS), ..Step::default() })
         })
     }
 }
@@ -126,7 +126,7 @@ impl Forget {
         if end {
             self.0 = None;
         }
-        Ok(Step { bytes, expired: 0, next: if end { rest.next } else { Next::Work(progress) } })
+        Ok(Step { bytes, next: if end { rest.next } else { Next::Work(progress) }, ..Step::default() })
     }
 }
 

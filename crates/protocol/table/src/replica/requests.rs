@@ -111,10 +111,6 @@ fn refusal(result: Result<&TableOutcome, &StoreError>) -> Served {
 }
 
 impl Leader {
-    fn are_most_full(&self, node: &Node) -> bool {
-        self.homes.all.iter().filter(|home| node.health(**home) != Health::ReadOnly).count() < self.homes.majority()
-    }
-
     /// A request that could not be finished is not begun, so that its client knows that nothing was written.
     fn admit(&self, request: &Request, node: &Node) -> Result<(), Served> {
         let later = |why| Err(Served::Retry { leader: Some(node.me()), why });
@@ -127,7 +123,7 @@ impl Leader {
         }
         let has_room = |home| node.health(home) != Health::ReadOnly;
         let takes = |home| has_room(home) || request.may_use_reserve(node.settings.is_deletion);
-        let are_most_full = self.are_most_full(node);
+        let are_most_full = node.are_most_full(&self.homes);
         if are_most_full && !request.may_use_reserve(node.settings.is_deletion) {
             Err(Served::failed(Error::DiskFull))
         } else if !self.has_majority(|other| other.in_sync && !node.is_absent(other.node) && takes(other.node)) {
@@ -188,7 +184,7 @@ impl Leader {
 impl Replica {
     /// Whether this node leads, and too few homes have room for other writes than deletions.
     pub fn leads_full_homes(&self, node: &Node) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.are_most_full(node))
+        matches!(&self.role, Role::Leader(leader) if node.are_most_full(&leader.homes))
     }
 
     /// Begins a request at once, or refuses it.

@@ -122,7 +122,8 @@ impl Backend for SimBackend {
 
     /// Shards roll over and split many times in a run. No record gets too old, whatever the clocks do.
     fn stream_limits(&self) -> StreamLimits {
-        StreamLimits { shard_ms: 1500, split_bytes_per_s: 2000, retention_ms: u64::MAX / 4, ..Default::default() }
+        let (retention_ms, retention_min_ms) = (u64::MAX / 4, u64::MAX / 4);
+        StreamLimits { shard_ms: 1500, split_bytes_per_s: 2000, retention_ms, retention_min_ms, ..Default::default() }
     }
 
     fn random(&self) -> u64 {
@@ -145,6 +146,10 @@ impl TaskBackend for SimBackend {
 
     fn bytes_per_s(&self) -> u64 {
         1 << 20
+    }
+
+    fn is_full(&self, partition: u16) -> bool {
+        self.0.lock().full.contains(&partition)
     }
 
     fn full_partitions(&self) -> Vec<u16> {

@@ -13,16 +13,21 @@ const MEMTABLES: u64 = 4;
 pub fn short(spec: &DynamoClusterSpec) -> Option<MemoryShort> {
     let limits = spec.resources.as_ref().and_then(|resources| resources.limits.as_ref())?;
     let limit_bytes = quantity::bytes(&limits.get("memory")?.0).ok()?;
-    // If a setting is missing or 0, the node chooses it like this (docs/operating/CONFIGURATION.md).
-    let setting = |key: &str, part: u64, least: u64, most: u64| {
-        let set = spec.config.get(key).and_then(|value| value.parse::<u64>().ok()).filter(|mib| *mib > 0);
-        set.map_or_else(|| (limit_bytes / part).clamp(least * MIB, most * MIB), |mib| mib.saturating_mul(MIB))
+    let set = |key: &str| {
+        let mib = spec.config.get(key).and_then(|value| value.parse::<u64>().ok()).filter(|mib| *mib > 0);
+        mib.map(|mib| mib.saturating_mul(MIB))
     };
+    // If a setting is missing or 0, the node chooses it like this (docs/operating/CONFIGURATION.md).
+    let setting =
+        |key, part: u64, least: u64, most: u64| set(key).unwrap_or((limit_bytes / part).clamp(least * MIB, most * MIB));
     let caches = setting("storage.cache_mib", 8, 16, 4096).saturating_add(setting("storage.records_mib", 8, 16, 4096));
     let memtables = setting("storage.memtable_mib", 64, 4, 64).saturating_mul(MEMTABLES);
     let requests = if spec.dynamodb.is_some() { setting("dynamodb.memory_mib", 4, 16, 4096) } else { 0 };
+    // Only large requests use this budget, so it counts only if someone has set it.
+    let large_requests = set("limits.memory_mib").unwrap_or(0);
     let needed_bytes =
-        [caches, memtables, requests].into_iter().fold(BASE_BYTES, u64::saturating_add).div_ceil(MIB) * MIB;
+        [caches, memtables, requests, large_requests].into_iter().fold(BASE_BYTES, u64::saturating_add).div_ceil(MIB)
+            * MIB;
     (limit_bytes < needed_bytes).then_some(MemoryShort { limit_bytes, needed_bytes })
 }
 
@@ -43,6 +48,7 @@ mod tests {
         assert_eq!(of("160Mi", json!({})), None);
         assert_eq!(of("2Gi", json!({})), None);
         assert_eq!(of("2Gi", json!({"storage.cache_mib": "4096"})), Some(96 + 4096 + 256 + 4 * 32));
+        assert_eq!(of("2Gi", json!({"limits.memory_mib": "2048"})), Some(96 + 2 * 256 + 4 * 32 + 2048));
         assert_eq!(of("2Gi", json!({"storage.cache_mib": "0"})), None);
         assert_eq!(short(&DynamoClusterSpec::default()), None);
         let with_api = json!({"resources": {"limits": {"memory": "160Mi"}}, "dynamodb": {}});

@@ -90,6 +90,8 @@ impl Limited {
                     served("a sibling", || doors.http("PUT", "default", key, &value)).await;
                 }
             }
+            let too_large = Vec::from_iter((0..4).flat_map(noise));
+            assert_eq!(doors.http("PUT", "default", WIDE_KEYS[0], &too_large).await, Err("TOO_MANY_SIBLINGS"));
             let put = async |number: usize| {
                 let (doors, key, value) = (self.doors(number, false), number.to_string(), noise(number));
                 served("a value", || doors.http("PUT", "last", &key, &value)).await;

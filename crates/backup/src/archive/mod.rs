@@ -6,7 +6,7 @@
 //! | module | subject |
 //! | --- | --- |
 //! | `format` | spans and pieces, without I/O |
-//! | `contents`, `history` | what the archive holds, and which times of which cluster that covers |
+//! | `contents`, `history` | what the archive holds, and the times that each history can restore |
 //! | `pieces` | reads pieces, and joins old ones |
 //! | `archiver`, `session`, `jobs` | the process that writes it, its rounds, and its longer work |
 //! | `ordered` | makes the backups of the DynamoDB API from it |

@@ -169,7 +169,7 @@ impl Location {
     pub async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
         let path = path(folder);
         let listed = Mutex::new(Vec::<ObjectMeta>::new());
-        // S3 lists in order, so a failure costs only its page, and the patience counts anew after each page.
+        // S3 lists keys in order, so a failed listing goes on behind its last key. Each page gets its own retries.
         let go_on = || async {
             let last = listed.lock().last().map(|meta| meta.location.clone());
             let mut objects = match &last {

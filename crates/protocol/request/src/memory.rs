@@ -1,4 +1,4 @@
-//! The memory of a request that this node coordinates. The host grants it, and this module says how much to ask for.
+//! Decides how much memory a request reserves from the [`Host`], at the node that coordinates it.
 //!
 //! A request rarely knows the size of its record beforehand. It reserves what the host remembers of the key, and asks
 //! for more when the record is larger. If the host has no more, the request drops all that it holds, waits until the

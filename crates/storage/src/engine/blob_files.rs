@@ -27,7 +27,8 @@ struct StaleFile {
     dead_share: f64,
 }
 
-/// The files of which at least this share is dead, the deadest last. Only the merges of their keys find dead values.
+/// The files in which at least this share of the bytes is dead, sorted by that share. A value counts as dead only after
+/// a merge has dropped its key.
 fn stale_files(keyspace: &Keyspace, share_min: f64) -> Vec<StaleFile> {
     let version = keyspace.tree.current_version();
     let stale = version.gc_stats().iter().filter_map(|(id, dead)| {

@@ -3,8 +3,8 @@
 //! It decides when a compaction is worth its cost. The node program decides when it is this node's turn. The engine
 //! does the work, as far as the disk has room ([`FjallEngine::compact`]).
 //!
-//! Some work is a part of taking writes, and waits for no turn: rewriting stale blob files, deleting replaced files and
-//! journals, and keeping the engine's own merges small.
+//! Writes depend on three other jobs, so these do not wait for the node's turn: rewriting stale blob files, deleting
+//! replaced files and journals, and keeping the engine's own merges small.
 
 use std::{
     sync::{
@@ -282,7 +282,7 @@ impl Compactor {
         self.unfinished = match compacted {
             Ok(Compacted::Fully) => None,
             Ok(Compacted::Partly { needs_bytes }) => Some(needs_bytes + kept),
-            // What was free has not been enough.
+            // The free space was too small.
             Err(_) => Some((headroom.free / 4 * 5).min(before.table_bytes + before.blob_bytes + kept)),
         }
         .map(|needs_bytes| Unfinished { needs_bytes, deleted });
@@ -313,7 +313,7 @@ impl Compactor {
         self.shared.live.broken.store(true, Ordering::Release);
     }
 
-    /// The work that waits for no turn.
+    /// The jobs that do not wait for the node's turn.
     fn tidy(&mut self, files: Files, headroom: Headroom) -> Result<(), EngineError> {
         if self.flushed.1 != files.flushes {
             self.flushed = (Instant::now(), files.flushes);
@@ -327,7 +327,7 @@ impl Compactor {
             kept.or_else(|error| self.delete_unfinished_files().and(Err(error)))?;
         }
         if headroom.is_short() && headroom.free >= self.engine.reopening_bytes() {
-            // Requests wait during a reload, so it has to gain much.
+            // Requests wait during a reload, so it happens only if it frees much space.
             let is_full = self.shared.live.counters.disk() == DiskState::Full;
             let worth = if is_full { (2 * self.quarter_of_reserve()).max(TINY_BYTES) } else { u64::MAX };
             self.engine.delete_journals(worth).inspect_err(|_| self.on_reload_failed())?;

@@ -123,6 +123,7 @@ k apply -f "$e2e/../manifests/examples/autoscaler.yaml" >/dev/null
 claim=$(claim_of shop-a-0)
 kd hibernate --yes
 wait_for 180 "the table knows that the cluster sleeps" reports dynamotable Ready Hibernated
+wait_for 180 "the cluster sleeps" tells Hibernated k get dc shop -o 'jsonpath={.status.conditions[*].reason}'
 is "$(lives_of shop)" "" "the pods"
 kd wake
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3

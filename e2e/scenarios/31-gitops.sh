@@ -12,8 +12,15 @@ is_stalled() { # KIND/NAME REASON. For wait_for.
   tells "$2" k get "$1" -o "jsonpath={.status.conditions[?(@.type=='Stalled')].reason}"
 }
 
+items=0
+items_come() {
+  seq $((items + 1)) $((items + 20)) | jq -c '{Item: {id: {S: "user-\(.)"}}}' |
+    k exec -i shop-a-0 -c node -- dynamo import --table users >&2
+  items=$((items + 20))
+}
+
 has_its_items() { # AFTER WHAT
-  is "$(k exec shop-a-0 -c node -- dynamo export --table users | grep -c user-)" 20 "the items after $1"
+  is "$(k exec shop-a-0 -c node -- dynamo export --table users | grep -c user-)" "$items" "the items after $1"
 }
 
 has_no_pods() { [ -z "$(lives_of shop)" ]; }
@@ -97,7 +104,7 @@ released >&2
 wait_for 1 "three nodes serve, and nothing is left to do" has_nodes shop 3
 
 begins "the table's resource is renamed in both orders"
-seq 20 | jq -c '{Item: {id: {S: "user-\(.)"}}}' | k exec -i shop-a-0 -c node -- dynamo import --table users >&2
+items_come
 released --set table=people >&2
 has_its_items "helm has renamed it"
 k delete dynamotable people --wait=false >/dev/null
@@ -113,6 +120,7 @@ released >&2
 has_its_items "the cluster was pruned"
 
 begins "the cluster hibernates, all volumes are lost, and the same release restores it"
+items_come
 released --set more.maintenance.hibernate=true >&2
 released --set cluster=false --wait=hookOnly >&2
 volumes_go

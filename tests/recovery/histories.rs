@@ -105,6 +105,9 @@ fn a_restore_names_the_better_choice() {
     site.put("orders", &items(["old"]));
     site.archived(&mut archiver);
     user.refused("backup restore --from b --if-any", "Add --at latest");
+    // As after a copy of only the folder `archive`.
+    fs::remove_file(user.path("b/FORMAT")).unwrap();
+    user.refused("backup restore --from b", "Add --at latest");
     user.ok("backup create --to b");
     let made = Timestamp::now();
     while site.archived(&mut archiver) <= made {

@@ -96,11 +96,15 @@ impl Repository {
 
     /// Refuses a place that holds no backups. A lost marker alone does not make them useless.
     pub(crate) async fn open(&self) -> Result<()> {
-        if !self.has_marker().await? && self.manifest_objects().await?.is_empty() {
+        if !self.has_marker().await? && !self.has_backups_or_archive().await? {
             let place = &self.location;
             refuse!(NoRepository, "{place} holds no backups: nothing was changed; name the URL that `create --to` got");
         }
         Ok(())
+    }
+
+    async fn has_backups_or_archive(&self) -> Result<bool> {
+        Ok(!self.manifest_objects().await?.is_empty() || !self.location.list("archive/spans").await?.is_empty())
     }
 
     /// Whether no backup and no archiver has ever stored data here. A place with other files is refused.
@@ -124,7 +128,7 @@ impl Repository {
         if self.has_marker().await? {
             return Ok(());
         }
-        if !is_empty && self.manifest_objects().await?.is_empty() {
+        if !is_empty && !self.has_backups_or_archive().await? {
             let place = &self.location;
             refuse!(NoRepository, "{place} holds other files and no backups: nothing was written; name a new folder");
         }

@@ -22,11 +22,13 @@ sleep 20
 is "$(pods)" "$before" "the pods after the operator's upgrade"
 
 begins "the version is edited"
+k delete events --field-selector involvedObject.kind=DynamoCluster >/dev/null
 began=$SECONDS
 cluster_edited shop '{"version": "next"}'
 wait_for 600 "six nodes run the next version, and nothing is left to do" all_run dynamo-k8s/node:next 6
 figure rolling-upgrade-of-6-s $((SECONDS - began))
 is "$(k get dynamocluster shop -o jsonpath='{.status.version}')" next "the version in status"
+is "$(k get events --field-selector reason=Unavailable -o name)" "" "the events that call it unavailable"
 client_writes 100
 
 client_ends

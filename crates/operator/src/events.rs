@@ -308,14 +308,19 @@ impl Recorder {
         let (key, now) = ((object.uid().unwrap_or_default(), told.clone()), Timestamp::now());
         let former = self.sent.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
         let recent = former.filter(|former| now.duration_since(former.at).unsigned_abs() < SERIES);
-        let sent = match recent {
-            Some(former) => {
-                let count = former.count + 1;
-                let series = EventSeries { count, last_observed_time: MicroTime(now) };
-                let patch = Patch::Merge(json!({ "series": series }));
-                events.patch(&former.name, &PatchParams::default(), &patch).await?;
-                Sent { count, ..former }
+        let mut repeated = None;
+        if let Some(former) = recent {
+            let count = former.count + 1;
+            let series = EventSeries { count, last_observed_time: MicroTime(now) };
+            let patch = Patch::Merge(json!({ "series": series }));
+            match events.patch(&former.name, &PatchParams::default(), &patch).await {
+                // The earlier event was deleted.
+                Err(kube::Error::Api(refused)) if refused.code == 404 => {}
+                patched => repeated = patched.map(|_| Some(Sent { count, ..former }))?,
             }
+        }
+        let sent = match repeated {
+            Some(sent) => sent,
             None => {
                 let event = self.event(object, told, now);
                 events.create(&PostParams::default(), &event).await?;

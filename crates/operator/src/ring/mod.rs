@@ -85,6 +85,18 @@ pub struct Heard {
     pub asked: PodId,
 }
 
+impl Heard {
+    /// Whether its node knows which others are up. One that is starting has not heard from them yet.
+    fn knows_others(&self) -> bool {
+        !self.view.nodes.iter().any(|node| node.name == self.view.asked && node.state == "starting")
+    }
+
+    /// The operator takes the answer with the highest rank.
+    fn rank(&self) -> (bool, u64, bool) {
+        (self.view.confirmed, self.view.version, self.knows_others())
+    }
+}
+
 /// Why a ring change was not made, or may not have been made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
@@ -164,17 +176,14 @@ impl Nodes<'_> {
         let (until, mut next_wave) = (began + VIEW, began + NEXT_WAVE);
         let mut waiting = self.order().into_iter().take(ASKED_MAX);
         let mut asked: FuturesUnordered<_> = waiting.by_ref().take(WAVE).map(|target| self.ask_view(target)).collect();
-        let mut newest: Option<Heard> = None;
+        let mut best: Option<Heard> = None;
         while !asked.is_empty() {
             tokio::select! {
                 answer = asked.next() => match answer {
-                    Some(Some(heard)) if heard.view.confirmed => return Some(heard),
+                    Some(Some(heard)) if heard.view.confirmed && heard.knows_others() => return Some(heard),
                     Some(heard) => {
                         asked.extend(waiting.next().map(|target| self.ask_view(target)));
-                        let is_newer = |heard: &Heard| {
-                            newest.as_ref().is_none_or(|newest| newest.view.version < heard.view.version)
-                        };
-                        newest = heard.filter(is_newer).or(newest);
+                        best = best.into_iter().chain(heard).max_by_key(Heard::rank);
                     }
                     None => break,
                 },
@@ -185,7 +194,7 @@ impl Nodes<'_> {
                 () = sleep_until(until) => break,
             }
         }
-        newest
+        best
     }
 
     /// The order in which nodes are asked: ready ones first, beginning with another one each time.
@@ -329,4 +338,25 @@ fn ring_edit(edit: &Edit) -> RingEdit {
         }
     };
     RingEdit { edit: Some(edit) }
+}
+
+#[cfg(test)]
+mod tests {
+    use dynamo_wire::v1::ViewNode;
+
+    use super::*;
+
+    #[test]
+    fn the_view_of_a_starting_node_is_taken_only_if_no_other_is_as_new() {
+        let heard = |confirmed, own_state: &str| {
+            let node =
+                |name: &str, state: &str| ViewNode { name: name.into(), state: state.into(), ..ViewNode::default() };
+            let nodes = vec![node("c-a-0", own_state), node("c-b-0", "starting")];
+            let view = ViewResponse { asked: "c-a-0".into(), confirmed, nodes, ..ViewResponse::default() };
+            Heard { view, asked: PodId::new("c-a", 0) }
+        };
+        let [serving, starting, unconfirmed] = [heard(true, "up"), heard(true, "starting"), heard(false, "up")];
+        assert!(serving.knows_others() && !starting.knows_others());
+        assert!(serving.rank() > starting.rank() && starting.rank() > unconfirmed.rank());
+    }
 }

@@ -54,4 +54,10 @@ async fn a_status_is_written_when_it_changes_and_an_event_that_comes_again_count
     found.sort();
     let warning = "Warning".to_owned();
     assert_eq!(found, [("shop-a-0".to_owned(), Some(3), warning.clone()), ("shop-b-0".to_owned(), None, warning)]);
+
+    for event in events.list(&Default::default()).await.unwrap() {
+        events.delete(&event.metadata.name.unwrap(), &Default::default()).await.unwrap();
+    }
+    recorder.send(&written, [told("shop-a-0")]).await;
+    assert_eq!(events.list(&Default::default()).await.unwrap().items.len(), 1, "a deleted event is sent again");
 }

@@ -280,6 +280,13 @@ groups:
           description: >-
             Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
             See docs/operating/tasks/DISKS.md.
+      - alert: DynamoConnectionsShed
+        expr: sum by (namespace, pod) (increase(dynamo_connections_shed_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} was nearly out of memory, and has closed connections"
+          description: >-
+            Raise spec.resources.limits.memory, or let clients open fewer connections. See docs/operating/SIZING.md.
       - alert: DynamoHintsPileUp
         expr: dynamo_hints_held > 0
         for: 1h

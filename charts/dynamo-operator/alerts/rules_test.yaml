@@ -479,6 +479,22 @@ tests:
               description: >-
                 Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
                 See docs/operating/tasks/DISKS.md.
+  - name: DynamoConnectionsShed
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_connections_shed_total{namespace="prod", pod="shop-a-0", port="client"}', values: '0x9 70x30'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: DynamoConnectionsShed, exp_alerts: []}
+      - eval_time: 10m
+        alertname: DynamoConnectionsShed
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop-a-0 was nearly out of memory, and has closed connections
+              description: >-
+                Raise spec.resources.limits.memory, or let clients open fewer connections. See docs/operating/SIZING.md.
+      - {eval_time: 21m, alertname: DynamoConnectionsShed, exp_alerts: []}
   - name: DynamoHintsPileUp
     interval: 1m
     input_series:

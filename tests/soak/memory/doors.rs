@@ -24,7 +24,7 @@ use tonic::{
 };
 
 /// How long a slow client reads nothing.
-const STALL: Duration = Duration::from_secs(4);
+pub const STALL: Duration = Duration::from_secs(4);
 /// What a client keeps of an answer over HTTP.
 const KEPT_BYTES: usize = 64 << 10;
 /// The errors of a busy cluster, and of a key that has reached its size. Any other one fails the test.

@@ -1,6 +1,7 @@
 //! Under a memory limit of 1 GiB, no mix of valid requests kills a node. `DYNAMO_SEED_BASE` chooses the mixes, and
 //! `DYNAMO_TEST_SECONDS` adds more of them. With `--nocapture` the test prints each node's peak in each round.
 
+mod crowd;
 mod doors;
 mod group;
 mod requests;
@@ -155,6 +156,9 @@ fn no_mix_of_valid_requests_kills_a_node_with_1_gib() {
             break;
         }
     }
+
+    limited.runtime.block_on(crowd::send(&limited.doors(0, false).address));
+    limited.check("a crowd of connections has sent small calls to node-1");
 
     for (number, (kind, _)) in KINDS.into_iter().enumerate() {
         let doors = limited.doors(number, false);

@@ -14,12 +14,11 @@ use bytes::{Buf, Bytes};
 use dynamo_frames::{Opened, Pending, is_ours};
 use futures_util::{Stream, StreamExt, future::BoxFuture, stream};
 use http::HeaderMap;
-use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Counter, counter, describe_counter};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
-    sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
 };
 use tonic::{
@@ -27,14 +26,12 @@ use tonic::{
     transport::server::{Connected, TcpIncoming},
 };
 
+use super::places::{Place, Places, is_time};
 use crate::tls::{Acceptor, NotIn, Socket, Speaker};
 
 /// TCP checks an idle connection after this time. HTTP/2 has pings of its own, but only after the client has started
 /// to speak HTTP/2.
 const KEEPALIVE: Duration = Duration::from_secs(60);
-
-/// Refused connections are logged at most this often.
-const TOLD: Duration = Duration::from_secs(10);
 
 /// The pause after the process has run out of file handles or memory. Without it, the listener would fail again at
 /// once.
@@ -73,14 +70,10 @@ pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
 /// The connections of one port, at most `limit` at a time. Each further one is accepted and closed at once, so that
 /// its client learns of the limit now. In a full backlog it would wait for a timeout.
 pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl Stream<Item = Connection> + Send {
-    describe_gauge!("dynamo_connections", "Open connections, by port");
-    describe_counter!("dynamo_connections_refused_total", "Connections closed at once because the port had its limit");
-    let (open, refused) =
-        (gauge!("dynamo_connections", "port" => port), counter!("dynamo_connections_refused_total", "port" => port));
-    let places = Arc::new(Semaphore::new(limit));
+    let places = Places::new(port, limit);
     let accepted = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE));
     accepted.filter_map(move |accepted| {
-        let admitted = accepted.map(|stream| admit(stream, &places, &open, &refused));
+        let admitted = accepted.map(|stream| admit(stream, &places));
         async move {
             match admitted {
                 Ok(admitted) => admitted,
@@ -235,30 +228,14 @@ impl Handshakes {
     }
 }
 
-/// Whether enough time has passed to log again.
-fn is_time(told: &Mutex<Option<Instant>>) -> bool {
-    let mut told = told.lock();
-    let is_time = told.is_none_or(|last| last.elapsed() >= TOLD);
-    if is_time {
-        *told = Some(Instant::now());
-    }
-    is_time
-}
-
 fn is_of_the_connection(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
-fn admit(stream: TcpStream, places: &Arc<Semaphore>, open: &Gauge, refused: &Counter) -> Option<Connection> {
-    let Ok(place) = places.clone().try_acquire_owned() else {
-        refused.increment(1);
-        return None;
-    };
-    open.increment(1);
-    let place = Place { open: open.clone(), _place: place };
-    let (stream, speaker) = (Socket::Plain(stream), Speaker::default());
-    Some(Connection { ahead: Bytes::new(), stream, speaker, _place: place })
+fn admit(stream: TcpStream, places: &Arc<Places>) -> Option<Connection> {
+    let (place, stream, speaker) = (places.take()?, Socket::Plain(stream), Speaker::default());
+    Some(Connection { ahead: Bytes::new(), stream, speaker, place })
 }
 
 /// An accepted connection. When it ends, another one can take its place.
@@ -268,19 +245,7 @@ pub struct Connection {
     stream: Socket,
     speaker: Speaker,
     /// Dropped last, after the socket is closed.
-    _place: Place,
-}
-
-/// Counts the connection towards the limit.
-struct Place {
-    open: Gauge,
-    _place: OwnedSemaphorePermit,
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        self.open.decrement(1);
-    }
+    place: Place,
 }
 
 impl Connection {
@@ -323,6 +288,7 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.place.may_read()?;
         if self.ahead.is_empty() {
             return Pin::new(&mut self.stream).poll_read(cx, buf);
         }

@@ -10,4 +10,5 @@ pub mod graceful_close;
 pub mod link;
 pub mod listen;
 pub mod peers;
+pub mod places;
 pub mod write_deadline;

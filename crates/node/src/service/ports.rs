@@ -23,7 +23,7 @@ use crate::{
     local_node::LocalNode,
     losses::LossesService,
     memory,
-    net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES},
+    net::{connections::incoming, graceful_close::GracefulClose, link::PEER_MESSAGE_BYTES, places::PEER_PORT},
     records::{self, NodeRecords},
     service::{
         admin::AdminService, buckets::BucketsService, cluster_check, compaction::CompactionService,
@@ -148,7 +148,7 @@ pub async fn serve_peers(
         .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
         .add_service(CompactionTurnsServer::new(CompactionService(node)))
         .add_service(InsightPeerServer::from_arc(insight))
-        .serve_with_incoming(incoming(listener, "peer", FilesOpen::here().from_peers, tls, frames, None))
+        .serve_with_incoming(incoming(listener, PEER_PORT, FilesOpen::here().from_peers, tls, frames, None))
         .await
 }
 

@@ -5,7 +5,7 @@ use std::{
     fs,
     sync::{
         LazyLock,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Instant,
 };
@@ -19,30 +19,44 @@ struct Pressure {
     limit_bytes: u64,
     began: Instant,
     next_reading_ms: AtomicU64,
-    factor: AtomicUsize,
+    percent: AtomicU64,
 }
 
 static HERE: LazyLock<Option<Pressure>> = LazyLock::new(|| {
     let limit_bytes = Machine::here().memory?;
-    Some(Pressure { limit_bytes, began: Instant::now(), next_reading_ms: 0.into(), factor: 1.into() })
+    Some(Pressure { limit_bytes, began: Instant::now(), next_reading_ms: 0.into(), percent: 0.into() })
 });
 
 /// How many times a large reservation counts now. 1 without a memory limit.
 pub fn factor() -> usize {
-    let Some(here) = &*HERE else { return 1 };
+    factor_at(percent())
+}
+
+/// Whether the process is about to be killed.
+pub fn is_critical() -> bool {
+    percent() >= 90
+}
+
+/// How much of its limit the process uses. 0 without a limit.
+fn percent() -> u64 {
+    let Some(here) = &*HERE else { return 0 };
     let now_ms = here.began.elapsed().as_millis() as u64;
     if here.next_reading_ms.fetch_update(Relaxed, Relaxed, |due| (due <= now_ms).then_some(now_ms + READING_MS)).is_ok()
     {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        here.factor.store(factor_at(&status, here.limit_bytes), Relaxed);
+        here.percent.store(percent_in(&status, here.limit_bytes), Relaxed);
     }
-    here.factor.load(Relaxed)
+    here.percent.load(Relaxed)
 }
 
 /// Pages of files do not count, because the kernel takes them back.
-fn factor_at(status: &str, limit_bytes: u64) -> usize {
+fn percent_in(status: &str, limit_bytes: u64) -> u64 {
     let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.strip_suffix("kB")?.trim().parse().ok());
-    match (kib.unwrap_or(0u64) << 10) * 100 / limit_bytes.max(1) {
+    (kib.unwrap_or(0u64) << 10) * 100 / limit_bytes.max(1)
+}
+
+fn factor_at(percent: u64) -> usize {
+    match percent {
         ..65 => 1,
         65..80 => 4,
         80.. => 16,
@@ -55,8 +69,8 @@ mod tests {
 
     #[test]
     fn reservations_count_more_as_the_process_nears_its_limit() {
-        let at = |mib: u64| factor_at(&format!("VmRSS:\t 1000000 kB\nRssAnon:\t  {} kB\n", mib << 10), 1 << 30);
-        assert_eq!([600, 700, 900].map(at), [1, 4, 16]);
-        assert_eq!(factor_at("", 1 << 30), 1);
+        let at = |mib: u64| percent_in(&format!("VmRSS:\t 1000000 kB\nRssAnon:\t  {} kB\n", mib << 10), 1 << 30);
+        assert_eq!([600, 700, 900].map(at).map(factor_at), [1, 4, 16]);
+        assert_eq!(percent_in("", 1 << 30), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! Gives a vote back to a member whose disk was emptied.
+//! Gives a vote back to a member, or to a joining node, whose disk was emptied.
 
 use dynamo_ring::ring_config::RingConfig;
 
@@ -15,6 +15,7 @@ pub(crate) struct Admission {
 
 impl Admission {
     /// The ring configuration that admits this disk, if it is time to propose one. The node must be refilled first.
+    /// It does not wait for the end of a ring change, whose next ring may have no majority without this vote.
     pub(crate) fn proposal(
         &mut self,
         node: &NodeView,
@@ -22,9 +23,14 @@ impl Admission {
         refilled: bool,
         now: u64,
     ) -> Option<RingConfig> {
-        let ready = refilled && node.ring_config.change().is_none() && !node.proposing;
-        let incarnation = registry.to_admit().filter(|_| ready && now >= self.not_before)?;
+        if !refilled || node.proposing || now < self.not_before {
+            return None;
+        }
+        let admitted = match registry.to_admit() {
+            Some(incarnation) => node.ring_config.admit(node.me, registry.first_incarnation(), incarnation).ok(),
+            None => node.ring_config.with_joiner(node.me, node.incarnation),
+        }?;
         self.not_before = now.saturating_add(EVERY_US);
-        node.ring_config.admit(node.me, registry.first_incarnation(), incarnation).ok()
+        Some(admitted)
     }
 }

@@ -385,7 +385,22 @@ impl RingConfig {
         let before = next.incarnations.insert(id, incarnation);
         let before = before.or(old).filter(|before| *before != incarnation);
         next.gone.extend(before.map(|incarnation| Gone { id, incarnation }));
+        if let Some(taking_part) = next.change.as_mut().and_then(|change| change.incarnations.get_mut(&id)) {
+            *taking_part = incarnation;
+        }
         Ok(next)
+    }
+
+    /// A node that is to join has got another disk. It will vote under the new incarnation. `None` if the node is a
+    /// member already, does not join, or has no newer disk.
+    pub fn with_joiner(&self, id: NodeId, incarnation: u64) -> Option<RingConfig> {
+        let change = self.change.as_ref().filter(|change| !change.cancelled && self.ring.member(id).is_none())?;
+        let old = *change.incarnations.get(&id).filter(|old| **old < incarnation)?;
+        change.members.iter().find(|member| member.id == id)?;
+        let mut next = self.clone();
+        next.change.as_mut()?.incarnations.insert(id, incarnation);
+        next.gone.insert(Gone { id, incarnation: old });
+        Some(next)
     }
 
     fn same_owners(&self) -> Ring {

@@ -108,6 +108,28 @@ fn a_node_that_owned_nothing_for_a_while_votes_under_its_old_incarnation_when_it
     }
 }
 
+#[test]
+fn disks_that_are_emptied_during_a_change_vote_under_their_new_incarnations() {
+    let (ring_config, leaves, joins) = (first(2), NodeId(2), NodeId(3));
+    let owned = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id == leaves);
+    let steps = vec![owned.map(|partition| Move { partition, to: joins }).collect()];
+    let (what, members, incarnations) =
+        ("3 for 2".into(), vec![member(1), member(3)], [(leaves, 20), (joins, 30)].into());
+    let begun = ring_config
+        .begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations })
+        .unwrap();
+    assert_eq!(
+        [(joins, 30), (leaves, 21), (NodeId(4), 40)].map(|(id, disk)| begun.with_joiner(id, disk)),
+        [None, None, None]
+    );
+
+    let admitted = kept(&begun.with_joiner(joins, 31).unwrap().admit(leaves, Some(20), 21).unwrap());
+    let done = kept(&admitted.switch_epoch().unwrap());
+    assert_eq!(done.voter(joins).unwrap().incarnation, 31);
+    let gone = Vec::from_iter(done.gone().iter().map(|gone| (gone.id, gone.incarnation)));
+    assert_eq!(gone, [(leaves, 20), (leaves, 21), (joins, 30)]);
+}
+
 /// An incarnation that is admitted twice does not count as its own predecessor.
 #[test]
 fn a_node_that_is_admitted_again_under_the_same_incarnation_is_not_gone() {

@@ -91,6 +91,9 @@ pub struct ArchiveClient {
     pub forks: Vec<SpanEnd>,
     archived_us: u64,
     span: Option<TableId>,
+    /// The losses that the cluster has reported, now and when the span began.
+    losses: u64,
+    losses_of_span: u64,
     /// What a crash loses.
     session: Option<Session>,
     table: Option<TableId>,
@@ -123,7 +126,7 @@ impl ArchiveClient {
         };
         let session = self.session.get_or_insert_with(|| {
             let mut collector = Collector::new(partitions.into(), self.archived_us);
-            self.span.iter().for_each(|span| collector.follow(*span, table, 0, false));
+            self.span.iter().for_each(|span| collector.follow(*span, table, self.losses_of_span, false));
             let (round_us, waiting, base_us, scanning, scanned, open) = Default::default();
             Session { collector, round_us, waiting, base_us, scanning, scanned, open }
         });
@@ -131,7 +134,8 @@ impl ArchiveClient {
             session.collector.confirm();
             let span = *self.span.get_or_insert_with(|| {
                 let span = TableId::of_span(now_us);
-                session.collector.follow(span, table, 0, true);
+                self.losses_of_span = self.losses;
+                session.collector.follow(span, table, self.losses, true);
                 span
             });
             session.scanned = session.scanning.take_if(|base| base.scanned == partitions);
@@ -177,6 +181,7 @@ impl ArchiveClient {
                 base.scanned += 1;
             }
             (Ok(Answer::Collected(partition, collected)), _) => {
+                self.losses = self.losses.max(collected.0.losses);
                 if collected.0.resolved_us.is_some_and(|resolved_us| resolved_us < collected.0.clock_us) {
                     cover!("archive.held_by_lock");
                 }

@@ -20,8 +20,14 @@ const PAUSE_US: u64 = 1_000_000;
 
 /// The last transaction of `history` is an audit after all writes. `error_us` is how far the cluster's time may have
 /// been off without a doubt, if anything limits that.
-pub fn check_archive(archive: &ArchiveClient, history: &[Transaction], error_us: Option<u64>) -> Option<String> {
-    if let Some(why) = archive.forks.iter().find(|why| error_us.is_some() || **why != SpanEnd::Clock) {
+pub fn check_archive(
+    archive: &ArchiveClient,
+    history: &[Transaction],
+    error_us: Option<u64>,
+    had_loss: bool,
+) -> Option<String> {
+    let has_reason = |why: &SpanEnd| *why == SpanEnd::Clock && error_us.is_none() || *why == SpanEnd::Loss && had_loss;
+    if let Some(why) = archive.forks.iter().find(|why| !has_reason(why)) {
         return Some(format!("a history ends without a reason: {why:?}"));
     }
     let mut latest_us = 0;

@@ -136,6 +136,10 @@ impl World {
         let sum = bank.sums.iter().find(|sum| **sum != 0).map(|sum| format!("an audit finds the sum {sum}"));
         let broken =
             sum.map(|what| Violation::new("atomic", None, what)).or_else(|| transactions::check(&bank.history));
+        if broken.is_some() && self.kernel.losses.were_accepted() {
+            // The cluster has reported that writes may be lost, and the bank has no record of which.
+            return None;
+        }
         broken.or(left.map(|what| Violation::new("settle", None, what))).or_else(|| self.check_archive())
     }
 
@@ -146,8 +150,13 @@ impl World {
             self.run_until(self.kernel.now + ARCHIVE_US);
         }
         let clients = &self.kernel.api_clients;
-        check_archive(&clients.archive, &clients.bank.history, self.kernel.time_error_us())
-            .map(|what| Violation::new("archive", None, what))
+        check_archive(
+            &clients.archive,
+            &clients.bank.history,
+            self.kernel.time_error_us(),
+            self.kernel.losses.were_accepted(),
+        )
+        .map(|what| Violation::new("archive", None, what))
     }
 
     /// After a possible loss a stream may be wrong, but then its reader must have come to its end.

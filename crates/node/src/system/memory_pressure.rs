@@ -10,10 +10,15 @@ use std::{
     time::Instant,
 };
 
+use tokio::runtime::Handle;
+
 use super::cgroup_limits::Machine;
 
 /// A reading is used for this long.
 const READING_MS: u64 = 10;
+
+/// What a task may need when it runs. Each call of HTTP/2 is a task, and a burst queues them faster than they start.
+const TASK_BYTES: u64 = 16 << 10;
 
 struct Pressure {
     limit_bytes: u64,
@@ -37,22 +42,23 @@ pub fn is_critical() -> bool {
     percent() >= 90
 }
 
-/// How much of its limit the process uses. 0 without a limit.
+/// How much of its limit the process uses, or its tasks may need. 0 without a limit.
 fn percent() -> u64 {
     let Some(here) = &*HERE else { return 0 };
     let now_ms = here.began.elapsed().as_millis() as u64;
     if here.next_reading_ms.fetch_update(Relaxed, Relaxed, |due| (due <= now_ms).then_some(now_ms + READING_MS)).is_ok()
     {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        here.percent.store(percent_in(&status, here.limit_bytes), Relaxed);
+        let tasks = Handle::try_current().map_or(0, |runtime| runtime.metrics().num_alive_tasks() as u64);
+        here.percent.store(percent_in(&status, tasks, here.limit_bytes), Relaxed);
     }
     here.percent.load(Relaxed)
 }
 
 /// Pages of files do not count, because the kernel takes them back.
-fn percent_in(status: &str, limit_bytes: u64) -> u64 {
+fn percent_in(status: &str, tasks: u64, limit_bytes: u64) -> u64 {
     let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.strip_suffix("kB")?.trim().parse().ok());
-    (kib.unwrap_or(0u64) << 10) * 100 / limit_bytes.max(1)
+    (kib.unwrap_or(0u64) << 10).max(tasks * TASK_BYTES) * 100 / limit_bytes.max(1)
 }
 
 fn factor_at(percent: u64) -> usize {
@@ -69,8 +75,8 @@ mod tests {
 
     #[test]
     fn reservations_count_more_as_the_process_nears_its_limit() {
-        let at = |mib: u64| percent_in(&format!("VmRSS:\t 1000000 kB\nRssAnon:\t  {} kB\n", mib << 10), 1 << 30);
+        let at = |mib: u64| percent_in(&format!("VmRSS:\t 1000000 kB\nRssAnon:\t  {} kB\n", mib << 10), 100, 1 << 30);
         assert_eq!([600, 700, 900].map(at).map(factor_at), [1, 4, 16]);
-        assert_eq!(percent_in("", 1 << 30), 0);
+        assert_eq!([0, 60_000].map(|tasks| percent_in("", tasks, 1 << 30)), [0, 91]);
     }
 }

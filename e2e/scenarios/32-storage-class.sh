@@ -1,13 +1,14 @@
 # shellcheck shell=bash disable=SC2154
 # All nodes move to another storage class. Without its founders, the cluster then fills an empty disk and grows.
 # subject: crates/protocol/maintenance/src/consensus/spread.rs
-old='{"name": "a"}, {"name": "b"}, {"name": "c"}'
-new=$(printf '{"name": "fast-%s", "nodeLabelValue": "%s", "storage": {"storageClassName": "e2e-fast"}},' a a b b c c)
-new=${new%,}
+zones=('{"name": "a"}' '{"name": "b"}' '{"name": "c"}')
 
-claims() { k get pvc -l dynamo-k8s.io/cluster=shop -o jsonpath='{range .items[*]}{.spec.storageClassName} {end}'; }
-
-has_moved() { has_nodes shop 3 && tells "[e2e-fast e2e-fast e2e-fast ]" echo "[$(claims)]"; }
+has_moved() { # ZONE. For wait_for.
+  local claims
+  claims=$(k get pvc -o jsonpath='{range .items[*]}{.metadata.name} {.spec.storageClassName}, {end}')
+  [[ $claims == *"shop-fast-$1-0 e2e-fast"* && $claims != *"shop-$1-0"* ]] || { echo "the claims: $claims"; return 1; }
+  has_nodes shop 3
+}
 
 begins "three nodes, and a second storage class"
 undoes "$kubectl delete storageclass e2e-fast"
@@ -15,11 +16,13 @@ undoes "$kubectl delete storageclass e2e-fast"
 cluster_begins shop 3 <<<'storage: {size: 1Gi}'
 client_writes 100
 
-begins "the new zones are listed, and the old ones are taken out"
-cluster_edited shop "{\"replicas\": 6, \"zones\": [$old, $new]}"
-wait_for 400 "six nodes serve, and nothing is left to do" has_nodes shop 6
-cluster_edited shop "{\"replicas\": 3, \"zones\": [$new]}"
-wait_for 400 "three nodes serve, and only their claims are left" has_moved
+index=0
+for zone in a b c; do
+  begins "zone $zone gets another name, and the second class"
+  zones[index++]='{"name": "fast-'$zone'", "nodeLabelValue": "'$zone'", "storage": {"storageClassName": "e2e-fast"}}'
+  cluster_edited shop "{\"zones\": [${zones[0]}, ${zones[1]}, ${zones[2]}]}"
+  wait_for 400 "its node and its claim are replaced" has_moved "$zone"
+done
 
 begins "a node gets an empty disk, and a fourth one joins"
 claim=$(claim_of shop-fast-b-0)

@@ -1,0 +1,36 @@
+scenario: long-life
+seed: 1
+cluster:
+  nodes: 2
+  spares: 1
+  zones: 1
+  replication: 1
+  partitions: 8
+  durability: fsync
+  hints_bytes_max: 16777216
+  siblings_max: 60
+  collect_every_ms: 10000
+network:
+  latency_us: 1000
+  jitter_us: 500
+buckets:
+- last_write_wins: false
+  r: null
+  w: null
+  strict: false
+keys: 4
+value_bytes: 16
+run_ms: 20000
+settle_ms: 120000
+clients:
+- []
+faults:
+- at_ms: 5020
+  for_ms: 200
+  what: !wipe
+    node: 1
+edits:
+- at_ms: 5000
+  via: 0
+  edit: !join
+    node: 1

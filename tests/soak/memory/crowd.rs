@@ -5,7 +5,11 @@ use std::time::Duration;
 
 use dynamo_wire::v1::PutRequest;
 use prost::Message;
-use tokio::{io::AsyncWriteExt, net::TcpStream, time::timeout};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::timeout,
+};
 
 use super::requests::noise;
 
@@ -18,9 +22,9 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// All that one connection sends.
+/// The calls of one connection.
 fn calls() -> Vec<u8> {
-    let (data, headers, settings, end_stream, end_headers) = (0, 1, 4, 1, 4);
+    let (data, headers, end_stream, end_headers) = (0, 1, 1, 4);
     let literal = |(name, value): (&str, &str)| {
         [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
     };
@@ -35,15 +39,22 @@ fn calls() -> Vec<u8> {
         PutRequest { bucket: "last".into(), key: "small".into(), value: noise(0).slice(..1500), ..Default::default() };
     let message = [&[0][..], &(put.encoded_len() as u32).to_be_bytes(), &put.encode_to_vec()].concat();
     let call = |stream| [frame(headers, end_headers, stream, &head), frame(data, end_stream, stream, &message)];
-    let opening = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(settings, 0, 0, &[])];
-    opening.into_iter().chain((0..CALLS).flat_map(|number| call(2 * number + 1))).flatten().collect()
+    (0..CALLS).flat_map(|number| call(2 * number + 1)).flatten().collect()
+}
+
+/// Returns when the node has sent its settings. Its window is too small before that.
+async fn open(address: &str) -> TcpStream {
+    let (mut socket, settings) = (TcpStream::connect(address).await.unwrap(), 4);
+    socket.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(settings, 0, 0, &[])].concat()).await.unwrap();
+    socket.read_u8().await.unwrap();
+    socket
 }
 
 /// Sends all calls, and reads no answer. The node may close any connection.
 pub async fn send(address: &str) {
     let (calls, mut sockets) = (calls(), Vec::new());
     for _ in 0..CONNECTIONS {
-        sockets.push(TcpStream::connect(address).await.unwrap());
+        sockets.push(open(address).await);
     }
     futures_util::future::join_all(sockets.iter_mut().map(|socket| timeout(SENDING, socket.write_all(&calls)))).await;
     // The node reads what is still in the buffers.

@@ -159,6 +159,8 @@ fn no_mix_of_valid_requests_kills_a_node_with_1_gib() {
 
     limited.runtime.block_on(crowd::send(&limited.doors(0, false).address));
     limited.check("a crowd of connections has sent small calls to node-1");
+    let doors = limited.doors(1, false);
+    limited.runtime.block_on(served("what the crowd has written", || doors.http("GET", "last", "small", b"")));
 
     for (number, (kind, _)) in KINDS.into_iter().enumerate() {
         let doors = limited.doors(number, false);

@@ -110,7 +110,7 @@ impl NodeApi {
         let worked = self.api().work(&Background(self)).await;
         worked.expired.iter().for_each(|(table, items)| self.metrics.expired(table, *items));
         if let Some((table, records)) = &worked.dropped {
-            tracing::warn!(%table, records, "the disks are full, so a stream's oldest records have made room for deletions");
+            tracing::warn!(%table, records, "a stream's oldest records were deleted to free full disks");
             self.metrics.dropped(table, *records);
         }
         self.node.scans.charge(worked.bytes);

@@ -369,7 +369,7 @@ impl Tables {
         self.replicas.iter().filter(|(_, replica)| replica.leads_full_homes(&self.node)).map(|(its, _)| *its).collect()
     }
 
-    /// The same for a partition that any node leads. A node that is no neighbour counts as not full.
+    /// Whether most homes of any partition have full disks. This node knows only the disks of its neighbours.
     pub fn is_full(&self, partition: u16) -> bool {
         let homes = self.config.as_ref().map(|config| Homes::new(config, None, Partition(partition)));
         homes.is_some_and(|homes| self.node.are_most_full(&homes))

@@ -35,7 +35,7 @@ const WORTH_PART: u64 = 16;
 /// The same when space is short.
 const WORTH_BYTES_WHEN_SHORT: u64 = 1 << 20;
 const WORTH_PART_WHEN_SHORT: u64 = 256;
-/// It then also rewrites the blob files of which only this share is dead.
+/// When space is short, a blob file is rewritten once this share of it is dead.
 const DEAD_SHARE_WHEN_SHORT: f64 = 0.03;
 /// A store with less data than this can do nothing about a full disk.
 const TINY_BYTES: u64 = 4 << 20;

@@ -19,7 +19,7 @@ pub trait TaskBackend: Backend {
     /// Those of them that take only deletions, because most of their homes' disks are full.
     fn full_partitions(&self) -> Vec<u16>;
 
-    /// The same for a partition that any node leads. A disk of which this node hears nothing counts as not full.
+    /// Whether most homes of any partition have full disks, as far as this node knows.
     fn is_full(&self, partition: u16) -> bool;
 
     /// How large the logs of all partitions that the node leads may get while they wait for the archiver.

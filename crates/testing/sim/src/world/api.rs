@@ -137,7 +137,7 @@ impl World {
         let broken =
             sum.map(|what| Violation::new("atomic", None, what)).or_else(|| transactions::check(&bank.history));
         if broken.is_some() && self.kernel.losses.were_accepted() {
-            // The cluster has reported that writes may be lost, and the bank has no record of which.
+            // The cluster has reported a possible loss, so missing transfers are no fault.
             return None;
         }
         broken.or(left.map(|what| Violation::new("settle", None, what))).or_else(|| self.check_archive())

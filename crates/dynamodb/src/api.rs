@@ -1,54 +1,61 @@
 //! The entry point: runs a call, and runs it again if it has used an outdated definition of a table.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_database::{
-    indexes::{Indexes, OwnWrites},
-    tasks::{TaskBackend, TaskReport, Tasks, Worked},
-};
-use dynamo_item::{TableId, log::Logged};
+use dynamo_admission::{Access, Direction, Rights, Usage};
+use dynamo_database::indexes::OwnWrites;
+use dynamo_item::TableId;
 use futures_util::{FutureExt, future::BoxFuture};
+use parking_lot::Mutex;
 
 use crate::{
-    Backend, Operation, Rights,
-    definition::{Catalog, Table},
+    Backend, Operation,
+    definition::{Catalog, Database, Table},
     error::{ApiError, ErrorKind, Result},
     items, parameters,
     program::Touch,
-    recovery,
-    rights::Access,
-    schema::Schema,
-    streams, tables,
+    recovery, streams, tables,
 };
 
 /// Only a node in trouble needs this long to deliver its logs.
 const DELIVERY_MS: u64 = 60_000;
 
-/// One node's DynamoDB API. It holds the cache of the tables' definitions, and the node's background tasks.
+/// One node's DynamoDB API.
 #[derive(Default)]
 pub struct Api {
-    pub(crate) catalog: Catalog,
-    tasks: Tasks<Schema>,
-    indexes: Indexes<Schema>,
-    own_writes: OwnWrites,
+    /// What it runs its calls on.
+    pub database: Arc<Database>,
     delivery_ms: Option<u64>,
 }
 
-/// An authenticated request.
+/// An admitted request.
 pub struct Call<'a> {
     /// What to do.
     pub operation: Operation,
     /// The parameters, as JSON.
     pub body: Bytes,
-    /// The rights of the access key.
+    /// The rights of the caller.
     pub rights: &'a Rights,
+    /// What the answer says about its surroundings.
+    pub setting: &'a Setting<'a>,
+}
+
+/// What answers say about the place that they come from.
+pub struct Setting<'a> {
     /// The region for which the client has signed. It appears in ARNs.
     pub region: &'a str,
     /// The `Host` header, for `DescribeEndpoints`.
     pub host: &'a str,
     /// Whether the node's configuration declares this. Otherwise no description of a table shows an encryption.
     pub volumes_encrypted: bool,
+}
+
+impl<'a> Setting<'a> {
+    /// For a call that does not come over HTTP.
+    pub fn of_region(region: &'a str) -> Self {
+        Self { region, host: "", volumes_encrypted: false }
+    }
 }
 
 /// The result of a call.
@@ -58,46 +65,30 @@ pub struct Outcome {
     pub result: Result<Bytes, ApiError>,
     /// The existing tables that the call has used.
     pub tables: Vec<Arc<str>>,
+    /// The capacity units that it has used. A call that ran twice counts once.
+    pub usage: Vec<Usage>,
+}
+
+impl Outcome {
+    /// Of a call that was not begun.
+    pub fn refused(error: ApiError) -> Self {
+        Self { result: Err(error), tables: Vec::new(), usage: Vec::new() }
+    }
 }
 
 impl Api {
     /// With `delivers_before_reads`, global indexes and streams show each acknowledged write at once. Each read of
     /// them then asks all partitions first.
-    pub fn new(delivers_before_reads: bool) -> Self {
-        Self { delivery_ms: delivers_before_reads.then_some(DELIVERY_MS), ..Self::default() }
-    }
-
-    /// See [`Tasks::step`]. The node repeats this for as long as it serves tables.
-    pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
-        self.tasks.step(&self.catalog, &self.indexes, backend)
-    }
-
-    /// See [`Indexes::run`]. The node runs this once, beside the tasks.
-    pub fn keep_indexes<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
-        self.indexes.run(&self.catalog, backend)
-    }
-
-    /// See [`Indexes::on_logged`].
-    pub fn on_logged(&self, logged: Logged, now_ms: u64) {
-        self.indexes.on_logged(logged, now_ms);
-    }
-
-    /// See [`Indexes::take_repairs`].
-    pub fn take_repairs(&self) -> BTreeMap<Arc<str>, u64> {
-        self.indexes.take_repairs()
-    }
-
-    /// The node's background tasks.
-    pub fn tasks(&self, now_ms: u64) -> Vec<TaskReport> {
-        [self.tasks.reports(), self.indexes.reports(now_ms)].concat()
+    pub fn new(database: Arc<Database>, delivers_before_reads: bool) -> Self {
+        Self { database, delivery_ms: delivers_before_reads.then_some(DELIVERY_MS) }
     }
 
     /// Runs a call. Dropping the future is safe, but a write may still happen.
     pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            let Api { ref catalog, ref own_writes, delivery_ms, .. } = *self;
-            let (used, cached) = Default::default();
-            let mut context = Context { backend, catalog, own_writes, delivery_ms, call, used, cached };
+            let (Database { catalog, own_writes, .. }, delivery_ms) = (&*self.database, self.delivery_ms);
+            let (used, usage, cached) = Default::default();
+            let mut context = Context { backend, catalog, own_writes, delivery_ms, call, used, usage, cached };
             let mut result = context.run().await;
             if let Some(kind) = result.as_ref().err().filter(|error| error.may_be_outdated()).map(|error| error.kind) {
                 match context.refresh().boxed().await {
@@ -107,7 +98,7 @@ impl Api {
                     Ok(false) | Err(_) => {}
                 }
             }
-            Outcome { result, tables: context.used }
+            Outcome { result, tables: context.used, usage: context.usage.into_inner() }
         })
     }
 }
@@ -121,6 +112,7 @@ pub(crate) struct Context<'a> {
     pub delivery_ms: Option<u64>,
     pub call: Call<'a>,
     pub used: Vec<Arc<str>>,
+    usage: Mutex<Vec<Usage>>,
     /// The definitions that came from the cache.
     cached: Vec<Arc<Table>>,
 }
@@ -128,6 +120,7 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     fn run(&mut self) -> BoxFuture<'_, Result<Bytes>> {
         self.used.clear();
+        self.usage.get_mut().clear();
         match self.call.operation {
             Operation::GetItem => items::get(self).boxed(),
             Operation::PutItem | Operation::UpdateItem | Operation::DeleteItem => items::write(self).boxed(),
@@ -149,7 +142,7 @@ impl Context<'_> {
     /// The table for a call about items, by its name or ARN.
     pub async fn table(&mut self, name: Option<&str>, access: Access) -> Result<Arc<Table>> {
         let name = parameters::table_name(name)?;
-        self.call.rights.check(access, name)?;
+        self.check(access, name)?;
         let table = match self.catalog.cached(name, self.backend.now_ms()) {
             Some(table) => {
                 if !self.used.contains(&table.name) {
@@ -166,6 +159,25 @@ impl Context<'_> {
             self.used.push(table.name.clone());
         }
         recovery::check_restored(&table).map(|()| table)
+    }
+
+    /// Refuses a caller that lacks this access to a table.
+    pub fn check(&self, access: Access, table: &str) -> Result<()> {
+        if self.call.rights.allow(access, table) {
+            return Ok(());
+        }
+        let verb = format!("{access:?}").to_lowercase();
+        let message = format!(
+            "the access key is not authorized to {verb} the table {table}: nothing was read or written; use a key \
+             with that right"
+        );
+        Err(ApiError::new(ErrorKind::AccessDenied, message))
+    }
+
+    /// Notes the halves of units that the call has used of a table, or of the global index with this number.
+    pub fn charge(&self, table: &Table, global: Option<usize>, direction: Direction, halves: u32) {
+        let index = global.map(|number| table.definition.global_indexes[number].name.as_str().into());
+        self.usage.lock().push(Usage { table: table.name.clone(), index, direction, halves });
     }
 
     /// Remembers what a write to a partition has changed in the table's global indexes.

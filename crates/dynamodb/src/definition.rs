@@ -14,6 +14,8 @@ use crate::{
     value::{Document, Type, number::Number},
 };
 
+/// One node's part in the database, with the API's meaning of keys and values.
+pub type Database = dynamo_database::Database<Schema>;
 pub(crate) type Table = dynamo_database::definition::Table<Schema>;
 pub(crate) type Catalog = dynamo_database::catalog::Catalog<Schema>;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dynamo_item::TableId;
 
 use crate::{
-    Api,
+    Database,
     schema::KeyAttribute,
     value::{Type, number::Number, text},
 };
@@ -21,11 +21,11 @@ pub struct KeySpace {
     attributes: Vec<KeyAttribute>,
 }
 
-impl Api {
+impl KeySpace {
     /// The tables whose definitions this node has read, and their global indexes.
-    pub fn key_spaces(&self) -> Vec<KeySpace> {
+    pub fn all(database: &Database) -> Vec<KeySpace> {
         let mut spaces = Vec::new();
-        for table in self.catalog.pick(|_| true) {
+        for table in database.catalog.pick(|_| true) {
             let mut add =
                 |id, index, attributes| spaces.push(KeySpace { id, table: table.name.clone(), index, attributes });
             add(table.id, None, vec![table.schema.partition.clone()]);
@@ -37,9 +37,7 @@ impl Api {
         }
         spaces
     }
-}
 
-impl KeySpace {
     /// Numbers are in decimal. Commas separate the attributes of an index's key.
     pub fn readable(&self, partition_key: &[u8]) -> Vec<u8> {
         let parts = if self.index.is_some() { parts(partition_key) } else { vec![partition_key.to_vec()] };

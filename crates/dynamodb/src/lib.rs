@@ -11,6 +11,7 @@
 //! | `partiql` | statements, which become the same conditions and updates |
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
+//! | `preview` | what a door can tell about a call without parsing it |
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables`, [`streams`], [`recovery`] | the operations |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
@@ -28,21 +29,22 @@ mod operation;
 mod parameters;
 mod partiql;
 pub mod portable;
+mod preview;
 mod program;
 pub mod recovery;
-mod rights;
 mod schema;
 pub mod signature;
 pub mod streams;
 mod tables;
 mod value;
 
-pub use api::{Api, Call, Outcome};
+pub use api::{Api, Call, Outcome, Setting};
+pub use definition::Database;
+pub use dynamo_admission::Rights;
 pub use dynamo_database::Backend;
 pub use error::ApiError;
 pub use futures_util::future::BoxFuture;
 pub use key_name::KeySpace;
 pub use operation::Operation;
 pub use program::{evaluate, is_deletion};
-pub use rights::Rights;
 pub use value::{is_whole_json, whole_json};

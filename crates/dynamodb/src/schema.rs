@@ -19,13 +19,13 @@ pub(crate) const SORT_KEY_MAX: usize = 1024;
 const NOT_VALID: &str = "One or more parameter values are not valid.";
 
 /// A table's keys and indexes. Only its global indexes can change.
-pub(crate) struct Schema {
-    pub partition: KeyAttribute,
-    pub sort: Option<KeyAttribute>,
+pub struct Schema {
+    pub(crate) partition: KeyAttribute,
+    pub(crate) sort: Option<KeyAttribute>,
     /// The position of an index is its number in the store.
-    pub indexes: Vec<Index>,
+    pub(crate) indexes: Vec<Index>,
     /// In the order of the definition.
-    pub globals: Vec<GlobalIndex>,
+    pub(crate) globals: Vec<GlobalIndex>,
 }
 
 /// How an item came about. DynamoDB's messages differ.
@@ -125,18 +125,18 @@ impl KeyAttribute {
 }
 
 impl Schema {
-    pub fn key_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+    pub(crate) fn key_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
         std::iter::once(&self.partition).chain(&self.sort)
     }
 
     /// Reads the parameter `Key`.
-    pub fn key(&self, key: &Document) -> Result<Key> {
+    pub(crate) fn key(&self, key: &Document) -> Result<Key> {
         ensure!(key.root().entries().count() == self.key_attributes().count(), "{MISMATCH}");
         self.key_in(key)
     }
 
     /// The key of an item that a client puts.
-    pub fn key_of_item(&self, item: &Document) -> Result<Key> {
+    pub(crate) fn key_of_item(&self, item: &Document) -> Result<Key> {
         for KeyAttribute { name, kind } in self.key_attributes() {
             let Some(actual) = item.root().get(name).map(|value| value.kind) else {
                 refuse!("{INVALID} Missing the key {} in the item", text(name));
@@ -148,7 +148,7 @@ impl Schema {
     }
 
     /// The key in a document that may have other attributes, too.
-    pub fn key_in(&self, document: &Document) -> Result<Key> {
+    pub(crate) fn key_in(&self, document: &Document) -> Result<Key> {
         let mut key = Key { partition_key: self.partition.payload_in(document)?, sort_key: Bytes::new() };
         self.partition.check_partition_key(&key.partition_key)?;
         if let Some(sort) = &self.sort {

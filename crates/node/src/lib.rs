@@ -5,16 +5,16 @@
 //! | [`cli`], [`config`] | what a node starts from |
 //! | `lifecycle` | starts and stops a node ([`run`]) |
 //! | `local_node` | the state that all tasks share |
-//! | `service` | what clients, administrators and peers can call |
-//! | `http_api` | serves buckets over HTTP with JSON |
-//! | `dynamodb` | serves the DynamoDB API |
+//! | `front` | the four doors through which clients and administrators call, and their admission |
+//! | `peers` | what other nodes can call |
+//! | `dynamodb` | runs the DynamoDB API on the tables |
 //! | `requests`, `handoff` | drive the request path and hinted handoff |
 //! | `tables` | drives the replication of tables |
 //! | `records` | drives scans, and stores records: for listings, exports, backups and restores |
 //! | `cluster` | drives gossip and the turns to compact, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
-//! | `insight` | hot keys, timelines, and the log of slow requests |
+//! | `insight` | hot keys and timelines |
 //! | `telemetry` | log and metrics |
 //!
 //! No protocol is decided here. That is done in `crates/protocol`, which knows no clock and no socket.
@@ -27,8 +27,8 @@ pub mod cli;
 mod cluster;
 pub mod config;
 mod dynamodb;
+mod front;
 mod handoff;
-mod http_api;
 mod insight;
 mod lifecycle;
 mod local_node;
@@ -36,9 +36,9 @@ mod losses;
 mod maintenance;
 mod memory;
 mod net;
+mod peers;
 mod records;
 mod requests;
-mod service;
 mod store;
 mod system;
 mod tables;

@@ -9,8 +9,9 @@ use parking_lot::Mutex;
 use crate::{
     cluster::{Cluster, buckets::Buckets},
     config::LimitsConfig,
+    front::Front,
     handoff::HandoffQueue,
-    insight::{Sampler, slow_log::SlowLog},
+    insight::Sampler,
     losses::NodeLosses,
     maintenance::MaintenanceQueue,
     memory::NodeMemory,
@@ -48,8 +49,8 @@ pub struct LocalNode {
     pub scans: Throttle,
     /// Counts keys while a user asks for the hot ones.
     pub sampler: Sampler,
-    /// Logs slow requests.
-    pub slow_log: SlowLog,
+    /// Admits the calls of clients.
+    pub front: Front,
     /// Limits for clients.
     pub limits: LimitsConfig,
     /// The memory for requests.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::backend::{ResponseExt, get_request, send_all, write_request};
 use dynamo_item::{Action, Error, Key, Request, TableId};
 use futures_util::StreamExt;
@@ -20,7 +21,6 @@ use crate::{
     expression::{Condition, Projection},
     parameters::{Clipped, Members, all, check_bounds, parse, required},
     program::{Wanted, Written},
-    rights::Access,
     value::{Document, JsonWriter},
 };
 
@@ -100,7 +100,7 @@ pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
     let mut json = JsonWriter::object();
     batch.write_found(json.key("Responses"));
     batch.write_unprocessed_keys(tables, json.key("UnprocessedKeys"));
-    Ok(batch.consumed.finish(detail, None, json))
+    Ok(batch.consumed.finish(context, detail, None, json))
 }
 
 pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
@@ -137,7 +137,7 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
         let items = done.map(|entry| (batch.parts[entry.part].name, &*batch.parts[entry.part].table, entry.subject));
         Collection::write_all(context.backend, items.collect(), &mut json).await;
     }
-    Ok(batch.consumed.finish(detail, None, json))
+    Ok(batch.consumed.finish(context, detail, None, json))
 }
 
 fn check_key_counts(tables: &[(String, Input)]) -> Result<()> {

@@ -1,8 +1,9 @@
-//! `ConsumedCapacity` and `ItemCollectionMetrics`. They only inform: the store enforces no capacity.
+//! Counts the capacity units of a call, and writes `ConsumedCapacity` and `ItemCollectionMetrics`.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dynamo_admission::Direction;
 use dynamo_database::{
     backend::{ResponseExt, eventual},
     definition::{GLOBAL_INDEXES_MAX, INDEXES_MAX},
@@ -11,6 +12,7 @@ use dynamo_item::{Action, partition_of};
 
 use crate::{
     Backend,
+    api::Context,
     definition::Table,
     error::Result,
     expression::Projection,
@@ -38,30 +40,45 @@ impl Detail {
 
 /// Halves of capacity units: first for a table, then for each of its local indexes, then for each global one.
 #[derive(Default, Clone, Copy)]
-pub(super) struct Consumed([u32; 1 + INDEXES_MAX + GLOBAL_INDEXES_MAX]);
+pub(super) struct Consumed {
+    halves: [u32; 1 + INDEXES_MAX + GLOBAL_INDEXES_MAX],
+    /// A call either reads or writes.
+    is_write: bool,
+}
 
 impl Consumed {
     pub fn add_read(&mut self, index: Option<u8>, size: usize, consistent: bool) {
         let halves = (size.div_ceil(4096).max(1) as u32) << u8::from(consistent);
-        self.0[index.map_or(0, |index| usize::from(index) + 1)] += halves;
+        self.halves[index.map_or(0, |index| usize::from(index) + 1)] += halves;
     }
 
     pub fn add_write(&mut self, units: &[u32]) {
-        self.0.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * units);
+        self.is_write = true;
+        self.halves.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * units);
     }
 
     pub fn add(&mut self, more: &Consumed) {
-        self.0.iter_mut().zip(more.0).for_each(|(halves, more)| *halves += more);
+        self.is_write |= more.is_write;
+        self.halves.iter_mut().zip(more.halves).for_each(|(halves, more)| *halves += more);
     }
 
     /// Adds what a plain request would have used. A transaction reads or writes the table twice, and its indexes once.
     pub fn add_transacted(&mut self, plain: &Consumed) {
         self.add(plain);
-        self.0[0] += plain.0[0];
+        self.halves[0] += plain.halves[0];
     }
 
-    /// Ends the answer of a call about one table.
-    pub fn finish(&self, table: &Table, detail: Detail, mut json: JsonWriter) -> Bytes {
+    fn charge(&self, context: &Context<'_>, table: &Table) {
+        let direction = if self.is_write { Direction::Write } else { Direction::Read };
+        let (own, global) = self.halves.split_at(1 + table.schema.indexes.len());
+        let global = global.iter().enumerate().map(|(number, halves)| (Some(number), *halves));
+        let parts = [(None, own.iter().sum())].into_iter().chain(global).filter(|(_, halves)| *halves > 0);
+        parts.for_each(|(global, halves)| context.charge(table, global, direction, halves));
+    }
+
+    /// Charges a call about one table, and ends its answer.
+    pub fn finish(&self, context: &Context<'_>, table: &Table, detail: Detail, mut json: JsonWriter) -> Bytes {
+        self.charge(context, table);
         if detail != Detail::None {
             self.write(table, detail, None, json.key("ConsumedCapacity"));
         }
@@ -70,10 +87,10 @@ impl Consumed {
 
     /// With a `kind`, the sums stand under that name too.
     fn write(&self, table: &Table, detail: Detail, kind: Kind, json: &mut JsonWriter) {
-        open_with_units(self.0.iter().sum(), kind, json).key("TableName").string(table.name.as_bytes());
+        open_with_units(self.halves.iter().sum(), kind, json).key("TableName").string(table.name.as_bytes());
         if detail == Detail::Indexes {
-            open_with_units(self.0[0], kind, json.key("Table")).close(b'}');
-            let (local, global) = self.0[1..].split_at(table.schema.indexes.len());
+            open_with_units(self.halves[0], kind, json.key("Table")).close(b'}');
+            let (local, global) = self.halves[1..].split_at(table.schema.indexes.len());
             write_indexes(
                 "LocalSecondaryIndexes",
                 table.schema.indexes.iter().map(|its| &its.name).zip(local),
@@ -104,8 +121,9 @@ impl ConsumedByTable {
         &mut self.0[at].1
     }
 
-    /// Ends the answer.
-    pub fn finish(&self, detail: Detail, kind: Kind, mut json: JsonWriter) -> Bytes {
+    /// Charges the call, and ends its answer.
+    pub fn finish(&self, context: &Context<'_>, detail: Detail, kind: Kind, mut json: JsonWriter) -> Bytes {
+        self.0.iter().for_each(|(table, sum)| sum.charge(context, table));
         if detail != Detail::None && !self.0.is_empty() {
             json.key("ConsumedCapacity").open(b'[');
             self.0.iter().for_each(|(table, sum)| sum.write(table, detail, kind, &mut json));

@@ -9,6 +9,7 @@ use super::{
     input::{Clauses, Input},
 };
 use crate::{
+    api::Context,
     definition::Table,
     error::{ApiError, Result, ensure, refuse},
     expression::{Condition, Placeholders, Projection},
@@ -209,9 +210,9 @@ impl<'a> Page<'a> {
     }
 
     /// The answer of a `Query` or a `Scan`.
-    pub fn finish(self) -> Bytes {
+    pub fn finish(self, context: &Context<'_>) -> Bytes {
         let (matched, scanned) = (self.matched, self.scanned);
-        self.finish_with(|json, last_key| {
+        self.finish_with(context, |json, last_key| {
             json.key("Count").plain(&matched).key("ScannedCount").plain(&scanned);
             if let Some(key) = last_key {
                 json.key("LastEvaluatedKey").document(&key);
@@ -220,14 +221,14 @@ impl<'a> Page<'a> {
     }
 
     /// `add` writes what follows the items. It gets the last key of a full page.
-    pub fn finish_with(mut self, add: impl FnOnce(&mut JsonWriter, Option<Document>)) -> Bytes {
+    pub fn finish_with(mut self, context: &Context<'_>, add: impl FnOnce(&mut JsonWriter, Option<Document>)) -> Bytes {
         if !self.selection.only_counts {
             self.json.close(b']');
         }
         let last_key = self.last.as_ref().map(|last| Projection::of_attributes(self.key_names()).apply(last));
         add(&mut self.json, last_key);
         self.charge();
-        self.consumed.finish(self.table, self.selection.detail, self.json)
+        self.consumed.finish(context, self.table, self.selection.detail, self.json)
     }
 
     /// Counts what has been read as one `Query` or `Scan`.

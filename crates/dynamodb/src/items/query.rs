@@ -1,6 +1,7 @@
 //! `Query`: a key condition is one range of bytes in one partition.
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{backend::ResponseExt, transactions::request_past_locks};
 use dynamo_item::{Action, Item, Key, PageSize, Query, Request, TableId, partition_of};
 use futures_util::{StreamExt, stream};
@@ -15,7 +16,6 @@ use crate::{
     error::{ApiError, INVALID, Result, ensure, refuse},
     expression::{Condition, KeyTest, Operand, Operator, Step, legacy},
     parameters::{all, parse},
-    rights::Access,
     schema::{KeyAttribute, escaped, index_order},
     value::{Document, text},
 };
@@ -41,7 +41,7 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     }
 
     read_range(context, range, &mut page).await?;
-    Ok(page.finish())
+    Ok(page.finish(context))
 }
 
 /// Reads until the range ends or the page is full.

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{
     backend::{CONCURRENCY, ResponseExt},
     transactions::request_past_locks,
@@ -22,7 +23,6 @@ use crate::{
     api::Context,
     error::{Result, ensure, refuse},
     parameters::{all, check_bounds, parse},
-    rights::Access,
     value::Document,
 };
 
@@ -53,7 +53,7 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
         );
     }
     read_partitions(context, partitions, input.exclusive_start_key.as_ref(), &mut page).await?;
-    Ok(page.finish())
+    Ok(page.finish(context))
 }
 
 /// Reads from behind a start key, which lies in these partitions, until the partitions end or the page is full.

@@ -1,6 +1,7 @@
 //! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`.
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{
     backend::{ResponseExt, get_request, write_request},
     transactions::request_past_locks,
@@ -19,7 +20,6 @@ use crate::{
     expression::{Condition, Update, legacy},
     parameters::{all, one_of, parse, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
-    rights::Access,
     schema::{Origin, Schema, index_keys},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, text},
 };
@@ -43,7 +43,7 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     if let Some(item) = item {
         json.key("Item").document(&projection.map(|projection| projection.apply(&item)).unwrap_or(item));
     }
-    Ok(consumed.finish(&table, detail, json))
+    Ok(consumed.finish(context, &table, detail, json))
 }
 
 pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
@@ -65,7 +65,7 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     if wants_collection && let Some(collection) = Collection::measure(backend, &table, subject).await {
         collection.write(json.key("ItemCollectionMetrics"));
     }
-    Ok(consumed.finish(&table, detail, json))
+    Ok(consumed.finish(context, &table, detail, json))
 }
 
 /// Checks each parameter of a write by itself. The order and the words are DynamoDB's, with its `UPDATE_NEW`.
@@ -135,7 +135,7 @@ impl<'a> Write<'a> {
     /// What a write returns of an item needs the right to read.
     pub fn check_rights(&self, context: &Context<'_>, table: &Table) -> Result<()> {
         let is_silent = self.wanted.values == ReturnValues::None && !self.wanted.item_on_failure;
-        if is_silent { Ok(()) } else { context.call.rights.check(Access::Read, &table.name) }
+        if is_silent { Ok(()) } else { context.check(Access::Read, &table.name) }
     }
 
     pub async fn run(self, context: &Context<'_>, table: &Table) -> Result<Written> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{
     DatabaseError,
     transactions::{self, Ending, Identity, Snapshot},
@@ -29,7 +30,6 @@ use crate::{
     error::{ApiError, ErrorKind, Extra, Result, ensure, refuse},
     parameters::{Clipped, check_bounds, check_list, check_text, one_of, parse, required},
     program::Written,
-    rights::Access,
     value::{Document, JsonWriter},
 };
 
@@ -128,7 +128,7 @@ pub(crate) async fn transact_write(context: &mut Context<'_>) -> Result<Bytes> {
     let mut json = JsonWriter::object();
     let written = written.iter().map(|(name, table, item)| (*name, &**table, *item)).collect();
     Collection::write_all(context.backend, written, &mut json).await;
-    Ok(consumed.finish(detail, Some(kind), json))
+    Ok(consumed.finish(context, detail, Some(kind), json))
 }
 
 pub(crate) async fn transact_get(context: &mut Context<'_>) -> Result<Bytes> {
@@ -277,7 +277,7 @@ impl Transaction {
             shown.iter().fold(json.open(b'{'), |json, shown| json.key("Item").document_or_later(shown)).close(b'}');
         }
         json.close(b']');
-        Ok(sums.finish(detail, Some("ReadCapacityUnits"), json))
+        Ok(sums.finish(context, detail, Some("ReadCapacityUnits"), json))
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 
 pub use self::item::{ItemFormat, item_to_json};
 use crate::{
-    Api, Backend,
+    Backend, Database,
     definition::Table,
     error::{ApiError, ErrorKind, Result},
     parameters::check_name,
@@ -62,11 +62,16 @@ pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
 
 /// Creates a table unless it exists, and says whether it is new. An existing table keeps its indexes and settings.
 /// Fails with `ResourceInUseException` if that table has other keys.
-pub async fn create(api: &Api, backend: &dyn Backend, name: &str, definition: &str) -> Result<(PortableTable, bool)> {
+pub async fn create(
+    database: &Database,
+    backend: &dyn Backend,
+    name: &str,
+    definition: &str,
+) -> Result<(PortableTable, bool)> {
     check_name(name, "tableName")?;
     let definition = template::read(definition)?;
     let wanted = ItemFormat::new(&definition)?;
-    let (table, created) = api.catalog.find_or_create(backend, name, definition, None).await?;
+    let (table, created) = database.catalog.find_or_create(backend, name, definition, None).await?;
     let found = ItemFormat::new(&table.definition)?;
     if !found.is_compatible(&wanted) {
         let (found, wanted) = (found.show_schema(), wanted.show_schema());
@@ -80,10 +85,10 @@ pub async fn create(api: &Api, backend: &dyn Backend, name: &str, definition: &s
 }
 
 /// The format of a table's items. Fails with `ResourceNotFoundException` unless the table exists with this id.
-pub async fn open(api: &Api, backend: &dyn Backend, name: &str, id: u64) -> Result<ItemFormat> {
+pub async fn open(database: &Database, backend: &dyn Backend, name: &str, id: u64) -> Result<ItemFormat> {
     check_name(name, "tableName")?;
-    let table = match api.catalog.cached(name, backend.now_ms()).filter(|table| table.id.0 == id) {
-        None => api.catalog.read(backend, name).await?,
+    let table = match database.catalog.cached(name, backend.now_ms()).filter(|table| table.id.0 == id) {
+        None => database.catalog.read(backend, name).await?,
         cached => cached,
     };
     match table.filter(|table| table.id.0 == id && !table.definition.deleting) {

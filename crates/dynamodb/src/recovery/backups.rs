@@ -1,5 +1,6 @@
 //! `CreateBackup`, `DescribeBackup`, `ListBackups` and `DeleteBackup`.
 
+use dynamo_admission::Access;
 use dynamo_database::{
     archive::desk::{self, BackupStage, OrderedBackup, RestoreSource},
     streams::about_now_ms,
@@ -15,7 +16,6 @@ use crate::{
     api::Context,
     error::{ApiError, ErrorKind, Result, refuse},
     parameters::{check_name, name_in_arn, one_of, required, table_arn, table_name, within},
-    rights::Access,
     streams::names::view_name,
     tables::{
         describe::{self, uuid},
@@ -55,7 +55,7 @@ async fn all(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
 pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -> Result<(OrderedBackup, Stamp)> {
     let arn = required(input.backup_arn.as_deref(), "backupArn")?;
     let ((table, id), backend) = (parse_arn(arn)?, context.backend);
-    context.call.rights.check(access, table)?;
+    context.check(access, table)?;
     let found = if backend.are_tables_active().await? { desk::get::<OrderedBackup>(backend, id).await? } else { None };
     match found.filter(|(backup, _)| backup.table == table) {
         Some(found) if found.0.stage != BackupStage::Deleted => Ok(found),
@@ -125,7 +125,7 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
             break;
         }
     }
-    Ok(json!({ "BackupDetails": details(&backup, context.call.region) }))
+    Ok(json!({ "BackupDetails": details(&backup, context.call.setting.region) }))
 }
 
 pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Json> {
@@ -153,7 +153,7 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Jso
     let only = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
     let after = input.exclusive_start_backup_arn.as_deref().map(parse_arn).transpose()?.map(|(_, id)| id);
     let times = input.time_range_lower_bound.unwrap_or(0.0)..input.time_range_upper_bound.unwrap_or(f64::MAX);
-    let (backups, region) = (all(context.backend).await?, context.call.region);
+    let (backups, region) = (all(context.backend).await?, context.call.setting.region);
     let mut shown = backups.iter().filter(|backup| {
         let is_meant = only.is_none_or(|name| name == backup.table) && times.contains(&seconds(backup.created_ms));
         let is_behind = matches!(kind, None | Some("USER" | "ALL")) && after < Some(&backup.id);
@@ -192,7 +192,7 @@ fn details(backup: &OrderedBackup, region: &str) -> Json {
 }
 
 fn description(backup: &OrderedBackup, call: &Call<'_>) -> Json {
-    let region = call.region;
+    let region = call.setting.region;
     let settings: Json = serde_json::from_str(&backup.template).unwrap_or_default();
     let (items, bytes) =
         if let BackupStage::Available { items, bytes } = backup.stage { (items, bytes) } else { (0, 0) };
@@ -213,7 +213,7 @@ fn description(backup: &OrderedBackup, call: &Call<'_>) -> Json {
     if let Some(view) = backup.stream {
         features["StreamDescription"] = json!({ "StreamEnabled": true, "StreamViewType": view_name(view) });
     }
-    if let Some(wanted) = backup.encryption.as_ref().filter(|_| call.volumes_encrypted) {
+    if let Some(wanted) = backup.encryption.as_ref().filter(|_| call.setting.volumes_encrypted) {
         features["SSEDescription"] = describe::encryption(wanted, region);
     }
     json!({ "BackupDescription": {

@@ -1,5 +1,6 @@
 //! `DescribeContinuousBackups` and `UpdateContinuousBackups`.
 
+use dynamo_admission::Access;
 use dynamo_database::{
     archive::desk::{self, Window},
     backend::Feature,
@@ -14,7 +15,6 @@ use crate::{
     definition::Table,
     error::{ApiError, Result},
     parameters::{required, within},
-    rights::Access,
 };
 
 const DAYS_MAX: i64 = 35;

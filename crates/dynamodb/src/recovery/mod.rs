@@ -9,6 +9,7 @@ mod restore;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{
     archive::desk::{self, ArchiverState, Knock},
     streams::about_now_ms,
@@ -28,7 +29,6 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result, refuse},
     parameters::{parse, table_name},
-    rights::Access,
 };
 
 /// How long a call waits for an archiver that has had nothing to do so far.
@@ -97,7 +97,7 @@ fn no_table(name: &str) -> ApiError {
 /// The newest definition of the table in `TableName`.
 async fn find_table(context: &mut Context<'_>, input: &Input, access: Access) -> Result<Arc<Table>> {
     let name = table_name(input.table_name.as_deref())?;
-    context.call.rights.check(access, name)?;
+    context.check(access, name)?;
     let table = context.catalog.read(context.backend, name).await?.ok_or_else(|| no_table(name))?;
     context.used = vec![table.name.clone()];
     Ok(table)

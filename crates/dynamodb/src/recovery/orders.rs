@@ -12,7 +12,7 @@ use dynamo_database::{
 use dynamo_item::{Condition, Stamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{Api, Backend, error::Result, tables::template};
+use crate::{Backend, Database, error::Result, tables::template};
 
 /// An archiver's record is written again after this time, even if nothing has changed.
 const HEARTBEAT_MS: u64 = 10_000;
@@ -115,7 +115,7 @@ pub struct OrderedTable {
 }
 
 /// Takes an archiver's report. It may be repeated.
-pub async fn report(api: &Api, backend: &dyn Backend, report: Report) -> Result<Orders> {
+pub async fn report(database: &Database, backend: &dyn Backend, report: Report) -> Result<Orders> {
     if !backend.are_tables_active().await? {
         return Ok(Orders::default());
     }
@@ -136,7 +136,7 @@ pub async fn report(api: &Api, backend: &dyn Backend, report: Report) -> Result<
         other if report.has_claim || other.as_ref().is_some_and(|(other, _)| !may_replace(&state, other)) => {
             return standing(Standing::Other(other.as_ref().map(|(its, _)| its.location.clone()).unwrap_or_default()));
         }
-        None if !is_needed(api, backend, report.wants_all).await? => return standing(Standing::Idle),
+        None if !is_needed(database, backend, report.wants_all).await? => return standing(Standing::Idle),
         other => {
             let until_us = other.as_ref().and_then(|(its, _)| its.until_us);
             store(backend, &ArchiverState { until_us, ..state }, other.as_ref().map(|(_, version)| *version)).await?;
@@ -144,13 +144,13 @@ pub async fn report(api: &Api, backend: &dyn Backend, report: Report) -> Result<
         }
     }
     for done in report.done {
-        finish(api, backend, done).await?;
+        finish(database, backend, done).await?;
     }
     for (id, why) in report.failed {
         let fail = |backup| OrderedBackup { stage: BackupStage::Deleted, failure: Some(why), ..backup };
         end_backup(backend, &id, fail).await?;
     }
-    orders(api, backend).await
+    orders(database, backend).await
 }
 
 /// A new process for the same location takes over at once, because that is a restart.
@@ -158,8 +158,8 @@ fn may_replace(new: &ArchiverState, old: &ArchiverState) -> bool {
     old.is_fallback || !new.is_fallback && (old.location == new.location || !old.is_alive(new.seen_ms))
 }
 
-async fn is_needed(api: &Api, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
-    let tables = api.catalog.read_all(backend).await?;
+async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
+    let tables = database.catalog.read_all(backend).await?;
     let is_asked_for = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
     Ok(is_asked_for || desk::get::<Knock>(backend, "").await?.is_some())
 }
@@ -188,7 +188,7 @@ async fn end_backup(backend: &dyn Backend, id: &str, end: impl FnOnce(OrderedBac
     }
 }
 
-async fn finish(api: &Api, backend: &dyn Backend, done: Done) -> Result<()> {
+async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Result<()> {
     match done {
         Done::Backup { id, items, bytes, time_ms } => {
             let stage = BackupStage::Available { items, bytes };
@@ -208,7 +208,7 @@ async fn finish(api: &Api, backend: &dyn Backend, done: Done) -> Result<()> {
                 }
                 Ok(())
             };
-            match api.catalog.change(backend, &table, &end).await {
+            match database.catalog.change(backend, &table, &end).await {
                 Ok(_) | Err(DatabaseError::BeingDeleted(_)) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -217,10 +217,10 @@ async fn finish(api: &Api, backend: &dyn Backend, done: Done) -> Result<()> {
     Ok(())
 }
 
-async fn orders(api: &Api, backend: &dyn Backend) -> Result<Orders> {
+async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     // The backups first, so that a table which is missing afterwards was deleted.
     let backups = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
-    let tables = api.catalog.read_all(backend).await?;
+    let tables = database.catalog.read_all(backend).await?;
     let tables = tables.iter().filter(|table| !table.definition.deleting).map(|table| OrderedTable {
         name: table.name.to_string(),
         id: table.id.0,
@@ -242,7 +242,7 @@ async fn orders(api: &Api, backend: &dyn Backend) -> Result<Orders> {
 
 /// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows. Nothing
 /// happens if `location` names another place than the archiver's.
-pub async fn release(api: &Api, backend: &dyn Backend, location: &str) -> Result<()> {
+pub async fn release(database: &Database, backend: &dyn Backend, location: &str) -> Result<()> {
     if !backend.are_tables_active().await? {
         return Ok(());
     }
@@ -257,10 +257,10 @@ pub async fn release(api: &Api, backend: &dyn Backend, location: &str) -> Result
         Ok::<_, DatabaseError>(())
     };
     for table in
-        api.catalog.read_all(backend).await?.into_iter().filter(|its| !its.definition.deleting).collect::<Vec<_>>()
+        database.catalog.read_all(backend).await?.into_iter().filter(|its| !its.definition.deleting).collect::<Vec<_>>()
     {
         if table.definition.recovery_days.is_some() {
-            api.catalog.change(backend, &table.name, &switch_off).await?;
+            database.catalog.change(backend, &table.name, &switch_off).await?;
         }
         remove_cursors(backend, table.id).await?;
     }

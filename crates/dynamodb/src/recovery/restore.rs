@@ -1,5 +1,6 @@
 //! `RestoreTableToPointInTime` and `RestoreTableFromBackup`. Both create a table that waits for the archiver.
 
+use dynamo_admission::Access;
 use dynamo_database::{
     archive::{
         self,
@@ -17,7 +18,6 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     parameters::{check_name, required, table_arn, table_name},
-    rights::Access,
     streams::names::label,
     tables::{describe, template},
 };
@@ -67,7 +67,7 @@ pub(super) async fn from_backup(context: &mut Context<'_>, input: &Input) -> Res
 pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let (backend, target) = (context.backend, target(context, input)?);
     let name = table_name(input.source_table_name.as_deref().or(input.source_table_arn.as_deref()))?;
-    context.call.rights.check(Access::Read, name)?;
+    context.check(Access::Read, name)?;
     let wanted_us = input.restore_date_time.map(|seconds| (seconds * 1e6).round() as u64);
     let has_one = wanted_us.is_some() != (input.use_latest_restorable_time == Some(true));
     ensure!(has_one, "Invalid Request: give either a RestoreDateTime, or UseLatestRestorableTime");
@@ -140,7 +140,7 @@ async fn check_is_no_replacement(backend: &dyn Backend, table: &Table, windows: 
 fn target<'a>(context: &Context<'_>, input: &'a Input) -> Result<&'a str> {
     let name = required(input.target_table_name.as_deref(), "targetTableName")?;
     check_name(name, "targetTableName")?;
-    [Access::Manage, Access::Write].into_iter().try_for_each(|access| context.call.rights.check(access, name))?;
+    [Access::Manage, Access::Write].into_iter().try_for_each(|access| context.check(access, name))?;
     Ok(name)
 }
 

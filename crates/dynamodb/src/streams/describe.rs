@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{
     catalog,
     streams::{Phase, Shard, ended},
@@ -18,7 +19,6 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result},
     parameters::{one_of, required, table_name, within},
-    rights::Access,
 };
 
 fn limit(input: &Input) -> Result<usize> {
@@ -28,7 +28,7 @@ fn limit(input: &Input) -> Result<usize> {
 pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
     let (limit, only) = (limit(input)?, input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?);
     let start = input.exclusive_start_stream_arn.as_deref().map(names::parse_arn).transpose()?;
-    only.iter().try_for_each(|name| context.call.rights.check(Access::Describe, name))?;
+    only.iter().try_for_each(|name| context.check(Access::Describe, name))?;
     let (all, has_table) = all_streams(context, only).await?;
     if let Some(name) = only.filter(|_| !has_table && all.is_empty()) {
         return Err(ApiError::new(
@@ -40,7 +40,7 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Byt
         context.call.rights.allow(Access::Describe, table) && start < Some((table.as_str(), Some(*created_ms)))
     });
     let describe = |(table, created_ms): &(String, u64)| {
-        let arn = names::arn(context.call.region, table, *created_ms);
+        let arn = names::arn(context.call.setting.region, table, *created_ms);
         json!({ "StreamArn": arn, "TableName": table, "StreamLabel": names::label(*created_ms) })
     };
     let streams = Vec::from_iter(shown.by_ref().take(limit).map(describe));

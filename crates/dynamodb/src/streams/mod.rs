@@ -6,6 +6,7 @@ pub(crate) mod names;
 mod records;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::streams::ended::{self, Readable};
 use serde::Deserialize;
 
@@ -15,7 +16,6 @@ use crate::{
     api::Context,
     error::{ApiError, ErrorKind, Result},
     parameters::parse,
-    rights::Access,
 };
 
 /// The parameters of all four operations.
@@ -55,7 +55,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
 /// The stream with this ARN. See [`ended::find`].
 pub(crate) async fn find(context: &mut Context<'_>, arn: &str, access: Access, is_newest: bool) -> Result<Readable> {
     let (table, created_ms) = names::parse_arn(arn)?;
-    context.call.rights.check(access, table)?;
+    context.check(access, table)?;
     let found = match created_ms {
         Some(created_ms) => ended::find(context.catalog, context.backend, (table, created_ms), is_newest).await?,
         None => None,

@@ -1,6 +1,7 @@
 //! `GetShardIterator` and `GetRecords`.
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{
     indexes::catch_up_shard,
     streams::{Shard, about_now_ms, ended::Readable, shards},
@@ -18,7 +19,6 @@ use crate::{
     api::Context,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     parameters::{one_of, required, within},
-    rights::Access,
     value::{Document, JsonWriter, Type, Value, write_bytes},
 };
 
@@ -147,7 +147,7 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     json.key("Records").open(b'[');
     for record in records {
         position += 1;
-        write_record(&found, context.call.region, Sequence { shard: number, position }, record, &mut json)?;
+        write_record(&found, context.call.setting.region, Sequence { shard: number, position }, record, &mut json)?;
     }
     json.close(b']');
     // A reader hears of the end only when the catalog lists the children.

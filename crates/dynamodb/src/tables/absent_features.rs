@@ -1,6 +1,7 @@
 //! The operations that describe a feature that the store does not have. Tools call them for each table, so they get
 //! DynamoDB's answer for a feature that is off. The operations that would switch it on are unknown.
 
+use dynamo_admission::Access;
 use serde_json::{Value as Json, json};
 
 use super::{allowed_name, find, global, input::Input};
@@ -9,7 +10,6 @@ use crate::{
     api::Context,
     error::{ApiError, ErrorKind, Result},
     parameters::{check_name, required},
-    rights::Access,
     streams,
 };
 

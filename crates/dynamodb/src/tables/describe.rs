@@ -42,7 +42,7 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
 }
 
 pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
-    let (definition, id, region) = (&table.definition, table.id.0, call.region);
+    let (definition, id, region) = (&table.definition, table.id.0, call.setting.region);
     let count = counts.get(&id).copied().unwrap_or_default();
     let arn = table_arn(region, &table.name);
     let status = match definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
@@ -69,7 +69,7 @@ pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
         let describe = |index| global_index(index, counts, &arn, definition.deleting);
         description["GlobalSecondaryIndexes"] = definition.global_indexes.iter().map(describe).collect();
     }
-    if let Some(wanted) = definition.billing.encryption.as_ref().filter(|_| call.volumes_encrypted) {
+    if let Some(wanted) = definition.billing.encryption.as_ref().filter(|_| call.setting.volumes_encrypted) {
         description["SSEDescription"] = encryption(wanted, region);
     }
     if let Some(stream) = definition.stream() {

@@ -11,6 +11,7 @@ pub(crate) mod template;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use dynamo_database::{backend::Feature, catalog, definition::Definition, indexes::catch_up_index, streams};
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
@@ -23,7 +24,6 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure},
     parameters::{all, check_name, parse, table_name, within},
     recovery,
-    rights::Access,
 };
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
@@ -56,7 +56,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         }
         Operation::DescribeLimits => describe::limits(),
         Operation::DescribeEndpoints => {
-            json!({ "Endpoints": [{ "Address": context.call.host, "CachePeriodInMinutes": 1440 }] })
+            json!({ "Endpoints": [{ "Address": context.call.setting.host, "CachePeriodInMinutes": 1440 }] })
         }
         _ => absent_features::describe(context, input).await?,
     };
@@ -73,7 +73,7 @@ fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> B
 
 fn allowed_name<'a>(context: &Context<'_>, input: &'a Input, access: Access) -> Result<&'a str> {
     let name = input.name(context.call.operation)?;
-    context.call.rights.check(access, name).map(|()| name)
+    context.check(access, name).map(|()| name)
 }
 
 fn found(context: &mut Context<'_>, name: &str, table: Option<Arc<Table>>) -> Result<Arc<Table>> {
@@ -96,7 +96,7 @@ async fn change(
 
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
-    context.call.rights.check(Access::Manage, name)?;
+    context.check(Access::Manage, name)?;
     let (definition, view) = (define(input)?, input.view()?);
     let (table, true) = context.catalog.find_or_create(context.backend, name, definition, view).await? else {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));

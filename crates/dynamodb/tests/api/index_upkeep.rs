@@ -142,12 +142,12 @@ fn the_checker_repairs_a_missing_entry_a_wrong_one_and_a_ghost() {
     node.put(item(2, "b"));
     node.put(item(40, "a"));
     node.keep_indexes(20_000);
-    assert!(node.api.take_repairs().is_empty());
+    assert!(node.api.database.take_repairs().is_empty());
 
     node.state().items.insert(target, before);
     node.keep_indexes(20_000);
     assert_converged(&node);
-    assert_eq!(node.api.take_repairs()["things"], 4);
+    assert_eq!(node.api.database.take_repairs()["things"], 4);
 }
 
 #[test]

@@ -396,7 +396,7 @@ fn a_node_that_delivers_before_reads_shows_each_write_in_the_stream_and_in_an_in
     let (writer, indexes) = (Node::empty(), [index("by_g", "g", "n", "ALL")]);
     writer.ok("CreateTable", with(table("p s g n", &indexes), switch(BOTH)));
     let mut node = writer.peer();
-    node.api = Api::new(true);
+    node.api = Api::new(Default::default(), true);
     let (mut reader, mut written) = (follower(), 0);
     // More than a page of one log, and deliveries that are slower than a cluster waits for.
     writer.state().delivery_ms = 3000;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dynamo_database::tasks::{TaskReport, Worked};
-use dynamo_dynamodb::{Api, ApiError, Backend, BoxFuture, Call, Operation, Rights};
+use dynamo_dynamodb::{Api, ApiError, Backend, BoxFuture, Call, Database, Operation, Rights, Setting};
 use dynamo_item::{Error, partition_of};
 use parking_lot::MutexGuard;
 pub use serde_json::{Value as Json, json};
@@ -86,22 +86,16 @@ impl Node {
     pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
         let of_streams = Operation::from_target(&format!("DynamoDBStreams_20120810.{operation}"));
         let operation = of_streams.or_else(|_| Operation::from_target(&format!("DynamoDB_20120810.{operation}")))?;
-        let call = Call {
-            operation,
-            body: body.into(),
-            rights: &self.rights,
-            region: "here",
-            host: "node:1",
-            volumes_encrypted: self.volumes_encrypted,
-        };
+        let setting = &Setting { region: "here", host: "node:1", volumes_encrypted: self.volumes_encrypted };
+        let call = Call { operation, body: body.into(), rights: &self.rights, setting };
         finish(&self.memory, self.api.call(&*self.memory, call))
             .result
             .map(|answer| serde_json::from_slice(&answer).unwrap())
     }
 
     /// Runs work that is no call of the API.
-    pub fn run<'a, T>(&'a self, work: impl FnOnce(&'a Api, &'a dyn Backend) -> BoxFuture<'a, T>) -> T {
-        finish(&self.memory, work(&self.api, &*self.memory))
+    pub fn run<'a, T>(&'a self, work: impl FnOnce(&'a Database, &'a dyn Backend) -> BoxFuture<'a, T>) -> T {
+        finish(&self.memory, work(&self.api.database, &*self.memory))
     }
 
     pub fn call(&self, operation: &str, parameters: Json) -> Result<Json, ApiError> {
@@ -144,22 +138,23 @@ impl Node {
 
     /// One step of the background tasks, and the pause after it.
     pub fn work(&self) -> Worked {
-        let worked = finish(&self.memory, self.api.work(&*self.memory));
+        let worked = finish(&self.memory, self.api.database.work(&*self.memory));
         self.state().now_ms += worked.pause_ms;
         worked
     }
 
     /// Lets time pass like [`Node::sweep`], while the node also keeps the indexes. Each call starts new loops.
     pub fn keep_indexes(&self, duration_ms: u64) {
-        let (mut indexes, until_ms) = (self.api.keep_indexes(&*self.memory), self.memory.now_ms() + duration_ms);
+        let (mut indexes, until_ms) =
+            (self.api.database.keep_indexes(&*self.memory), self.memory.now_ms() + duration_ms);
         let mut work_ms = 0;
         for now_ms in (self.memory.now_ms()..until_ms).step_by(10) {
             self.state().now_ms = now_ms;
             while now_ms >= work_ms {
-                work_ms = now_ms + finish(&self.memory, self.api.work(&*self.memory)).pause_ms;
+                work_ms = now_ms + finish(&self.memory, self.api.database.work(&*self.memory)).pause_ms;
             }
             let logged = std::mem::take(&mut self.state().logged);
-            logged.into_iter().for_each(|logged| self.api.on_logged(logged, now_ms));
+            logged.into_iter().for_each(|logged| self.api.database.on_logged(logged, now_ms));
             for _ in 0..10 {
                 assert!(indexes.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
             }
@@ -167,7 +162,7 @@ impl Node {
     }
 
     pub fn tasks(&self) -> Vec<TaskReport> {
-        self.api.tasks(self.memory.now_ms())
+        self.api.database.reports(self.memory.now_ms())
     }
 
     /// Lets time pass, while the node leads all partitions.

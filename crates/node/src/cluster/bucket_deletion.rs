@@ -16,6 +16,7 @@ use super::{
     gossip_wire::{bucket_from_wire, id_from_wire},
     membership::Membership,
 };
+use crate::front::Ticket;
 
 /// How long a member may take to store the table. A client waits a little longer for this node.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(4);
@@ -39,6 +40,7 @@ impl Membership {
     /// Makes one step of a deletion, and returns when each member has it on its disk.
     pub async fn advance_deletion(
         self: &Arc<Self>,
+        _: &Ticket,
         step: impl FnOnce(&mut BucketTable) -> bool,
     ) -> Result<(), Refused> {
         Feature::BucketDeletion.switch_on(&self.node, self).await?;

@@ -1,5 +1,6 @@
 //! What this node knows about its cluster: the ring, the members and the buckets. [`membership`] drives gossip.
 
+pub mod bucket_creation;
 pub mod bucket_deletion;
 pub mod buckets;
 pub mod compaction;

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use dynamo_database::{
     Backend, DatabaseError,
     backend::Feature,
@@ -9,7 +10,7 @@ use dynamo_database::{
     tasks::{TaskBackend, TaskReport},
     transactions::request_past_locks,
 };
-use dynamo_dynamodb::{Api, Call, Outcome};
+use dynamo_dynamodb::{Api, Call, Database, Operation, Outcome, Setting};
 use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
 use dynamo_request::Refused;
 use dynamo_ring::PartitionCount;
@@ -22,8 +23,9 @@ use super::observe::ApiMetrics;
 use crate::{
     cluster::{features, membership::Membership},
     config::Config,
+    front::Ticket,
     local_node::LocalNode,
-    tables,
+    tables::{self, Trip},
 };
 
 /// How often the tasks check whether the node serves tables.
@@ -33,10 +35,11 @@ const SAMPLE: Duration = Duration::from_secs(2);
 
 /// The API of this node, without HTTP.
 pub struct NodeApi {
-    pub(super) node: Arc<LocalNode>,
+    pub node: Arc<LocalNode>,
+    api: Api,
     membership: Arc<Membership>,
     stream_limits: StreamLimits,
-    pub(super) metrics: ApiMetrics,
+    pub metrics: ApiMetrics,
 }
 
 /// The backend of the tasks. Its requests do not count as those of clients.
@@ -46,12 +49,13 @@ impl NodeApi {
     /// Registers the API's metrics.
     pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>, config: &Config) -> Arc<Self> {
         let stream_limits = config.dynamodb.stream_limits();
-        Arc::new(Self { node, membership, stream_limits, metrics: ApiMetrics::new() })
+        let api = Api::new(node.tables.database.clone(), config.dynamodb.deliver_before_reads);
+        Arc::new(Self { node, api, membership, stream_limits, metrics: ApiMetrics::new() })
     }
 
-    /// The API, for calls that don't come over HTTP.
-    pub fn api(&self) -> &Api {
-        &self.node.tables.api
+    /// The catalog, and the work that no client waits for.
+    pub fn database(&self) -> &Database {
+        &self.node.tables.database
     }
 
     /// Makes a request of a backup or an export, which waits for transactions like a client's.
@@ -66,16 +70,24 @@ impl NodeApi {
 
     /// The node's background tasks.
     pub fn tasks(&self) -> Vec<TaskReport> {
-        self.api().tasks(self.now_ms())
+        self.database().reports(self.now_ms())
     }
 
-    /// Runs a call whose caller is authenticated.
-    pub async fn call(&self, call: Call<'_>) -> Outcome {
-        self.api().call(self, call).await
+    /// Runs a call with the rights of the ticket's caller.
+    pub async fn call(&self, ticket: &Ticket, operation: Operation, body: Bytes, setting: &Setting<'_>) -> Outcome {
+        let call = Call { operation, body, rights: &ticket.visitor().caller.rights, setting };
+        let (outcome, slowest) = Trip::slowest_of(self.api.call(self, call)).await;
+        match &outcome.tables[..] {
+            [] => {}
+            [table] => ticket.note_dataset(table),
+            tables => ticket.note_dataset(&tables.join(",")),
+        }
+        slowest.iter().for_each(|trip| trip.note_if_slow(ticket));
+        outcome
     }
 
     /// Whether the node has started, and is not about to stop.
-    pub(super) fn is_serving(&self) -> bool {
+    pub fn is_serving(&self) -> bool {
         self.node.tables.is_serving()
     }
 
@@ -90,7 +102,7 @@ impl NodeApi {
         };
         tokio::select! {
             () = work => {}
-            () = self.api().keep_indexes(&background) => {}
+            () = self.database().keep_indexes(&background) => {}
             () = self.sample() => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
@@ -98,7 +110,7 @@ impl NodeApi {
 
     async fn sample(&self) {
         loop {
-            self.metrics.sample(&self.tasks(), self.api().take_repairs());
+            self.metrics.sample(&self.tasks(), self.database().take_repairs());
             sleep(SAMPLE).await;
         }
     }
@@ -107,7 +119,7 @@ impl NodeApi {
         if !self.is_serving() || !self.node.cluster.view().config.has_tables() {
             return sleep(IDLE).await;
         }
-        let worked = self.api().work(&Background(self)).await;
+        let worked = self.database().work(&Background(self)).await;
         worked.expired.iter().for_each(|(table, items)| self.metrics.expired(table, *items));
         if let Some((table, records)) = &worked.dropped {
             tracing::warn!(%table, records, "a stream's oldest records were deleted to free full disks");

@@ -21,7 +21,7 @@ const NONE: &str = "(none)";
 /// The label of all tables beyond the limit.
 const OTHER: &str = "(other)";
 
-pub(super) struct ApiMetrics {
+pub struct ApiMetrics {
     tables: RwLock<HashMap<Arc<str>, Arc<Series>>>,
     none: Series,
     other: Arc<Series>,
@@ -110,14 +110,8 @@ impl ApiMetrics {
         }
     }
 
-    /// The tables with a label that a throttled request names. There is no memory to parse all of the request.
-    pub fn known_tables_in(&self, body: &[u8]) -> Vec<Arc<str>> {
-        #[derive(serde::Deserialize)]
-        struct Named<'a> {
-            #[serde(rename = "TableName")]
-            table: &'a str,
-        }
-        let Ok(Named { table }) = serde_json::from_slice(body) else { return Vec::new() };
+    /// The table that a refused call names, if it has a label.
+    pub fn known(&self, table: &str) -> Vec<Arc<str>> {
         self.tables.read().get(table).map(|series| series.table.clone()).into_iter().collect()
     }
 }

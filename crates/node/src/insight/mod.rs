@@ -5,12 +5,10 @@
 //! | `sketch` | counts the busiest keys in bounded memory, and adds up the counts of nodes |
 //! | `sampler` | feeds the sketches while a user asks for hot keys |
 //! | `service` | the calls of clients and of peers |
-//! | `slow_log` | logs slow requests |
 
 mod sampler;
 mod service;
 mod sketch;
-pub mod slow_log;
 
 pub use self::{
     sampler::{Sampler, Usage},

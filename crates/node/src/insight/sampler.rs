@@ -12,6 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use dynamo_dynamodb::KeySpace;
 use dynamo_item::{Action, Mutation, Request, Response, TableId, partition_of, transaction::Step};
 use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_wire::v1::{ErrorCode, HotKey, NodeSample};
@@ -190,7 +191,8 @@ pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeS
 
     let buckets = node.buckets.all().into_iter().map(|bucket| (dataset_of(&bucket), bucket));
     let buckets: HashMap<_, _> = buckets.collect();
-    let tables: HashMap<_, _> = node.tables.api.key_spaces().into_iter().map(|space| (space.id, space)).collect();
+    let tables: HashMap<_, _> =
+        KeySpace::all(&node.tables.database).into_iter().map(|space| (space.id, space)).collect();
     let partitions = node.cluster.view().ring().partitions();
     let describe = |id: TableId, stored: &[u8]| {
         let table = tables.get(&id);

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use dynamo_admission::Right;
 use dynamo_item::partition_of;
 use dynamo_request::{ClientRequest, ClientResponse, Refused, Standing};
 use dynamo_ring::{NodeId, Partition, Ring};
@@ -20,6 +21,10 @@ use super::{
     sketch::{KEYS, merge},
 };
 use crate::{
+    front::{
+        self,
+        grpc::{admitted, visit},
+    },
     local_node::LocalNode,
     maintenance,
     net::{
@@ -28,10 +33,9 @@ use crate::{
     },
     requests::{
         self,
-        reply::{ReplyTo, failure, status},
+        reply::{Destination, ReplyTo, failure, status},
     },
     system::clock::Clock,
-    tls::{Grant, Right},
 };
 
 /// How long a peer may take to send what it has in memory.
@@ -79,11 +83,16 @@ impl InsightService {
         self.peers.wait(id, GRACE, call).await
     }
 
-    async fn explain(&self, request: ClientRequest) -> Response<Explanation> {
+    async fn explain<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Response<Explanation> {
+        let (visitor, message) = visit(request);
+        let request = kind(message);
         let view = Arc::clone(&self.node.cluster.view());
         let partition = partition_of(view.ring().partitions(), request.key()).into();
         let (caller, explained) = oneshot::channel();
-        requests::begin(&self.node, request, ReplyTo::Explained(caller));
+        match front::admit_request(&self.node, &visitor, &request).await {
+            Ok(ticket) => requests::begin(&self.node, request, ReplyTo::Client(ticket, Destination::Explained(caller))),
+            Err(refused) => drop(caller.send((Err(refused), Vec::new()))),
+        }
         let (answer, events) = explained.await.unwrap_or_else(|_| (Err(Refused::lost()), Vec::new()));
         let result = Some(match answer {
             Ok(ClientResponse::Get(found)) => explanation::Result::Get(found),
@@ -122,7 +131,7 @@ fn why_missing(status: &Status) -> String {
 #[tonic::async_trait]
 impl Insight for InsightService {
     async fn hot_keys(&self, request: Request<HotKeysRequest>) -> Result<Response<HotKeysResponse>, Status> {
-        let (_, extensions, request) = request.into_parts();
+        let (ticket, request) = admitted(request);
         checked_duration(request)?;
         let mut report =
             HotKeysResponse { began_ms: Clock::wall_ms(), duration_ms: request.duration_ms, ..Default::default() };
@@ -144,11 +153,10 @@ impl Insight for InsightService {
         let merged =
             |measure| merge(measure, rankings.iter().filter(|its| its.measure == measure), request.top as usize);
         report.rankings = MEASURES.map(merged).into();
-        // Without TLS there is no grant, and every caller may do everything.
-        let (view, grant) = (self.node.cluster.view(), extensions.get::<Grant>());
+        let (view, rights) = (self.node.cluster.view(), &ticket.visitor().caller.rights);
         for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
             key.homes = homes(view.ring(), key.partition);
-            if grant.is_some_and(|grant| !grant.has(if key.dynamodb { Right::Backup } else { Right::List })) {
+            if !rights.have(if key.dynamodb { Right::Backup } else { Right::List }) {
                 key.key = Bytes::new();
             }
         }
@@ -162,19 +170,19 @@ impl Insight for InsightService {
     }
 
     async fn explain_get(&self, request: Request<GetRequest>) -> Result<Response<Explanation>, Status> {
-        Ok(self.explain(ClientRequest::Get(request.into_inner())).await)
+        Ok(self.explain(request, ClientRequest::Get).await)
     }
 
     async fn explain_put(&self, request: Request<PutRequest>) -> Result<Response<Explanation>, Status> {
-        Ok(self.explain(ClientRequest::Put(request.into_inner())).await)
+        Ok(self.explain(request, ClientRequest::Put).await)
     }
 
     async fn explain_fetch(&self, request: Request<FetchRequest>) -> Result<Response<Explanation>, Status> {
-        Ok(self.explain(ClientRequest::Fetch(request.into_inner())).await)
+        Ok(self.explain(request, ClientRequest::Fetch).await)
     }
 
     async fn explain_update(&self, request: Request<UpdateRequest>) -> Result<Response<Explanation>, Status> {
-        Ok(self.explain(ClientRequest::Update(Box::new(request.into_inner()))).await)
+        Ok(self.explain(request.map(Box::new), ClientRequest::Update).await)
     }
 }
 

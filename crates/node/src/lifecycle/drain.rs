@@ -14,7 +14,8 @@ use dynamo_gossip::Phase;
 use dynamo_request::Standing;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::{cluster::membership::Membership, dynamodb::Port, local_node::LocalNode, service::http::Readiness};
+use super::probes::Readiness;
+use crate::{cluster::membership::Membership, front::dynamodb::Port, local_node::LocalNode};
 
 /// How often the node checks whether it is done.
 const LOOK: Duration = Duration::from_millis(20);

@@ -5,6 +5,7 @@ pub mod drain;
 pub mod identity;
 mod link_events;
 pub mod prestop;
+pub mod probes;
 pub mod run;
 mod settings;
 pub mod signals;

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
-use dynamo_dynamodb::Api;
 use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
 use dynamo_maintenance::{
     compaction::CompactionTurn,
@@ -30,12 +29,19 @@ use crate::{
         ring_mark::RingMark,
     },
     config::{Config, EngineKind, MemberConfig},
-    dynamodb::{self, DynamoDbAdminService, NodeApi},
+    dynamodb::NodeApi,
+    front::{
+        Front,
+        dynamodb::{self, DynamoDbAdminService},
+        grpc::{ring::RingService, tasks::TasksService},
+        port::{Clients, serve_clients},
+    },
     handoff::{self, HandoffInbox},
-    insight::{InsightService, Sampler, slow_log::SlowLog},
+    insight::{InsightService, Sampler},
     lifecycle::{
         drain::Drain,
         identity::{self, Identity},
+        probes::{self, Readiness},
         startup_peers::{FIRST_VERSION, StartupPeers},
     },
     local_node::LocalNode,
@@ -49,14 +55,9 @@ use crate::{
         listen::listen,
         peers::Network,
     },
+    peers::serve_peers,
     records::{NodeRecords, Throttle},
     requests::{self, Requests},
-    service::{
-        http::{self, Readiness},
-        ports::{Clients, serve_clients, serve_peers},
-        ring::RingService,
-        tasks::TasksService,
-    },
     store::LocalStore,
     system::{clock::Clock, files_open::FilesOpen},
     tables::{self, NodeTables},
@@ -249,12 +250,11 @@ impl Assembly {
             memory,
             scans: Throttle::new(&config.background),
             sampler: Sampler::default(),
-            slow_log: SlowLog::new(),
+            front: Front::new(tls.clone()),
             requests: Requests::new(request_settings(config)),
             tables: NodeTables::new(
                 Tables::new(table_settings(config, id, &start), store.table_states(), clock.now_us()),
                 clock,
-                Api::new(config.dynamodb.deliver_before_reads),
             ),
             clock,
             metrics: NodeMetrics::new(),
@@ -356,7 +356,7 @@ impl Assembly {
             insight: insight.clone(),
             sessions: sessions.clone(),
             http_transfer: Duration::from_millis(config.timeouts.http_transfer_ms),
-            tls: tls.clone().map(|tls| (tls, metrics.clone())),
+            metrics: metrics.clone(),
         };
         servers.spawn(serve_clients(listeners.client, clients, health));
         servers.spawn(serve_peers(
@@ -376,7 +376,7 @@ impl Assembly {
             readiness: readiness.clone(),
             dynamodb: dynamodb.clone(),
         };
-        let http = http::serve(listeners.http, metrics, drain_hook, end.clone());
+        let http = probes::serve(listeners.http, metrics, drain_hook, end.clone());
         tasks.spawn(async move {
             http.await
                 .unwrap_or_else(|error| tracing::error!(target: "dynamo_node::server", %error, "the HTTP port failed"))

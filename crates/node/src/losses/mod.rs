@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status};
 
 pub use self::given_up::save_given_up;
 use crate::{
+    front::grpc::admitted,
     local_node::LocalNode,
     maintenance::{self, Asked, MaintenanceEvent},
     requests::reply::status,
@@ -143,7 +144,7 @@ pub struct LossesService(pub Arc<LocalNode>);
 impl Losses for LossesService {
     /// Waits a moment until the other nodes know. The user's next call may go to one of them.
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
-        let (id, (reply, done)) = (request.into_inner().id, oneshot::channel());
+        let ((_ticket, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
         self.0.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
         match done.await {
             Ok(Ok(_)) => {}

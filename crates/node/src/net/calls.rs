@@ -9,15 +9,15 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::{Extensions, Request, Response, Status, metadata::MetadataMap, transport::Channel};
 
-use super::link::StreamIdentity;
+use super::{
+    grpc::{CONNECTION_WINDOW, STREAM_WINDOW},
+    link::StreamIdentity,
+};
 use crate::{
     cluster::membership::{self, Membership},
     local_node::LocalNode,
+    peers::replica::check_peer,
     requests::NodeHost,
-    service::{
-        ports::{CONNECTION_WINDOW, STREAM_WINDOW},
-        replica::check_peer,
-    },
     tls::Speaker,
 };
 

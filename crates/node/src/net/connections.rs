@@ -103,16 +103,16 @@ pub fn incoming(
     frames: impl Framed,
     http1: Option<Http1>,
 ) -> Incoming {
-    let door = Arc::new(Door { handshakes: Handshakes::new(port, tls), frames, http1 });
+    let entrance = Arc::new(Entrance { handshakes: Handshakes::new(port, tls), frames, http1 });
     // Each connection starts in a task of its own, at most `limit` of them. So all cores take part, and a slow client
     // delays no other.
     let begin = (Box::pin(accepted(listener, port, limit)), JoinSet::new());
     Box::pin(stream::unfold(begin, move |(mut admitted, mut inside)| {
-        let door = door.clone();
+        let entrance = entrance.clone();
         async move {
             loop {
                 tokio::select! {
-                    Some(connection) = admitted.next() => drop(inside.spawn(door.clone().enter(connection))),
+                    Some(connection) = admitted.next() => drop(inside.spawn(entrance.clone().enter(connection))),
                     Some(entered) = inside.join_next() => {
                         if let Ok(Some(connection)) = entered {
                             return Some((Ok(connection), (admitted, inside)));
@@ -126,13 +126,13 @@ pub fn incoming(
 }
 
 /// Handles the start of each connection of a port.
-struct Door<F> {
+struct Entrance<F> {
     handshakes: Handshakes,
     frames: F,
     http1: Option<Http1>,
 }
 
-impl<F: Framed> Door<F> {
+impl<F: Framed> Entrance<F> {
     /// Does the TLS handshake, and serves frames and HTTP/1.1. Returns the other connections.
     async fn enter(self: Arc<Self>, connection: Connection) -> Option<Connection> {
         let mut connection = self.handshakes.shake(connection).await?;
@@ -197,7 +197,7 @@ impl Handshakes {
     /// The connection after its handshake. `None` if that failed.
     pub async fn shake(&self, connection: Connection) -> Option<Connection> {
         let Some(tls) = &self.tls else { return Some(connection) };
-        let from = connection.other_end();
+        let from = connection.speaker.address.map(|address| address.to_string());
         connection.shake(tls).await.map_err(|why| self.tell(from, why)).ok()
     }
 
@@ -234,8 +234,8 @@ fn is_of_the_connection(error: &io::Error) -> bool {
 }
 
 fn admit(stream: TcpStream, places: &Arc<Places>) -> Option<Connection> {
-    let (place, stream, speaker) = (places.take()?, Socket::Plain(stream), Speaker::default());
-    Some(Connection { ahead: Bytes::new(), stream, speaker, place })
+    let (place, speaker) = (places.take()?, Speaker { names: None, address: stream.peer_addr().ok() });
+    Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), speaker, place })
 }
 
 /// An accepted connection. When it ends, another one can take its place.
@@ -261,13 +261,6 @@ impl Connection {
     pub fn is_plain_loopback(&self) -> bool {
         let Socket::Plain(stream) = &self.stream else { return false };
         stream.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback())
-    }
-
-    fn other_end(&self) -> Option<String> {
-        match &self.stream {
-            Socket::Plain(stream) => stream.peer_addr().ok().map(|address| address.to_string()),
-            Socket::Tls(_) => None,
-        }
     }
 
     /// The connection inside TLS.

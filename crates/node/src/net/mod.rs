@@ -7,6 +7,8 @@ pub mod connection_error;
 pub mod connections;
 pub mod expiring;
 pub mod graceful_close;
+pub mod grpc;
+pub mod http1;
 pub mod link;
 pub mod listen;
 pub mod peers;

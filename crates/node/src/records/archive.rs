@@ -8,12 +8,13 @@ use dynamo_request::Refused;
 use dynamo_wire::v1::{ArchiveRequest, ArchiveResponse, archive_request::Call};
 
 use super::{NodeRecords, datasets::api_refusal, invalid};
+use crate::front::Ticket;
 
 impl NodeRecords {
     /// The archiver does not yield to clients, because their writes make its work. Nor does it count as one.
-    pub(super) async fn archive(&self, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
+    pub(super) async fn archive(&self, _: &Ticket, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
         self.check_serving()?;
-        let (api, backend) = (self.dynamodb.api(), &self.dynamodb.background());
+        let (database, backend) = (self.dynamodb.database(), &self.dynamodb.background());
         let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
         let mut clock = Bytes::new();
         let answer = match request.call.ok_or_else(unknown)? {
@@ -28,10 +29,10 @@ impl NodeRecords {
             Call::Count(_) => return Err(unknown()),
             Call::Report(body) => {
                 let orders =
-                    recovery::report(api, backend, serde_json::from_slice(&body).map_err(|_| unknown())?).await;
+                    recovery::report(database, backend, serde_json::from_slice(&body).map_err(|_| unknown())?).await;
                 orders.map(|orders| serde_json::to_vec(&orders).expect("orders are JSON").into())
             }
-            Call::Release(location) => recovery::release(api, backend, &location).await.map(|()| Bytes::new()),
+            Call::Release(location) => recovery::release(database, backend, &location).await.map(|()| Bytes::new()),
         };
         Ok(ArchiveResponse { answer: answer.map_err(api_refusal)?, clock })
     }

@@ -18,10 +18,14 @@ use dynamo_wire::v1::{
 use futures_util::future::join_all;
 
 use super::{NodeRecords, invalid};
-use crate::{service::admin::create_bucket, tables};
+use crate::{cluster::bucket_creation::create_bucket, front::Ticket, tables};
 
 impl NodeRecords {
-    pub(super) async fn describe(&self, request: DescribeDatasetsRequest) -> Result<DescribeDatasetsResponse, Refused> {
+    pub(super) async fn describe(
+        &self,
+        _: &Ticket,
+        request: DescribeDatasetsRequest,
+    ) -> Result<DescribeDatasetsResponse, Refused> {
         self.admit()?;
         let coverage = Coverage::try_from(request.coverage);
         let coverage = coverage.map_err(|_| invalid("this node does not know the coverage", "upgrade the node"))?;
@@ -49,12 +53,13 @@ impl NodeRecords {
         })
     }
 
-    pub(super) async fn create(&self, dataset: Dataset) -> Result<CreateDatasetResponse, Refused> {
+    pub(super) async fn create(&self, ticket: &Ticket, dataset: Dataset) -> Result<CreateDatasetResponse, Refused> {
+        ticket.note_dataset(name_of(&dataset));
         self.admit()?;
         let (dataset, created) = match dataset.kind.ok_or_else(unknown_kind)? {
-            Kind::Bucket(bucket) => self.create_bucket(bucket).await?,
+            Kind::Bucket(bucket) => self.create_bucket(ticket, bucket).await?,
             Kind::DynamodbTable(DynamoDbTable { name, definition, .. }) => {
-                let created = portable::create(self.dynamodb.api(), &*self.dynamodb, &name, &definition).await;
+                let created = portable::create(self.dynamodb.database(), &*self.dynamodb, &name, &definition).await;
                 created.map(|(table, created)| (dataset_of(table), created)).map_err(api_refusal)?
             }
         };
@@ -62,14 +67,14 @@ impl NodeRecords {
     }
 
     /// An existing bucket of the same mode keeps its other settings.
-    async fn create_bucket(&self, bucket: Bucket) -> Result<(Dataset, bool), Refused> {
+    async fn create_bucket(&self, ticket: &Ticket, bucket: Bucket) -> Result<(Dataset, bool), Refused> {
         let wanted = settings_of(bucket, self.node.cluster.view().ring().n())?;
         if let Ok(found) = self.find_bucket(&wanted.name).await
             && found.gossip_mode() == wanted.gossip_mode()
         {
             return Ok((found.to_wire().into(), false));
         }
-        match create_bucket(&self.node, &self.membership, wanted).await {
+        match create_bucket(&self.node, &self.membership, ticket, wanted).await {
             Ok(response) => Ok((response.bucket.unwrap_or_default().into(), response.created)),
             // The cluster has the most buckets that it can have. A client must not wait for that to pass.
             Err(Refused { code: ErrorCode::Overloaded, message }) => {
@@ -92,7 +97,7 @@ impl NodeRecords {
             let why = format!("there is no DynamoDB table {:?}: nothing was read or written", table.name);
             return Err(Refused::new(ErrorCode::UnknownBucket, why));
         }
-        portable::open(self.dynamodb.api(), &*self.dynamodb, &table.name, table.id).await.map_err(api_refusal)
+        portable::open(self.dynamodb.database(), &*self.dynamodb, &table.name, table.id).await.map_err(api_refusal)
     }
 
     /// Merges the members' tables of buckets into this node's. Fails if the members that don't answer are so many that
@@ -140,6 +145,13 @@ fn settings_of(bucket: Bucket, n: u8) -> Result<BucketSettings, Refused> {
 
 fn dataset_of(PortableTable { name, id, definition }: PortableTable) -> Dataset {
     DynamoDbTable { name, id, definition }.into()
+}
+
+pub(super) fn name_of(dataset: &Dataset) -> &str {
+    match &dataset.kind {
+        Some(Kind::Bucket(Bucket { name, .. }) | Kind::DynamodbTable(DynamoDbTable { name, .. })) => name,
+        None => "",
+    }
 }
 
 pub(super) fn unknown_kind() -> Refused {

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{NodeRecords, datasets::unknown_kind, overloaded};
 use crate::{
+    front::Ticket,
     net::budget::Reservation,
     requests::{NodeHost, table_refusal},
 };
@@ -26,7 +27,7 @@ struct Outgrown(usize);
 
 impl NodeRecords {
     /// Reads one page, once the background rate allows it.
-    pub async fn page(&self, request: ScanRequest) -> Result<ScanResponse, Refused> {
+    pub async fn page(&self, _: &Ticket, request: ScanRequest) -> Result<ScanResponse, Refused> {
         let page = self.page_in_turn(request).await;
         let count = if page.is_ok() { &self.metrics.pages } else { &self.metrics.pages_failed };
         count.increment(1);

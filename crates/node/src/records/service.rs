@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, service::Routes};
 
 use super::{NodeRecords, listing::Listing, overloaded};
-use crate::{net::link::PEER_MESSAGE_BYTES, requests::reply::status, tls::Grant};
+use crate::{front::grpc::admitted, net::link::PEER_MESSAGE_BYTES, requests::reply::status};
 
 /// The most open calls of each kind. Further ones are refused. If they waited,
 /// their unread messages would block the connection for the calls that they wait for.
@@ -71,33 +71,39 @@ type Answer<T> = Result<Response<T>, Status>;
 impl Records for RecordsService {
     type ListKeysStream = BoxStream<'static, Result<ListKeysResponse, Status>>;
 
-    async fn list_keys(&self, mut request: Request<ListKeysRequest>) -> Answer<Self::ListKeysStream> {
-        let grant = request.extensions_mut().remove::<Grant>();
-        let listing = Listing::new(self.0.clone(), request.into_inner(), grant).map_err(status)?;
+    async fn list_keys(&self, request: Request<ListKeysRequest>) -> Answer<Self::ListKeysStream> {
+        let (ticket, request) = admitted(request);
+        let listing = Listing::new(self.0.clone(), ticket, request).map_err(status)?;
         Ok(Response::new(TryStreamExt::map_err(listing.into_stream(), status).boxed()))
     }
 
     async fn describe_datasets(&self, request: Request<DescribeDatasetsRequest>) -> Answer<DescribeDatasetsResponse> {
-        self.0.describe(request.into_inner()).await.map(Response::new).map_err(status)
+        let (ticket, request) = admitted(request);
+        self.0.describe(&ticket, request).await.map(Response::new).map_err(status)
     }
 
     async fn create_dataset(&self, request: Request<CreateDatasetRequest>) -> Answer<CreateDatasetResponse> {
-        self.0.create(request.into_inner().dataset.unwrap_or_default()).await.map(Response::new).map_err(status)
+        let (ticket, request) = admitted(request);
+        self.0.create(&ticket, request.dataset.unwrap_or_default()).await.map(Response::new).map_err(status)
     }
 
     async fn scan(&self, request: Request<ScanRequest>) -> Answer<ScanResponse> {
-        self.0.page(request.into_inner()).await.map(Response::new).map_err(status)
+        let (ticket, request) = admitted(request);
+        self.0.page(&ticket, request).await.map(Response::new).map_err(status)
     }
 
     async fn archive(&self, request: Request<ArchiveRequest>) -> Answer<ArchiveResponse> {
-        self.0.archive(request.into_inner()).await.map(Response::new).map_err(status)
+        let (ticket, request) = admitted(request);
+        self.0.archive(&ticket, request).await.map(Response::new).map_err(status)
     }
 
     async fn read_stream(&self, request: Request<ReadStreamRequest>) -> Answer<ReadStreamResponse> {
-        self.0.read_stream(request.into_inner()).await.map(Response::new).map_err(status)
+        let (ticket, request) = admitted(request);
+        self.0.read_stream(&ticket, request).await.map(Response::new).map_err(status)
     }
 
     async fn store(&self, request: Request<StoreRequest>) -> Answer<StoreResponse> {
-        self.0.store(request.into_inner()).await.map(Response::new).map_err(status)
+        let (ticket, request) = admitted(request);
+        self.0.store(&ticket, request).await.map(Response::new).map_err(status)
     }
 }

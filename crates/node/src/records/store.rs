@@ -21,18 +21,19 @@ use dynamo_wire::v1::{
 };
 use futures_util::future::join_all;
 use tokio::{
-    sync::{Semaphore, oneshot},
+    sync::Semaphore,
     time::{Instant, timeout},
 };
 
 use super::{
     NodeRecords,
-    datasets::{api_refusal, unknown_kind},
+    datasets::{api_refusal, name_of, unknown_kind},
     invalid, overloaded,
 };
 use crate::{
     cluster::protocol_version::known_by_all,
     config::LimitsConfig,
+    front::Ticket,
     requests::{self, NodeHost, reply::failure, table_refusal},
 };
 
@@ -103,21 +104,22 @@ struct Group {
 
 /// Where the records of a call go.
 enum Target {
-    Bucket(Arc<str>),
-    Table(Arc<str>),
+    Bucket(Ticket, Arc<str>),
+    Table(Ticket, Arc<str>),
     DynamoDb(TableId, ItemFormat),
 }
 
 impl NodeRecords {
     /// Writes records. Each has a result of its own.
-    pub async fn store(&self, request: StoreRequest) -> Result<StoreResponse, Refused> {
+    pub async fn store(&self, ticket: &Ticket, request: StoreRequest) -> Result<StoreResponse, Refused> {
         let StoreRequest { dataset, records, keep_existing } = request;
+        ticket.note_dataset(dataset.as_ref().map_or("", name_of));
         self.admit()?;
         check_batch(&records)?;
         let target = match dataset.and_then(|dataset| dataset.kind).ok_or_else(unknown_kind)? {
             Kind::Bucket(bucket) => match self.find_bucket(&bucket.name).await?.table {
-                true => Target::Table(bucket.name.into()),
-                false => Target::Bucket(bucket.name.into()),
+                true => Target::Table(ticket.clone(), bucket.name.into()),
+                false => Target::Bucket(ticket.clone(), bucket.name.into()),
             },
             Kind::DynamodbTable(table) => Target::DynamoDb(TableId(table.id), self.open_table(&table).await?),
         };
@@ -133,7 +135,7 @@ impl NodeRecords {
 
     fn in_order(&self, to: &Target, records: Vec<Record>) -> Result<Vec<Placed>, Refused> {
         let (node, partitions) = (NodeHost::new(&self.node), self.node.cluster.view().ring().partitions());
-        let bucket = if let Target::Bucket(name) = to { Some(self.node.buckets.get(name)?) } else { None };
+        let bucket = if let Target::Bucket(_, name) = to { Some(self.node.buckets.get(name)?) } else { None };
         let place = |(number, record): (usize, Record)| {
             let stored_as = bucket.as_ref().and_then(|bucket| place_of(bucket, &record.key, &node));
             Placed { number, partition: partition_of(partitions, &record.key), stored_as, record }
@@ -149,9 +151,9 @@ impl NodeRecords {
         let shared = match (self.check_serving(), to) {
             (Err(refused), _) => Err(refused),
             _ if Instant::now() > until => Err(overloaded()),
-            (_, Target::Bucket(_)) => Ok(self.find_vacant(&group).await),
+            (_, Target::Bucket(..)) => Ok(self.find_vacant(&group).await),
             (_, Target::DynamoDb(table, format)) => self.store_items(*table, format, &group, keep).await,
-            (_, Target::Table(_)) => Ok(Vec::new()),
+            (_, Target::Table(..)) => Ok(Vec::new()),
         };
         let store = |(at, Placed { record, .. })| {
             let shared = shared.as_ref().map(|shared| shared.get(at) == Some(&true)).map_err(Refused::clone);
@@ -206,25 +208,32 @@ impl NodeRecords {
     /// `shared` tells whether the step of the record's group has succeeded for it.
     async fn store_record(&self, to: &Target, record: Record, keep: bool, shared: bool) -> StoreResult {
         match to {
-            Target::Bucket(bucket) => self.store_in_bucket(bucket, record, keep, shared).await,
-            Target::Table(bucket) => self.store_in_table(bucket, record, keep).await,
+            Target::Bucket(ticket, bucket) => self.store_in_bucket(ticket, bucket, record, keep, shared).await,
+            Target::Table(ticket, bucket) => self.store_in_table(ticket, bucket, record, keep).await,
             Target::DynamoDb(..) if shared => Ok(Stored::Written),
             Target::DynamoDb(table, format) => self.store_item(*table, format, record, keep).await,
         }
     }
 
-    async fn store_in_bucket(&self, bucket: &str, record: Record, keep: bool, is_vacant: bool) -> StoreResult {
+    async fn store_in_bucket(
+        &self,
+        ticket: &Ticket,
+        bucket: &str,
+        record: Record,
+        keep: bool,
+        is_vacant: bool,
+    ) -> StoreResult {
         let mut restore = Restore::new(bucket, record, keep, &NodeHost::new(&self.node))?;
         let mut answer = is_vacant.then(Restore::nothing_found);
         loop {
             answer = match restore.step(answer) {
-                RestoreStep::Request(request) => Some(requests::call(&self.node, request).await),
+                RestoreStep::Request(request) => Some(requests::call(&self.node, ticket.clone(), request).await),
                 RestoreStep::Done(stored) => return stored,
             };
         }
     }
 
-    async fn store_in_table(&self, bucket: &str, record: Record, keep: bool) -> StoreResult {
+    async fn store_in_table(&self, ticket: &Ticket, bucket: &str, record: Record, keep: bool) -> StoreResult {
         check_one_value(&record)?;
         let Record { key, sort_key, values, .. } = record;
         if !sort_key.is_empty() {
@@ -233,24 +242,21 @@ impl NodeRecords {
         if values.is_empty() && !keep {
             // A bucket that is being deleted takes only plain deletes.
             let delete = DeleteRequest { bucket: bucket.to_owned(), key, ..DeleteRequest::default() };
-            return requests::call(&self.node, ClientRequest::Delete(delete)).await.map(|_| Stored::Written);
+            return requests::call(&self.node, ticket.clone(), ClientRequest::Delete(delete))
+                .await
+                .map(|_| Stored::Written);
         }
         let change = Some(values.first().cloned().map_or(Change::Delete(true), Change::Put));
         let condition = keep.then_some(write_request::Condition::IfAbsent(true));
         let write = WriteRequest { bucket: bucket.to_owned(), key: key.clone(), change, condition };
-        let (caller, answer) = oneshot::channel();
-        requests::begin_write(&self.node, write, |answer| drop(caller.send(answer)));
-        if answer.await.unwrap_or_else(|_| Err(Refused::lost()))?.applied {
+        if requests::write(&self.node, ticket.clone(), write).await?.applied {
             return Ok(Stored::Written);
         }
-        Ok(
-            match requests::call(&self.node, ClientRequest::Get(GetRequest { bucket: bucket.to_owned(), key, r: 0 }))
-                .await?
-            {
-                ClientResponse::Get(found) if found.values == values => Stored::Equal,
-                _ => Stored::Kept,
-            },
-        )
+        let get = ClientRequest::Get(GetRequest { bucket: bucket.to_owned(), key, r: 0 });
+        Ok(match requests::call(&self.node, ticket.clone(), get).await? {
+            ClientResponse::Get(found) if found.values == values => Stored::Equal,
+            _ => Stored::Kept,
+        })
     }
 
     async fn store_item(&self, table: TableId, format: &ItemFormat, record: Record, keep: bool) -> StoreResult {

@@ -22,9 +22,12 @@ use dynamo_wire::v1::{
 };
 use tokio::sync::mpsc::OwnedPermit;
 
-use super::{observe::observe, reply::ReplyTo};
+use super::{
+    observe::observe,
+    reply::{Destination, ReplyTo},
+};
 use crate::{
-    cluster::View, insight::slow_log::RequestIds, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done,
+    cluster::View, front::Ticket, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done,
     system::clock::Clock, tables,
 };
 
@@ -35,7 +38,7 @@ pub struct NodeHost<'a> {
     /// The bucket of the request that begins, which saves its first step a second lookup.
     bucket: Cell<Option<Arc<BucketSettings>>>,
     /// Of the request that this step has answered. The step reports after its answer that it was slow.
-    answered: Option<Arc<RequestIds>>,
+    answered: Option<Ticket>,
 }
 
 impl<'a> NodeHost<'a> {
@@ -145,15 +148,14 @@ impl Host for NodeHost<'_> {
     }
 
     fn wants_timeline(caller: &ReplyTo) -> bool {
-        matches!(caller, ReplyTo::Explained(_))
+        matches!(caller, ReplyTo::Client(_, Destination::Explained(_)))
     }
 
-    fn explain(&mut self, mut caller: ReplyTo, answer: Answer, timeline: Vec<TimelineEvent>) {
+    fn explain(&mut self, caller: ReplyTo, answer: Answer, timeline: Vec<TimelineEvent>) {
         if let Err(refused) = &answer {
             self.node.metrics.refused(refused.code);
         }
-        self.answered = caller.take_ids();
-        caller.give(answer, || timeline);
+        self.answered = caller.give(answer, || timeline);
     }
 
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {
@@ -240,6 +242,6 @@ impl Host for NodeHost<'_> {
     }
 
     fn observe(&mut self, observation: Observation<'_>) {
-        observe(observation, self.node, self.answered.as_deref());
+        observe(observation, self.node, self.answered.as_ref());
     }
 }

@@ -22,18 +22,18 @@ use dynamo_request::{
     Answer, ClientRequest, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator, types::wrong_mode,
 };
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::GetRequest;
+use dynamo_wire::v1::{WriteRequest, WriteResponse};
 use tokio::sync::{Notify, oneshot, watch};
 
 pub use self::{
     host::NodeHost,
     items::{begin_write, refusal as table_refusal},
 };
-use self::{reply::ReplyTo, table::Table};
-use crate::{
-    insight::{Usage, slow_log::RequestIds},
-    local_node::LocalNode,
+use self::{
+    reply::{Destination, ReplyTo},
+    table::Table,
 };
+use crate::{front::Ticket, insight::Usage, local_node::LocalNode};
 
 /// How often the ticker visits the requests.
 const TICK: Duration = Duration::from_millis(1);
@@ -104,21 +104,23 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
 }
 
 /// The same for a caller that waits.
-pub async fn call(node: &Arc<LocalNode>, request: ClientRequest) -> Answer {
-    call_with_ids(node, request, None).await
-}
-
-/// If the request is slow, its line in the log has these ids.
-pub async fn call_with_ids(node: &Arc<LocalNode>, request: ClientRequest, ids: Option<Arc<RequestIds>>) -> Answer {
+pub async fn call(node: &Arc<LocalNode>, ticket: Ticket, request: ClientRequest) -> Answer {
     let (caller, answer) = oneshot::channel();
-    begin(node, request, ReplyTo::Call(caller, ids));
+    begin(node, request, ReplyTo::Client(ticket, Destination::Call(caller)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
 /// The same for a get whose caller holds the answers of other gets.
-pub async fn call_in_batch(node: &Arc<LocalNode>, get: GetRequest) -> Answer {
+pub async fn call_in_batch(node: &Arc<LocalNode>, ticket: Ticket, get: ClientRequest) -> Answer {
     let (caller, answer) = oneshot::channel();
-    begin(node, ClientRequest::Get(get), ReplyTo::InBatch(caller));
+    begin(node, get, ReplyTo::Client(ticket, Destination::InBatch(caller)));
+    answer.await.unwrap_or_else(|_| Err(Refused::lost()))
+}
+
+/// The same for a conditional write or an add.
+pub async fn write(node: &Arc<LocalNode>, ticket: Ticket, write: WriteRequest) -> Result<WriteResponse, Refused> {
+    let (caller, answer) = oneshot::channel();
+    begin_write(node, ticket, write, |answer| drop(caller.send(answer)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
@@ -133,8 +135,14 @@ fn usage(request: &ClientRequest) -> Usage {
     }
 }
 
+/// Counts the error of a request that was not begun.
+pub fn counted(node: &LocalNode, refused: Refused) -> Refused {
+    node.metrics.refused(refused.code);
+    refused
+}
+
 /// Answers a request with an error, and counts it.
-pub fn refuse(node: &Arc<LocalNode>, refused: Refused, reply: ReplyTo) {
+fn refuse(node: &Arc<LocalNode>, refused: Refused, reply: ReplyTo) {
     NodeHost::new(node).answer(reply, Err(refused));
 }
 

@@ -1,17 +1,18 @@
 //! Turns what the request path reports into metrics and log lines.
 
+use std::sync::Arc;
+
+use dynamo_admission::Kind;
 use dynamo_request::Observation;
-use dynamo_wire::DEFAULT_BUCKET;
 
 use crate::{
-    insight::{
-        Usage,
-        slow_log::{self, RequestIds, SlowRequest},
-    },
+    front::{SlowPart, Ticket},
+    insight::Usage,
     local_node::LocalNode,
 };
 
-pub fn observe(observation: Observation<'_>, node: &LocalNode, ids: Option<&RequestIds>) {
+/// `ticket` is that of a client's request that the step has answered.
+pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, ticket: Option<&Ticket>) {
     let metrics = &node.metrics;
     match observation {
         Observation::Got { took_us, diverged } => {
@@ -21,10 +22,8 @@ pub fn observe(observation: Observation<'_>, node: &LocalNode, ids: Option<&Requ
             }
         }
         Observation::Slow { operation, bucket, partition, took_us, late } => {
-            let (dataset, partition) = (if bucket.is_empty() { DEFAULT_BUCKET } else { bucket }, Some(partition));
-            if let Some(line) = slow_log::admit(node) {
-                line(&SlowRequest { operation, dataset, partition, took_us, late, ids });
-            }
+            let forwarded = || Ticket::of_node(node, operation, Kind::Write, bucket);
+            ticket.cloned().unwrap_or_else(forwarded).note_slow(SlowPart { partition, took_us, late: late.to_vec() });
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {
             if node.sampler.is_on() {

@@ -1,7 +1,5 @@
 //! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
 
-use std::sync::Arc;
-
 use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
     DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, UpdateResponse,
@@ -10,21 +8,15 @@ use dynamo_wire::v1::{
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 
-use crate::{insight::slow_log::RequestIds, net::budget::Reservation};
+use crate::{front::Ticket, net::budget::Reservation};
 
 /// The other gets of a batch hold their memory until the whole batch is answered, so waiting for long would not help.
 const BATCH_PATIENCE_US: u64 = 500_000;
 
 /// Where an answer goes. The place for it is reserved beforehand, so that giving the answer never waits.
 pub enum ReplyTo {
-    /// To a unary call, which waits for it. One over HTTP has ids.
-    Call(oneshot::Sender<Answer>, Option<Arc<RequestIds>>),
-    /// The same for a get of a batch.
-    InBatch(oneshot::Sender<Answer>),
-    /// The same with the request's timeline.
-    Explained(oneshot::Sender<(Answer, Vec<TimelineEvent>)>),
-    /// To a client's session.
-    Session(Place),
+    /// To a client whose request was admitted.
+    Client(Ticket, Destination),
     /// To the peer that forwarded the request.
     Peer {
         /// The peer's number for the request.
@@ -32,6 +24,18 @@ pub enum ReplyTo {
         /// The reserved place in the stream's queue.
         place: mpsc::OwnedPermit<ReplicaReply>,
     },
+}
+
+/// Where a client's answer goes.
+pub enum Destination {
+    /// To a unary call, which waits for it.
+    Call(oneshot::Sender<Answer>),
+    /// The same for a get of a batch.
+    InBatch(oneshot::Sender<Answer>),
+    /// The same with the request's timeline.
+    Explained(oneshot::Sender<(Answer, Vec<TimelineEvent>)>),
+    /// To a client's session.
+    Session(Place),
 }
 
 /// The reserved place for an answer in a session's queue. If it is dropped without an answer, the client gets an error
@@ -64,7 +68,8 @@ impl Place {
         Self { id, kind, permit: Some(permit), _memory: memory }
     }
 
-    fn fill(mut self, answer: Answer) {
+    /// Answers the request.
+    pub fn fill(mut self, answer: Answer) {
         self.send(session_response(answer, self.kind));
     }
 
@@ -92,29 +97,32 @@ impl Drop for Place {
 }
 
 impl ReplyTo {
-    /// For the log of slow requests.
-    pub fn take_ids(&mut self) -> Option<Arc<RequestIds>> {
-        if let Self::Call(_, ids) = self { ids.take() } else { None }
+    /// The ticket of a client's request.
+    pub fn ticket(&self) -> Option<&Ticket> {
+        if let Self::Client(ticket, _) = self { Some(ticket) } else { None }
     }
 
     /// How long the request may wait for memory, if its deadline allows it.
     pub fn patience_us(&self) -> u64 {
-        if matches!(self, Self::InBatch(_)) { BATCH_PATIENCE_US } else { u64::MAX }
+        if matches!(self, Self::Client(_, Destination::InBatch(_))) { BATCH_PATIENCE_US } else { u64::MAX }
     }
 
-    /// Gives the answer. It is dropped if the caller has closed its connection.
+    /// Gives the answer, and returns the ticket. The answer is dropped if the caller has closed its connection.
     /// The timeline is made only if the caller wants it.
-    pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) {
-        match self {
-            Self::Explained(caller) => drop(caller.send((answer, timeline()))),
-            Self::Call(caller, _) | Self::InBatch(caller) => {
-                let _ = caller.send(answer);
-            }
-            Self::Session(place) => place.fill(answer),
+    pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Ticket> {
+        let (ticket, destination) = match self {
+            Self::Client(ticket, destination) => (ticket, destination),
             Self::Peer { id, place } => {
                 place.send(forwarded_reply(id, answer));
+                return None;
             }
+        };
+        match destination {
+            Destination::Explained(caller) => drop(caller.send((answer, timeline()))),
+            Destination::Call(caller) | Destination::InBatch(caller) => drop(caller.send(answer)),
+            Destination::Session(place) => place.fill(answer),
         }
+        Some(ticket)
     }
 }
 

@@ -73,7 +73,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
                 reply(result, Trip { partition, took_us, attempts });
             }
             Later::Answer((call, place), answer) => drop(place.send(counted_reply(node, call, answer))),
-            Later::Logged(logged) => node.tables.api.on_logged(logged, now / 1000),
+            Later::Logged(logged) => node.tables.database.on_logged(logged, now / 1000),
         }
     }
 }

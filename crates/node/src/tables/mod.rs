@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_dynamodb::Api;
+use dynamo_dynamodb::Database;
 use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
 use dynamo_ring::NodeId;
@@ -57,17 +57,17 @@ pub struct NodeTables {
     hurry: Notify,
     metrics: TableMetrics,
     /// The layer above the machine. It is here because the machine wakes its sender.
-    pub api: Api,
+    pub database: Arc<Database>,
 }
 
 impl NodeTables {
     /// The machine does nothing until the ring configuration has tables.
-    pub fn new(mut machine: Tables, clock: Clock, api: Api) -> Self {
+    pub fn new(mut machine: Tables, clock: Clock) -> Self {
         let (reading, read_at) = clock.read();
         machine.set_wall_clock(reading, read_at);
         let (driver, metrics) = (Mutex::new(Driver::new(machine)), TableMetrics::new());
         let (serving, stands_aside, clock_skew_s) = Default::default();
-        Self { driver, serving, stands_aside, clock_skew_s, hurry: Notify::new(), metrics, api }
+        Self { driver, serving, stands_aside, clock_skew_s, hurry: Notify::new(), metrics, database: Arc::default() }
     }
 
     /// The node is ready to lead from now on.

@@ -6,7 +6,11 @@ use dynamo_ring::NodeId;
 use dynamo_table::Attempts;
 use dynamo_wire::v1::TimelineEvent;
 
-use crate::{local_node::LocalNode, maintenance};
+use crate::{
+    front::{SlowPart, Ticket},
+    local_node::LocalNode,
+    maintenance,
+};
 
 tokio::task_local! {
     static SLOWEST: Cell<Option<Trip>>;
@@ -34,8 +38,16 @@ impl Trip {
             .try_with(|slowest| slowest.set(slowest.get().filter(|its| its.took_us > self.took_us).or(Some(self))));
     }
 
+    /// Tells the ticket, if the request may be the reason why its call is slow.
+    pub fn note_if_slow(&self, ticket: &Ticket) {
+        if ticket.is_slow() {
+            let late = Vec::from_iter(self.late());
+            ticket.note_slow(SlowPart { partition: self.partition, took_us: self.took_us, late });
+        }
+    }
+
     /// The home that has taken most of the time. That may be a leader that has waited for its followers.
-    pub fn late(&self) -> Option<NodeId> {
+    fn late(&self) -> Option<NodeId> {
         self.attempts.map(|its| if its.last_after_us > self.took_us / 2 { its.first } else { its.last })
     }
 

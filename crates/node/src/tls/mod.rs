@@ -5,8 +5,7 @@
 //! that were loaded last. So no restart is needed for a new certificate, authority or token. If changed files can't be
 //! used, the node reports that and keeps what it has.
 
-mod gate;
-mod rights;
+mod callers;
 mod signer;
 mod speaker;
 mod stream;
@@ -20,11 +19,10 @@ use std::{
 
 use anyhow::{Context, anyhow};
 use arc_swap::ArcSwap;
+use dynamo_admission::Right;
 use dynamo_ring::NodeId;
 use dynamo_tls::{ClientConfig, Connector, Dial, Files, Material, Name, Role, ServerConfig, Tokens, client, server};
-pub use gate::{allowed, gated};
 use parking_lot::Mutex;
-pub use rights::{Grant, Right};
 pub use signer::Signer;
 pub use speaker::{Acceptor, NotIn, Speaker};
 pub use stream::Socket;
@@ -287,7 +285,7 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
         if name.starts_with('.') {
             continue;
         }
-        let right = Right::of_file(&name).ok_or_else(|| failed(&path, &NO_RIGHT))?;
+        let right = callers::right_of_file(&name).ok_or_else(|| failed(&path, &NO_RIGHT))?;
         let text = fs::read_to_string(&path).map_err(|error| failed(&path, &error))?;
         let tokens = Tokens::parse(&text).map_err(|error| failed(&path, &error))?;
         files.push(TokenFile { name, right, tokens });

@@ -1,6 +1,6 @@
 //! Accepts TLS connections, and identifies the caller by its certificate.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use dynamo_ring::NodeId;
 use dynamo_tls::{Name, ServerConfig, names_of, tokio_rustls::TlsAcceptor};
@@ -20,6 +20,8 @@ const CLOSE_WAIT: Duration = Duration::from_secs(1);
 pub struct Speaker {
     /// The names. `None` if TLS is off.
     pub names: Option<Arc<[Name]>>,
+    /// The other end of the connection.
+    pub address: Option<SocketAddr>,
 }
 
 impl Speaker {
@@ -89,6 +91,7 @@ impl Acceptor {
     /// # Errors
     /// Why the connection was not accepted.
     pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, Speaker), NotIn> {
+        let address = stream.peer_addr().ok();
         let shaking = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
         let shaken = tokio::time::timeout(PATIENCE, shaking).await;
         let shaken = shaken.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
@@ -109,7 +112,7 @@ impl Acceptor {
             let why = format!("a certificate for {shown:?} does not belong to a node of cluster {cluster:?}");
             return Err(NotIn::Refused(why));
         }
-        Ok((Socket::Tls(Box::new(stream.into())), Speaker { names: Some(names) }))
+        Ok((Socket::Tls(Box::new(stream.into())), Speaker { names: Some(names), address }))
     }
 }
 

@@ -5,6 +5,7 @@
 //!
 //! | module | subject |
 //! | --- | --- |
+//! | [`Database`] | one node's part in all of the following |
 //! | [`backend`] | what this crate needs from its node |
 //! | [`definition`] | what is stored about a table |
 //! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
@@ -21,6 +22,7 @@
 pub mod archive;
 pub mod backend;
 pub mod catalog;
+mod database;
 pub mod definition;
 mod error;
 pub mod indexes;
@@ -29,5 +31,6 @@ pub mod tasks;
 pub mod transactions;
 
 pub use backend::Backend;
+pub use database::Database;
 pub use definition::TableSchema;
 pub use error::DatabaseError;

@@ -31,7 +31,8 @@ pub enum Role {
 impl Role {
     const ALL: [Self; 5] = [Self::Client, Self::Backup, Self::Restore, Self::Admin, Self::Node];
 
-    fn word(self) -> &'static str {
+    /// Its name in a certificate.
+    pub fn word(self) -> &'static str {
         match self {
             Self::Client => "client",
             Self::Backup => "backup",

@@ -81,7 +81,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
             }
         }
     }
-    Ok(answer(&results, &names, detail))
+    Ok(answer(context, &results, &names, detail))
 }
 
 fn is_passing(error: &ApiError) -> bool {
@@ -122,7 +122,7 @@ async fn run(
     Ok(Done { table, item: item.map(|item| single.show(item)).transpose()?, consumed })
 }
 
-fn answer(results: &[Result<Done>], names: &[Option<String>], detail: Detail) -> Bytes {
+fn answer(context: &Context<'_>, results: &[Result<Done>], names: &[Option<String>], detail: Detail) -> Bytes {
     let (mut json, mut sums) = (JsonWriter::object(), ConsumedByTable::default());
     json.key("Responses").open(b'[');
     for (result, name) in results.iter().zip(names) {
@@ -141,5 +141,5 @@ fn answer(results: &[Result<Done>], names: &[Option<String>], detail: Detail) ->
         json.close(b'}');
     }
     json.close(b']');
-    sums.finish(detail, None, json)
+    sums.finish(context, detail, None, json)
 }

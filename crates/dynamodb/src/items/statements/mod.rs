@@ -7,6 +7,7 @@ mod single;
 mod transaction;
 
 use bytes::Bytes;
+use dynamo_admission::Access;
 use serde::Deserialize;
 
 use self::single::Single;
@@ -17,7 +18,6 @@ use crate::{
     error::{Result, ensure},
     parameters::{Clipped, Deferred, List, all, check_bounds, check_list, check_text, one_of, parse, required, within},
     partiql::{STATEMENT_MAX, Statement, Verb},
-    rights::Access,
     value::{Document, JsonWriter, Literal},
 };
 
@@ -111,5 +111,5 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     consumed.add_write(&written.units);
     let returned = written.attributes.map(Document::open).transpose()?;
     returned.iter().fold(json.key("Items").open(b'['), JsonWriter::document).close(b']');
-    Ok(consumed.finish(&table, detail, json))
+    Ok(consumed.finish(context, &table, detail, json))
 }

@@ -56,7 +56,7 @@ pub(super) async fn select(
         Some(plan) => plan.read(context, start.as_ref(), &mut page).await?,
         None => read_partitions(context, 0..context.backend.partitions().get(), start.as_ref(), &mut page).await?,
     }
-    Ok(page.finish_with(|json, last_key| {
+    Ok(page.finish_with(context, |json, last_key| {
         if let Some(key) = last_key {
             json.key("NextToken").string(STANDARD.encode([&fingerprint(input), &key.bytes()[..]].concat()).as_bytes());
             json.key("LastEvaluatedKey").document(&key);

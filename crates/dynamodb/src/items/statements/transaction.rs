@@ -72,7 +72,7 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
         transaction.commit(context, token, arrived_ms).await.map_err(|error| with_duplicates(error, &inserts))?;
     let mut json = JsonWriter::object();
     json.key("Responses").open(b'[').close(b']');
-    Ok(consumed.finish(detail, Some(kind), json))
+    Ok(consumed.finish(context, detail, Some(kind), json))
 }
 
 fn parsed(input: &StatementInput) -> Result<Statement> {

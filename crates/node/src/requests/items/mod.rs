@@ -24,7 +24,7 @@ use dynamo_wire::v1::{
 use self::version::Contexts;
 use super::{NodeHost, reply::ReplyTo};
 use crate::{
-    insight::slow_log::{self, RequestIds, SlowRequest},
+    front::Ticket,
     local_node::LocalNode,
     net::budget::Reservation,
     tables::{self, Trip},
@@ -40,9 +40,9 @@ pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, reques
 
 /// A get learns the size of its value by reading it. If there is no memory for the value, the get drops it, waits for
 /// the memory, and runs again with it `reserved`.
-fn run_plain(node: &Arc<LocalNode>, checked: Checked, mut reply: ReplyTo, reserved: Option<(Reservation, usize)>) {
+fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: Option<(Reservation, usize)>) {
     let get = checked.as_ref().ok().filter(|(request, _)| !request.is_write()).cloned();
-    run(node, checked, reply.take_ids(), plain_answer, move |mut answer, trip, node| {
+    run(node, checked, reply.ticket().cloned(), plain_answer, move |mut answer, trip, node| {
         if let (Ok(ClientResponse::Get(GetResponse { values, context })), Some(get)) = (&mut answer, get)
             && let Some(value) = values.first_mut().filter(|value| value.len() > UNCOUNTED_BYTES)
         {
@@ -70,18 +70,19 @@ async fn get_with_memory(node: Arc<LocalNode>, get: (Request, Contexts), reply: 
 /// Begins a conditional write or an add. `reply` gets the answer on any thread, and must not block.
 pub fn begin_write(
     node: &Arc<LocalNode>,
+    ticket: Ticket,
     request: WriteRequest,
     reply: impl FnOnce(Result<WriteResponse, Refused>) + Send + 'static,
 ) {
     let answer = if matches!(request.change, Some(Change::Add(_))) { add_answer } else { write_answer };
     let checked = check_write(request, &NodeHost::new(node));
-    run(node, checked, None, answer, |answer, _, _| reply(answer));
+    run(node, checked, Some(ticket), answer, |answer, _, _| reply(answer));
 }
 
 fn run<T: 'static>(
     node: &Arc<LocalNode>,
     checked: Checked,
-    ids: Option<Arc<RequestIds>>,
+    ticket: Option<Ticket>,
     answer: fn(Response, Contexts) -> Result<T, Refused>,
     reply: impl FnOnce(Result<T, Refused>, Option<Trip>, &Arc<LocalNode>) + Send + 'static,
 ) {
@@ -92,24 +93,13 @@ fn run<T: 'static>(
             return reply(Err(refused), None, node);
         }
     };
-    let (shared, table, operation) = (node.clone(), request.table, if request.is_write() { "put" } else { "get" });
+    let shared = node.clone();
     tables::begin(node, request, move |result, trip| {
-        if trip.took_us >= shared.requests.settings.slow_us {
-            log_slow(&shared, operation, table, trip, ids.as_deref());
-        }
+        ticket.iter().for_each(|ticket| trip.note_if_slow(ticket));
         // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
         let response = result.map_err(refusal).inspect_err(|refused| shared.metrics.refused(refused.code));
         reply(response.and_then(|response| answer(response, contexts)), Some(trip), &shared);
     });
-}
-
-#[cold]
-fn log_slow(node: &LocalNode, operation: &str, table: TableId, trip: Trip, ids: Option<&RequestIds>) {
-    let Some(line) = slow_log::admit(node) else { return };
-    let bucket = node.buckets.all().into_iter().find(|its| TableId::of_bucket(its.stored_name()) == table);
-    let (dataset, late) = (bucket.as_ref().map_or("", |its| &its.name), trip.late());
-    let (partition, took_us, late) = (Some(trip.partition), trip.took_us, late.as_slice());
-    line(&SlowRequest { operation, dataset, partition, took_us, late, ids });
 }
 
 /// A valid key of a table.

@@ -16,7 +16,7 @@ use dynamo_database::{
     DatabaseError,
     tasks::{TaskKind, Worked},
 };
-use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights};
+use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights, Setting};
 use dynamo_item::{
     Action, Error, Response, WallClock,
     log::{LogAction, Logged},
@@ -101,7 +101,7 @@ impl Node {
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
         let future = async move {
             let rights = &Rights::all();
-            let call = Call { operation, body, rights, region: "sim", host: "sim", volumes_encrypted: false };
+            let call = Call { operation, body, rights, setting: &Setting::of_region("sim") };
             Output::Call(number, api.call(&backend, call).await)
         };
         self.api.futures.insert(Owner::Call(number), Box::pin(future));
@@ -125,12 +125,14 @@ impl Node {
             return kernel.node_after(IDLE_US, self.me, self.life, NodeEvent::ApiWork);
         }
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
-        self.api.futures.insert(Owner::Tasks, Box::pin(async move { Output::Tasks(api.work(&backend).await) }));
+        self.api
+            .futures
+            .insert(Owner::Tasks, Box::pin(async move { Output::Tasks(api.database.work(&backend).await) }));
         self.poll_api(Owner::Tasks, kernel);
         if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.calls_table(TAGGED) {
             let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
             let future = async move {
-                api.keep_indexes(&backend).await;
+                api.database.keep_indexes(&backend).await;
                 unreachable!("the work for indexes never ends")
             };
             self.api.futures.insert(Owner::Indexes, Box::pin(future));
@@ -139,7 +141,7 @@ impl Node {
     }
 
     pub(super) fn api_logged(&mut self, logged: Logged, kernel: &mut Kernel) {
-        self.api.api.on_logged(logged, kernel.clock_us() / 1000);
+        self.api.api.database.on_logged(logged, kernel.clock_us() / 1000);
         self.poll_woken_later(kernel);
     }
 
@@ -225,8 +227,9 @@ impl Node {
             say!(kernel, "node-{} deletes {items} expired items of {table}", self.me);
             cover!("task.expired");
         }
-        kernel.api_clients.repairs += self.api.api.take_repairs().into_values().sum::<u64>();
-        for report in if worked.surveyed { self.api.api.tasks(kernel.clock_us() / 1000) } else { Vec::new() } {
+        kernel.api_clients.repairs += self.api.api.database.take_repairs().into_values().sum::<u64>();
+        for report in if worked.surveyed { self.api.api.database.reports(kernel.clock_us() / 1000) } else { Vec::new() }
+        {
             say!(kernel, "node-{} has {report:?}", self.me);
             match report.kind {
                 TaskKind::Deletion => cover!("task.deletion"),

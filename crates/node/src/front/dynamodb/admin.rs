@@ -1,0 +1,99 @@
+//! Lets administrators manage tables over gRPC, and see which access keys are loaded (`dynamodb_admin.proto`). The
+//! operator uses this, so it needs no access key of its own.
+
+use std::sync::Arc;
+
+use dynamo_admission::{Intent, Rights};
+use dynamo_dynamodb::{ApiError, Operation, Setting};
+use dynamo_wire::v1::{
+    AccessKeyRights, DynamoDbCallRequest, DynamoDbCallResponse, DynamoDbError, ListAccessKeysRequest,
+    ListAccessKeysResponse, SuspendRequest, SuspendResponse, dynamo_db_admin_server::DynamoDbAdmin,
+    dynamo_db_call_response,
+};
+use tonic::{Request, Response, Status};
+
+use super::Port;
+use crate::{
+    dynamodb::NodeApi,
+    front::{self, Visitor, grpc::admitted},
+};
+
+/// None of them reads or writes an item, so they need no share of the port's memory.
+const OPERATIONS: [Operation; 11] = [
+    Operation::CreateTable,
+    Operation::DescribeTable,
+    Operation::UpdateTable,
+    Operation::DeleteTable,
+    Operation::UpdateTimeToLive,
+    Operation::DescribeTimeToLive,
+    Operation::TagResource,
+    Operation::UntagResource,
+    Operation::ListTagsOfResource,
+    Operation::DescribeContinuousBackups,
+    Operation::UpdateContinuousBackups,
+];
+
+/// The longest suspension, so that the port opens again if the operator is gone.
+const SUSPENDED_S_MAX: u32 = 60;
+
+/// Serves `dynamo.v1.DynamoDbAdmin`.
+pub struct DynamoDbAdminService {
+    /// Runs the calls.
+    pub api: Arc<NodeApi>,
+    /// The port with the access keys, if the node has one.
+    pub port: Option<Arc<Port>>,
+}
+
+impl DynamoDbAdminService {
+    async fn run(&self, visitor: &Arc<Visitor>, operation: Operation, json: String) -> Result<String, ApiError> {
+        if !self.api.is_serving() {
+            return Err(ApiError::unavailable(
+                "the node is starting or stopping: nothing was changed; ask another one",
+            ));
+        }
+        let (kind, dataset) = operation.preview(json.as_bytes());
+        let intent = Intent { operation: operation.name(), kind, needs: None, dataset };
+        let ticket = front::admit(&self.api.node, visitor, intent).await?;
+        let outcome = self.api.call(&ticket, operation, json.into(), &Setting::of_region("us-east-1")).await;
+        outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())
+    }
+}
+
+#[tonic::async_trait]
+impl DynamoDbAdmin for DynamoDbAdminService {
+    async fn call(&self, request: Request<DynamoDbCallRequest>) -> Result<Response<DynamoDbCallResponse>, Status> {
+        let (ticket, DynamoDbCallRequest { operation, json }) = admitted(request);
+        let Some(operation) = OPERATIONS.into_iter().find(|known| known.name() == operation) else {
+            let known = OPERATIONS.map(Operation::name).join(", ");
+            return Err(Status::invalid_argument(format!("nothing was done: the operation must be one of {known}")));
+        };
+        let result = match self.run(ticket.visitor(), operation, json).await {
+            Ok(json) => dynamo_db_call_response::Result::Json(json),
+            Err(error) => dynamo_db_call_response::Result::Error(DynamoDbError {
+                name: error.name().to_owned(),
+                message: error.message().to_owned(),
+                may_pass: error.may_pass(),
+            }),
+        };
+        Ok(Response::new(DynamoDbCallResponse { result: Some(result) }))
+    }
+
+    async fn list_access_keys(
+        &self,
+        _: Request<ListAccessKeysRequest>,
+    ) -> Result<Response<ListAccessKeysResponse>, Status> {
+        let loaded = self.port.iter().flat_map(|port| port.credentials.keys());
+        let keys = loaded.map(|key| {
+            let Rights { read, write, manage, .. } = Rights::clone(&key.caller.rights);
+            AccessKeyRights { id: key.id, read, write, manage }
+        });
+        Ok(Response::new(ListAccessKeysResponse { keys: keys.collect() }))
+    }
+
+    async fn suspend(&self, request: Request<SuspendRequest>) -> Result<Response<SuspendResponse>, Status> {
+        if let Some(port) = &self.port {
+            port.suspend(request.into_inner().seconds.min(SUSPENDED_S_MAX));
+        }
+        Ok(Response::new(SuspendResponse {}))
+    }
+}

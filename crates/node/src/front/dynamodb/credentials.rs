@@ -1,0 +1,173 @@
+//! The port's access keys and its own certificate. They are loaded from files, and loaded again when these change.
+//!
+//! A change of the keys applies to the next request, and a new certificate to the next connection.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use anyhow::{anyhow, ensure};
+use arc_swap::ArcSwap;
+use dynamo_admission::{Caller, Rights};
+use dynamo_dynamodb::{ApiError, signature::Secret};
+use dynamo_tls::{Files, Material, ServerConfig, server};
+use metrics::{describe_gauge, gauge};
+
+use super::{
+    access_keys::AccessKeys,
+    key_file::{AccessKey, caller_of},
+};
+use crate::{
+    config::DynamoDbConfig,
+    tls::{Acceptor, now_s, wrong_at},
+};
+
+pub(super) struct Credentials {
+    access: Access,
+    certificate: Option<Arc<Certificate>>,
+}
+
+enum Access {
+    /// Any key has these rights.
+    Open(Arc<Rights>),
+    Keys(PathBuf, ArcSwap<AccessKeys>),
+}
+
+/// What a request's key id stands for, before its signature is checked.
+pub(super) enum Claim {
+    Open(Caller),
+    Keys(Arc<Vec<AccessKey>>),
+}
+
+impl Claim {
+    /// The caller with the first key whose secret `verify` accepts.
+    pub fn prove(self, verify: impl Fn(&Secret) -> Result<(), ApiError>) -> Result<Caller, ApiError> {
+        let keys = match self {
+            Self::Open(caller) => return Ok(caller),
+            Self::Keys(keys) => keys,
+        };
+        let mut refusal = None;
+        for key in keys.iter() {
+            match verify(&key.secret) {
+                Ok(()) => return Ok(key.caller.clone()),
+                Err(error) => refusal = Some(error),
+            }
+        }
+        Err(refusal.unwrap_or_else(ApiError::unknown_key))
+    }
+}
+
+impl Credentials {
+    /// Fails if any file can't be used.
+    pub fn load(config: &DynamoDbConfig) -> anyhow::Result<Arc<Self>> {
+        let access = match &config.keys_dir {
+            Some(dir) => Access::Keys(dir.clone(), ArcSwap::default()),
+            None => {
+                tracing::warn!(
+                    target: "dynamo_node::dynamodb",
+                    "the DynamoDB API accepts any access key: any client that reaches its port can read, write and \
+                     delete all tables (dynamodb.auth)"
+                );
+                Access::Open(Arc::new(Rights::all()))
+            }
+        };
+        let files = config.certificate_file.clone().zip(config.key_file.clone());
+        let certificate = files.map(|(certificate, key)| Certificate::load(certificate, key)).transpose();
+        let certificate = certificate.map_err(|why| anyhow!("dynamodb.certificate_file: {why}"))?;
+        let credentials = Self { access, certificate };
+        let problems = credentials.reload_keys();
+        ensure!(problems.is_empty(), "{}", problems.join("; "));
+        Ok(Arc::new(credentials))
+    }
+
+    pub fn claim(&self, key_id: &str) -> Result<Claim, ApiError> {
+        match &self.access {
+            Access::Open(rights) => Ok(Claim::Open(caller_of(key_id, rights.clone()))),
+            Access::Keys(_, keys) => keys.load().with_id(key_id).map(Claim::Keys).ok_or_else(ApiError::unknown_key),
+        }
+    }
+
+    /// The access keys that are loaded.
+    pub fn keys(&self) -> Vec<AccessKey> {
+        match &self.access {
+            Access::Open(_) => Vec::new(),
+            Access::Keys(_, keys) => keys.load().all(),
+        }
+    }
+
+    /// Does handshakes with the port's own certificate, if it has one.
+    pub fn acceptor(&self) -> Option<Acceptor> {
+        let certificate = self.certificate.clone()?;
+        Some(Acceptor::new(move || certificate.loaded.load().config.clone()))
+    }
+
+    /// Loads changed files, for ever. A lasting problem is logged once.
+    pub async fn watch(self: Arc<Self>, every: Duration) {
+        describe_gauge!("dynamo_dynamodb_unusable_files", "Files of access keys or certificates that can't be used");
+        let mut logged = Vec::new();
+        loop {
+            gauge!("dynamo_dynamodb_unusable_files").set(logged.len() as f64);
+            tokio::time::sleep(every).await;
+            let credentials = self.clone();
+            let Ok(problems) = tokio::task::spawn_blocking(move || credentials.reload()).await else { continue };
+            for why in problems.iter().filter(|why| !logged.contains(*why)) {
+                tracing::error!(target: "dynamo_node::dynamodb", "{why}; what was loaded from there before stays");
+            }
+            logged = problems;
+        }
+    }
+
+    /// Returns the problems.
+    fn reload(&self) -> Vec<String> {
+        let mut problems = self.reload_keys();
+        if let Some(Err(why)) = self.certificate.as_deref().map(Certificate::reload) {
+            problems.push(format!("dynamodb.certificate_file: {why}"));
+        }
+        problems
+    }
+
+    fn reload_keys(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        if let Access::Keys(dir, keys) = &self.access {
+            keys.store(Arc::new(keys.load().reread(dir, &mut problems)));
+        }
+        problems
+    }
+}
+
+struct Certificate {
+    files: Files,
+    loaded: ArcSwap<Loaded>,
+}
+
+struct Loaded {
+    material: Material,
+    config: Arc<ServerConfig>,
+}
+
+impl Certificate {
+    fn load(certificate: PathBuf, key: PathBuf) -> Result<Arc<Self>, String> {
+        // This port asks for no client certificates, so it never uses `trust`.
+        let files = Files { trust: certificate.clone(), certificate, key };
+        let material = Material::load(&files).map_err(|error| error.to_string())?;
+        Ok(Arc::new(Self { loaded: ArcSwap::from_pointee(Loaded::new(material)?), files }))
+    }
+
+    fn reload(&self) -> Result<(), String> {
+        let newer = Material::load(&self.files).map_err(|error| error.to_string())?;
+        if let Some(why) = wrong_at(&newer, now_s()) {
+            return Err(format!("{}: {why}", self.files.certificate.display()));
+        }
+        if !newer.is_same_as(&self.loaded.load().material) {
+            self.loaded.store(Arc::new(Loaded::new(newer)?));
+        }
+        Ok(())
+    }
+}
+
+impl Loaded {
+    fn new(material: Material) -> Result<Self, String> {
+        let config = Arc::new(server::http1_config(&material)?);
+        let (certificate, until_s) = (&material.fingerprint, material.not_after_s);
+        tracing::info!(target: "dynamo_node::dynamodb", certificate, until_s, "loaded the port's certificate");
+        Ok(Self { material, config })
+    }
+}

@@ -1,0 +1,190 @@
+//! Answers one HTTP request: identifies its caller, has it admitted, reserves its memory, and runs its call.
+
+use std::{net::SocketAddr, time::Duration};
+
+use bytes::Bytes;
+use dynamo_admission::{Caller, Intent};
+use dynamo_dynamodb::{ApiError, Operation, Outcome, Setting, is_whole_json, signature::Signed};
+use http::{
+    HeaderName, HeaderValue, Method, Request, Response, StatusCode,
+    header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE},
+    request::Parts,
+};
+use http_body_util::{Either, Full};
+use hyper::body::Incoming;
+use tokio::time::Instant;
+
+use super::{compression::Compression, limits::BYTES_MAX, origins, packed::Packed, port::Port};
+use crate::{
+    front::{self, Door, RequestIds, Ticket, Visitor},
+    net::{
+        body::{Body, SMALL_BYTES},
+        budget::Reservation,
+    },
+    system::clock::Clock,
+};
+
+const JSON: &str = "application/x-amz-json-1.0";
+const REQUEST_ID: &str = "x-amzn-requestid";
+const CHECKSUM: &str = "x-amz-crc32";
+const TEXT: &str = "text/plain; charset=utf-8";
+
+type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
+
+/// A whole request of a known caller.
+struct Received {
+    operation: Operation,
+    region: String,
+    caller: Caller,
+    body: Bytes,
+    reservation: Reservation,
+}
+
+impl Port {
+    /// An answer after `expires` is the last of its connection.
+    pub(super) async fn exchange(
+        &self,
+        request: Request<Incoming>,
+        from: Option<SocketAddr>,
+        expires: Instant,
+    ) -> Answer {
+        let (head, incoming) = request.into_parts();
+        let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
+        let (origin, id) = (self.origins.check(&head), request_id());
+        let mut answer = match (&origin, &head.method, head.uri.path()) {
+            (Err(error), ..) => self.refuse(error),
+            (_, &Method::POST, _) => self.post(&head, &mut body, from, &id).await,
+            (_, &Method::GET | &Method::HEAD, "/") => self.health(),
+            (Ok(Some(_)), &Method::OPTIONS, _) => answer(200, TEXT, Bytes::new()),
+            _ => answer(404, TEXT, "<UnknownOperationException/>\n".into()),
+        };
+        answer.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID) }, id);
+        if let Ok(Some(origin)) = origin {
+            origins::allow(origin, &head, answer.headers_mut());
+        }
+        let is_too_large = answer.status() == StatusCode::PAYLOAD_TOO_LARGE;
+        // An answer is the only way to end a connection at which no request can be on its way. The client's next
+        // connection may go to another node.
+        if is_too_large || !self.api.is_serving() || Instant::now() >= body.deadline.min(expires) {
+            answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        if is_too_large {
+            tokio::spawn(body.discard());
+        } else {
+            body.discard().await;
+        }
+        answer
+    }
+
+    fn refuse(&self, error: &ApiError) -> Answer {
+        self.api.metrics.answered(None, &Outcome::refused(error.clone()), Duration::ZERO);
+        answer(error.status(), JSON, error.to_json())
+    }
+
+    fn health(&self) -> Answer {
+        match self.api.is_serving() {
+            true => answer(200, TEXT, "healthy: dynamodb\n".into()),
+            false => answer(503, TEXT, "the node is starting or stopping\n".into()),
+        }
+    }
+
+    async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> Answer {
+        let (began, began_us) = (Instant::now(), self.api.node.clock.now_us());
+        self.note_call(began);
+        let operation = Operation::from_target(header(head, "x-amz-target"));
+        let name = operation.as_ref().ok().map(|operation| operation.name());
+        let served = async {
+            let received = self.receive(head, operation, body).await?;
+            let ticket = self.admit(&received, from).await?;
+            ticket.note_arrival(began_us, RequestIds::new(id.clone(), &head.headers));
+            Ok(self.run(&ticket, received, header(head, "host")).await)
+        };
+        let (outcome, reservation) =
+            served.await.unwrap_or_else(|error| (Outcome::refused(error), Reservation::default()));
+        self.api.metrics.answered(name, &outcome, began.elapsed());
+        match outcome.result {
+            Ok(json) => self.counted(200, json, reservation),
+            Err(error) => self.counted(error.status(), error.to_json(), reservation),
+        }
+    }
+
+    /// An answer that keeps its memory reserved until it is sent.
+    fn counted(&self, status: u16, json: Bytes, mut reservation: Reservation) -> Answer {
+        let calls = &self.budget.calls;
+        if json.len() <= SMALL_BYTES || (is_whole_json(&json) && calls.grow(&mut reservation, json.len()).is_ok()) {
+            return answer(status, JSON, reservation.attach(json));
+        }
+        let (packed, mut answer) = (Packed::new(json), answer(status, JSON, Bytes::new()));
+        answer.headers_mut().insert(CONTENT_LENGTH, packed.length.into());
+        answer.headers_mut().insert(CHECKSUM, packed.checksum.clone().finalize().into());
+        answer.map(|_| Either::Right(packed.into_body(reservation, calls, self.transfer)))
+    }
+
+    async fn receive(
+        &self,
+        head: &Parts,
+        operation: Result<Operation, ApiError>,
+        body: &mut Body,
+    ) -> Result<Received, ApiError> {
+        self.check_open()?;
+        body.check_length()?;
+        let operation = operation?;
+        let signed = Signed::parse(head)?;
+        let claim = self.credentials.claim(signed.key_id())?;
+        let (body, reservation) = body.read(&self.budget.bodies).await?;
+        let caller = claim.prove(|secret| signed.verify(head, &body, secret, Clock::wall_ms()))?;
+        let (body, reservation) = match Compression::of(header(head, "content-encoding"), &body) {
+            Some(compression) => compression.unpack(body, reservation, self.budget.bodies.clone()).await?,
+            None => (body, reservation),
+        };
+        Ok(Received { operation, region: signed.region().to_owned(), caller, body, reservation })
+    }
+
+    async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Ticket, ApiError> {
+        let Received { operation, caller, body, .. } = received;
+        let (kind, dataset) = operation.preview(body);
+        let intent = Intent { operation: operation.name(), kind, needs: None, dataset };
+        Ok(front::admit(&self.api.node, &Visitor::new(caller.clone(), from, Door::DynamoDb), intent).await?)
+    }
+
+    async fn run(&self, ticket: &Ticket, received: Received, host: &str) -> (Outcome, Reservation) {
+        let Received { operation, region, body, reservation: for_body, .. } = received;
+        match self.budget.calls.reserve(operation.memory_bytes(&body)).await {
+            // Only here, because the upload and the wait for memory may take long.
+            Ok(reservation) if self.is_suspended() => {
+                let error = ApiError::unavailable("the cluster is about to hibernate: nothing was changed");
+                (Outcome::refused(error), reservation)
+            }
+            Ok(reservation) => {
+                drop(for_body);
+                let setting = Setting { region: &region, host, volumes_encrypted: self.volumes_encrypted };
+                (self.api.call(ticket, operation, body, &setting).await, reservation)
+            }
+            Err(error) => {
+                let tables = self.api.metrics.known(operation.preview(&body).1);
+                (Outcome { tables, ..Outcome::refused(error.into()) }, Reservation::default())
+            }
+        }
+    }
+}
+
+fn header<'a>(head: &'a Parts, name: &str) -> &'a str {
+    head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
+
+fn answer(status: u16, content_type: &'static str, body: Bytes) -> Answer {
+    Response::builder()
+        .status(status)
+        .header(CONTENT_TYPE, HeaderValue::from_static(content_type))
+        .header(const { HeaderName::from_static(CHECKSUM) }, crc32fast::hash(&body))
+        .body(Either::Left(Full::new(body)))
+        .expect("the status and the headers are valid")
+}
+
+/// 52 digits and capitals, as DynamoDB's.
+fn request_id() -> HeaderValue {
+    let mut random = [0u8; 52];
+    rand::fill(&mut random);
+    let text = random.map(|byte| b"0123456789ABCDEFGHIJKLMNOPQRSTUV"[usize::from(byte % 32)]);
+    HeaderValue::from_bytes(&text).expect("it has only digits and letters")
+}

@@ -1,0 +1,177 @@
+//! Parses a file of access keys. It has the format of AWS's credentials file, with the rights beside each key:
+//!
+//! ```ini
+//! [shop]
+//! aws_access_key_id = shop-1
+//! aws_secret_access_key = at-least-16-characters
+//! read = orders, catalog-*
+//! write = orders
+//! ```
+//!
+//! An error names the line and never repeats any of it, because a secret may be in the wrong place.
+
+use std::sync::Arc;
+
+use dynamo_admission::{Caller, Rights};
+use dynamo_dynamodb::signature::Secret;
+use dynamo_tls::TOKEN_BYTES_MIN;
+
+const ID: &str = "aws_access_key_id";
+const SECRET: &str = "aws_secret_access_key";
+const ID_BYTES_MAX: usize = 128;
+
+/// One access key. It has no `Debug`, so its secret can't get into a log.
+#[derive(Clone)]
+pub(super) struct AccessKey {
+    pub id: String,
+    pub secret: Arc<Secret>,
+    pub caller: Caller,
+}
+
+/// Without access keys, the id is the caller's own text.
+pub(super) fn caller_of(id: &str, rights: Arc<Rights>) -> Caller {
+    Caller::new(["key:", &id[..id.floor_char_boundary(ID_BYTES_MAX)]].concat(), rights)
+}
+
+/// The keys of a file. It may have none.
+pub(super) fn parse(text: &str) -> Result<Vec<AccessKey>, String> {
+    let mut sections: Vec<Section> = Vec::new();
+    let lines = text.lines().flat_map(|line| line.split('\r')).map(content);
+    for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.is_empty()) {
+        let is_heading = line.starts_with('[') && line.ends_with(']');
+        if is_heading || sections.is_empty() {
+            sections.push(Section { line: number, ..Section::default() });
+        }
+        if let Some(section) = sections.last_mut().filter(|_| !is_heading) {
+            section.set(line).map_err(|why| format!("line {number}: {why}"))?;
+        }
+    }
+    sections.into_iter().map(Section::into_key).collect()
+}
+
+/// A line without its comment and outer blanks. Files that were joined may have a byte order mark on any line.
+fn content(line: &str) -> &str {
+    let line = line.trim_start_matches('\u{feff}');
+    let begins_word = |at: &usize| *at == 0 || line[..*at].ends_with(char::is_whitespace);
+    let comment = line.match_indices(['#', ';']).map(|(at, _)| at).find(begins_word);
+    line[..comment.unwrap_or(line.len())].trim()
+}
+
+#[derive(Default)]
+struct Section {
+    line: usize,
+    id: Option<String>,
+    secret: Option<String>,
+    read: Vec<String>,
+    write: Vec<String>,
+    manage: Vec<String>,
+}
+
+impl Section {
+    fn set(&mut self, line: &str) -> Result<(), String> {
+        let (name, value) = line.split_once(['=', ':']).ok_or("expected `name = value` or `[section]`")?;
+        match name.trim().to_ascii_lowercase().as_str() {
+            ID if self.id.is_none() => self.id = Some(id(unquoted(value))?),
+            SECRET if self.secret.is_none() => self.secret = Some(secret(unquoted(value))?),
+            ID | SECRET => return Err("a section has one key: begin another `[section]` for the next one".into()),
+            "read" => self.read.extend(tables(value)?),
+            "write" => self.write.extend(tables(value)?),
+            "manage" => self.manage.extend(tables(value)?),
+            _ => return Err(format!("unknown setting: expected {ID}, {SECRET}, read, write or manage")),
+        }
+        Ok(())
+    }
+
+    fn into_key(self) -> Result<AccessKey, String> {
+        let Self { line, id, secret, read, write, manage } = self;
+        let lacks = |name| format!("line {line}: the section that begins here has no {name}");
+        let (id, secret) = (id.ok_or_else(|| lacks(ID))?, secret.ok_or_else(|| lacks(SECRET))?);
+        let caller = caller_of(&id, Arc::new(Rights { read, write, manage, ..Rights::default() }));
+        Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), caller })
+    }
+}
+
+fn unquoted(value: &str) -> &str {
+    let value = value.trim();
+    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
+}
+
+fn is_name(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
+}
+
+fn id(value: &str) -> Result<String, String> {
+    match (1..=ID_BYTES_MAX).contains(&value.len()) && is_name(value) {
+        true => Ok(value.to_owned()),
+        false => Err("a key's id has 1 to 128 ASCII letters, digits, `_`, `.` and `-`".into()),
+    }
+}
+
+fn secret(value: &str) -> Result<String, String> {
+    match value.len() >= TOKEN_BYTES_MIN && value.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok(value.to_owned()),
+        false => Err(format!(
+            "a secret has at least {TOKEN_BYTES_MIN} ASCII characters and no blanks: make one with `openssl rand \
+             -base64 30`"
+        )),
+    }
+}
+
+/// Blanks do not separate names: the slip `catalog- *` would give a right to all tables.
+fn tables(value: &str) -> Result<Vec<String>, String> {
+    let names = value.split(',').map(|name| name.trim().trim_matches(['"', '\''])).filter(|name| !name.is_empty());
+    let checked = |name: &str| is_name(name.strip_suffix('*').unwrap_or(name)).then(|| name.to_owned());
+    let names: Option<Vec<String>> = names.map(checked).collect();
+    let why = "expected table names with commas between them. A name has ASCII letters, digits, `_`, `.` and `-`, and \
+        may end with `*`";
+    names.ok_or_else(|| why.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "[shop]\naws_access_key_id = one\naws_secret_access_key = hunter2#hunter2/+:=\nread = a, b*\n";
+
+    #[test]
+    fn a_file_is_read_as_people_type_it() {
+        for text in [
+            FILE.to_owned(),
+            FILE.replace('\n', "\r\n\r\n\t"),
+            FILE.replace('\n', "\r"),
+            FILE.replace('\n', " # why\n; more\n"),
+            FILE.replace(" = ", ":\u{a0}"),
+            FILE.replace("[shop]\n", "").replace(" = ", "=\"").replace('\n', "\"\n").replace("aws", "AWS"),
+        ] {
+            let [key] = &parse(&text).unwrap()[..] else { panic!("{text}") };
+            assert_eq!((key.id.as_str(), key.secret.expose()), ("one", "hunter2#hunter2/+:="), "{text}");
+            assert!(key.caller.rights.read == ["a", "b*"] && key.caller.rights.write.is_empty(), "{text}");
+        }
+        assert_eq!(parse(&format!("{FILE}\u{feff}{FILE}")).unwrap().len(), 2);
+        assert!(parse("# revoked\n").unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_mistake_is_named_by_its_line_and_never_repeated() {
+        for (right, wrong, line) in [
+            ("aws_access_key_id = one", "", 1),
+            ("one", "hunter2/", 2),
+            ("aws_secret_access_key = ", "", 3),
+            ("#", " #", 3),
+            ("read", "aws_access_key_id", 4),
+            ("b*", "b *", 4),
+            ("b*", "*b", 4),
+        ] {
+            let error = parse(&FILE.replace(right, wrong)).err().unwrap();
+            assert!(error.starts_with(&format!("line {line}: ")) && !error.contains("hunter2"), "{error}");
+        }
+    }
+
+    #[test]
+    fn any_text_is_read_or_refused() {
+        bolero::check!().with_iterations(5_000).for_each(|bytes: &[u8]| {
+            let (start, end) = FILE.split_at(bytes.len() % FILE.len());
+            let _ = parse(&format!("{start}{}{end}", String::from_utf8_lossy(bytes)));
+        });
+    }
+}

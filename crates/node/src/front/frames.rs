@@ -1,0 +1,172 @@
+//! Serves a client's session (§6.4): many requests over one connection. When the session ends, the node first answers
+//! each request that it has begun, and then sends a last message. The client then knows that the node has not begun
+//! any request without an answer, and asks another node. So a node that stops in order leaves no client in doubt.
+
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use dynamo_admission::Right;
+use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
+use dynamo_request::{ClientRequest, Refused};
+use dynamo_wire::{
+    CLUSTER_METADATA, SESSION_PATH,
+    v1::{ErrorCode, SessionEnd, SessionRequest, SessionResponse, session_request, session_response::Response},
+};
+use futures_util::{StreamExt, stream};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use super::{Door, Visitor, admit_then, check, cluster_check, intent_of, intent_to_write};
+use crate::{
+    local_node::LocalNode,
+    memory::Inflow,
+    net::{
+        budget::Reservation,
+        connections::{Connection, Framed},
+        graceful_close::{GracefulClose, Open},
+    },
+    requests,
+    requests::reply::{Destination, Place, ReplyTo, WriteKind, status},
+    tls::Speaker,
+};
+
+/// A silent client is pinged after this time.
+const SILENCE: Duration = Duration::from_secs(20);
+
+/// Serves sessions.
+pub struct SessionService {
+    node: Arc<LocalNode>,
+    closing: GracefulClose,
+    limits: Limits,
+}
+
+impl SessionService {
+    /// The service in front of `node`. `message_bytes` is the largest request.
+    pub fn new(node: Arc<LocalNode>, closing: GracefulClose, message_bytes: usize) -> Self {
+        Self { node, closing, limits: Limits { message_bytes, silence: SILENCE } }
+    }
+}
+
+/// A client that has opened a session.
+pub struct Session {
+    open: Open,
+    visitor: Arc<Visitor>,
+}
+
+impl Framed for SessionService {
+    const PATH: &'static str = SESSION_PATH;
+    type Caller = Session;
+
+    fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Session, HeaderMap), Status> {
+        let cluster = &self.node.cluster.name;
+        cluster_check::check(cluster, headers).map_err(status)?;
+        // Each request of the session is admitted by itself.
+        let visitor = self.node.front.identify(Door::Frames, speaker, headers);
+        check(&self.node, &visitor, "session", Right::Read)?;
+        // The client compares the names, too. The configuration allows only names that are valid header values.
+        let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
+        Ok((Session { open: self.closing.admit()?, visitor }, ours.into_iter().collect()))
+    }
+
+    /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.
+    /// Requests that have begun are finished.
+    async fn serve(&self, Session { open, visitor }: Session, opened: Opened<Connection>) -> Result<(), Status> {
+        let (answers, queue) = mpsc::channel(self.node.limits.session_inflight);
+        let inflow = Inflow::of_session(&self.node.memory);
+        let requests = Requests { node: self.node.clone(), inflow, answers: Some(answers), visitor };
+        // The queue ends once each reserved place was used.
+        let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
+        let answers = Queue::new(queue).chain(stream::iter([end]));
+        open.run(Exchange::new(opened, self.limits, requests, answers)).await
+    }
+}
+
+/// Receives a client's requests.
+struct Requests {
+    node: Arc<LocalNode>,
+    inflow: Inflow,
+    /// Where answers go. When this is `None`, the session ends: requests that still arrive are read but not begun,
+    /// until the client has read the last message and closes the connection.
+    answers: Option<mpsc::Sender<SessionResponse>>,
+    visitor: Arc<Visitor>,
+}
+
+impl Incoming for Requests {
+    type Message = SessionRequest;
+
+    /// A request is taken only if there is a place for its answer. So requests of a client that does not read its
+    /// answers are not read. Only this type reserves places, and each answer that is sent frees one.
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {
+        match &self.answers {
+            Some(answers) if answers.capacity() == 0 => Poll::Pending,
+            _ => Poll::Ready(()),
+        }
+    }
+
+    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
+        self.inflow.poll_room(cx, bytes)
+    }
+
+    fn take(&mut self, request: SessionRequest) {
+        let memory = self.inflow.take();
+        self.node.front.renew(&mut self.visitor);
+        if !self.visitor.caller.rights.have(Right::Read) {
+            self.answers = None;
+        }
+        let Some(answers) = self.answers.clone() else { return };
+        let place = answers.try_reserve_owned().expect("`poll_ready` has seen one");
+        begin(&self.node, &self.visitor, request, (place, memory));
+    }
+
+    fn ended(&mut self) -> Result<(), Status> {
+        self.answers = None;
+        Ok(())
+    }
+}
+
+fn begin(
+    node: &Arc<LocalNode>,
+    visitor: &Arc<Visitor>,
+    request: SessionRequest,
+    (place, memory): (mpsc::OwnedPermit<SessionResponse>, Option<Reservation>),
+) {
+    let SessionRequest { id, request } = request;
+    let kind = match request {
+        Some(session_request::Request::Delete(_)) => WriteKind::Delete,
+        Some(session_request::Request::Update(_)) => WriteKind::Update,
+        _ => WriteKind::Put,
+    };
+    let place = Place::new(id, kind, place, memory);
+    let request = match request {
+        Some(session_request::Request::Get(get)) => ClientRequest::Get(get),
+        Some(session_request::Request::Fetch(fetch)) => ClientRequest::Fetch(fetch),
+        Some(session_request::Request::Put(put)) => ClientRequest::Put(put),
+        Some(session_request::Request::Delete(delete)) => ClientRequest::Delete(delete),
+        Some(session_request::Request::Update(update)) => ClientRequest::Update(update),
+        Some(session_request::Request::Write(write)) => {
+            return admit_then(
+                node,
+                visitor,
+                write,
+                |write| intent_to_write(&write.bucket),
+                |node, write, admitted| match admitted {
+                    Ok(ticket) => requests::begin_write(node, ticket, write, |answer| place.fill_write(answer)),
+                    Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
+                },
+            );
+        }
+        None => {
+            let why = "a session request without get, put or delete: nothing was done; is the client newer than the \
+                       node?";
+            return place.fill(Err(requests::counted(node, Refused::new(ErrorCode::InvalidArgument, why))));
+        }
+    };
+    admit_then(node, visitor, request, intent_of, |node, request, admitted| match admitted {
+        Ok(ticket) => requests::begin(node, request, ReplyTo::Client(ticket, Destination::Session(place))),
+        Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
+    });
+}

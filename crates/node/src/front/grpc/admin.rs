@@ -1,0 +1,199 @@
+//! Serves the status, the buckets and the description of the ring to users and to the operator.
+
+use std::sync::Arc;
+
+use dynamo_gossip::{Detector, Disk, NodeInfo, PeerState, Phase};
+use dynamo_request::{Refused, buckets::BucketSettings};
+use dynamo_storage::CompactionPhase;
+use dynamo_wire::v1::{
+    Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
+    DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest,
+    StatusResponse, admin_server::Admin,
+};
+use tonic::{Request, Response, Status};
+
+use super::admitted;
+use crate::{
+    cluster::{
+        bucket_creation::create_bucket,
+        compaction::phase_name,
+        membership::{self, Membership},
+    },
+    local_node::LocalNode,
+    requests::reply::status,
+};
+
+/// Serves `dynamo.v1.Admin`.
+pub struct AdminService {
+    node: Arc<LocalNode>,
+    membership: Arc<Membership>,
+}
+
+impl AdminService {
+    /// The service of the node with this coordinator and membership.
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
+        Self { node, membership }
+    }
+
+    fn node_status(&self, info: &NodeInfo, detector: &Detector, own: &Compaction) -> NodeStatus {
+        let me = info.id == self.node.cluster.me;
+        let now = self.node.clock.now_us();
+        let last_heard_ms = if me { 0 } else { now.saturating_sub(detector.heard_us()) / 1000 };
+        // Gossip's copy of this node's own figures is a round old.
+        let load = if me { membership::load(&self.node) } else { info.load };
+        NodeStatus {
+            id: info.id.to_string(),
+            name: info.name.clone(),
+            zone: info.zone.clone(),
+            state: state_name(if me { PeerState::Up } else { detector.state() }, info.phase).to_owned(),
+            client_address: info.client_addr.clone(),
+            peer_address: info.peer_addr.clone(),
+            keys: load.keys,
+            tombstones: load.tombstones,
+            hints: load.hints_held,
+            disk_bytes: load.bytes,
+            disk_free_bytes: load.disk_free,
+            clock_skew_s: load.clock_skew_s,
+            disk: disk_name(info.disk).to_owned(),
+            ring_epoch: info.ring_epoch,
+            last_heard_ms,
+            incarnation: info.incarnation,
+            certificate: info.certificate.clone(),
+            certificate_until_s: info.certificate_until_s,
+            trusted: info.trusted.clone(),
+            certificate_signed_by: info.certificate_signed_by.clone(),
+            certificate_problem: info.certificate_problem.clone(),
+            peer_protocol: info.protocol,
+            refilling: info.refilling,
+            leftovers: info.surrendered,
+            given_up_files: if me { self.node.losses.files() } else { Vec::new() },
+            compaction: me.then(|| own.clone()),
+        }
+    }
+}
+
+/// The state of this node's compactions.
+fn compaction(node: &LocalNode) -> Compaction {
+    let (status, view) = (node.store.compaction(), node.cluster.view());
+    let ahead = node.compaction_turn.lock().waits_for().and_then(|id| view.ring().member(id));
+    Compaction {
+        phase: phase_name(status.phase).to_owned(),
+        reclaimable_bytes: status.reclaimable_bytes,
+        needs_bytes: if status.phase == CompactionPhase::Idle { 0 } else { status.needs_bytes },
+        percent: if status.phase == CompactionPhase::Running { status.percent.into() } else { 0 },
+        waits_for: ahead.map(|member| member.name.clone()).unwrap_or_default(),
+        completed: status.completed,
+        failed: status.failed,
+        reclaimed_bytes: status.reclaimed_bytes,
+        compressed: status.is_compressed,
+    }
+}
+
+/// The name in answers.
+pub fn disk_name(disk: Disk) -> &'static str {
+    match disk {
+        Disk::Ok => "ok",
+        Disk::Full => "full",
+        Disk::Failing => "failing",
+    }
+}
+
+/// The name in answers.
+pub fn state_name(state: PeerState, phase: Phase) -> &'static str {
+    match (state, phase) {
+        (PeerState::Up, Phase::Starting) => "starting",
+        (PeerState::Up, Phase::Draining) => "draining",
+        (PeerState::Up, Phase::Serving) => "up",
+        (PeerState::Suspect, _) => "suspect",
+        (PeerState::Down, _) => "down",
+        (PeerState::Unknown, _) => "unknown",
+    }
+}
+
+/// The ring, with what is known about its members.
+pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingResponse {
+    let view = node.cluster.view();
+    let ring = &view.ring();
+    let mut tokens = vec![0; ring.members().len()];
+    ring.owners().iter().for_each(|owner| tokens[usize::from(*owner)] += 1);
+    let members = membership.with(|machine| {
+        let members = ring.members().iter().zip(tokens);
+        members
+            .map(|(member, tokens)| {
+                let info = machine.info(member.id);
+                RingMember {
+                    id: member.id.to_string(),
+                    name: member.name.clone(),
+                    zone: member.zone.clone(),
+                    weight: member.weight,
+                    client_address: info.map(|info| info.client_addr.clone()).unwrap_or_default(),
+                    tokens,
+                    state: state_name(machine.state(member.id), info.map_or(Phase::Starting, |info| info.phase))
+                        .to_owned(),
+                }
+            })
+            .collect()
+    });
+    DescribeRingResponse {
+        cluster: node.cluster.name.clone(),
+        epoch: ring.epoch(),
+        partitions: ring.partitions().get(),
+        replicas: ring.n().into(),
+        members,
+        ring: ring.encode().into(),
+    }
+}
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
+        let me = self.node.cluster.me;
+        let view = self.node.cluster.view();
+        // A node that is no member is listed only while it runs. One that has left and stopped is not missing.
+        let shown = |info: &NodeInfo, detector: &Detector| {
+            info.id == me
+                || view.ring().member(info.id).is_some()
+                || matches!(detector.state(), PeerState::Up | PeerState::Suspect)
+        };
+        let compaction = compaction(&self.node);
+        let mut nodes: Vec<NodeStatus> = self.membership.with(|machine| {
+            let nodes = machine.members().filter(|(info, detector)| shown(info, detector));
+            nodes.map(|(info, detector)| self.node_status(info, detector, &compaction)).collect()
+        });
+        nodes.sort_by(|a, b| a.name.cmp(&b.name));
+        let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();
+        let (cluster, possible_loss) = (self.node.cluster.name.clone(), self.node.losses.possible());
+        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch: view.ring().epoch(), nodes, possible_loss }))
+    }
+
+    async fn create_bucket(
+        &self,
+        request: Request<CreateBucketRequest>,
+    ) -> Result<Response<CreateBucketResponse>, Status> {
+        let (ticket, CreateBucketRequest { bucket }) = admitted(request);
+        let asked = bucket.unwrap_or_default();
+        if let Some(data_type) = asked.data_type() {
+            let why = format!(
+                "CreateBucket makes no bucket of {data_type}s, because an older node would make one with siblings \
+                 instead: nothing was created; call Types.Create"
+            );
+            return Err(status(Refused::new(ErrorCode::InvalidArgument, why)));
+        }
+        let n = self.node.cluster.view().ring().n();
+        let settings = BucketSettings::from_wire(&asked, n).map_err(status)?;
+        create_bucket(&self.node, &self.membership, &ticket, settings).await.map(Response::new).map_err(status)
+    }
+
+    async fn list_buckets(&self, _: Request<ListBucketsRequest>) -> Result<Response<ListBucketsResponse>, Status> {
+        let buckets = self.node.buckets.list().iter().map(|bucket| bucket.to_wire()).collect();
+        Ok(Response::new(ListBucketsResponse { buckets }))
+    }
+
+    async fn describe_bucket(
+        &self,
+        request: Request<DescribeBucketRequest>,
+    ) -> Result<Response<DescribeBucketResponse>, Status> {
+        let bucket = self.node.buckets.get(&request.into_inner().name).map_err(status)?;
+        Ok(Response::new(DescribeBucketResponse { bucket: Some(bucket.to_wire()) }))
+    }
+}

@@ -1,0 +1,117 @@
+//! Serves the calls that delete a bucket (`buckets.proto`).
+
+use std::sync::Arc;
+
+use dynamo_request::{
+    Refused,
+    buckets::{BucketSettings, check_name},
+};
+use dynamo_wire::{
+    DEFAULT_BUCKET,
+    v1::{
+        BucketDeletionRequest, BucketDeletionResponse, BucketState, DescribeBucketRequest, ErrorCode,
+        ListBucketStatesResponse, ListBucketsRequest, buckets_server::Buckets,
+    },
+};
+use tonic::{Request, Response, Status};
+
+use super::admitted;
+use crate::{cluster::membership::Membership, local_node::LocalNode, requests::reply::status};
+
+/// Serves `dynamo.v1.Buckets`.
+pub struct BucketsService {
+    node: Arc<LocalNode>,
+    membership: Arc<Membership>,
+}
+
+impl BucketsService {
+    /// The service in front of `node`.
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
+        Self { node, membership }
+    }
+
+    /// Finds a bucket that can be deleted, or is being deleted.
+    fn find(&self, name: &str) -> Result<Option<Arc<BucketSettings>>, Refused> {
+        check_name(name)?;
+        if name == DEFAULT_BUCKET {
+            let why = "the default bucket can't be deleted: nothing was changed; delete its keys instead (dynamo \
+                       delete --prefix PREFIX)";
+            return Err(Refused::new(ErrorCode::InvalidArgument, why));
+        }
+        if !self.node.buckets.are_complete() {
+            let why = "this node has not heard yet which buckets there are: nothing was changed; ask another node";
+            return Err(Refused::new(ErrorCode::NotReady, why));
+        }
+        Ok(self.node.buckets.all().into_iter().find(|bucket| &*bucket.name == name))
+    }
+
+    fn plan(&self, name: &str) -> Result<BucketState, Refused> {
+        let bucket = self.find(name)?.ok_or_else(|| unknown(name))?;
+        self.membership.check_deletion()?;
+        Ok(state(&bucket))
+    }
+
+    /// Refuses a generation that has never existed, so that a wrong call does not switch deletions on.
+    fn check_known(&self, name: &str, generation: u64) -> Result<(), Refused> {
+        self.find(name)?;
+        let is_known = self.membership.with(|gossip| {
+            gossip.buckets().entries().any(|entry| entry.name == name && entry.generation >= generation)
+        });
+        if is_known { Ok(()) } else { Err(unknown(name)) }
+    }
+
+    async fn begin(&self, request: Request<BucketDeletionRequest>) -> Result<(), Refused> {
+        let (ticket, BucketDeletionRequest { name, generation }) = admitted(request);
+        ticket.note_dataset(&name);
+        self.check_known(&name, generation)?;
+        self.membership.advance_deletion(&ticket, |table| table.begin_deletion(&name, generation)).await?;
+        tracing::info!(target: "dynamo_node::membership", bucket = name, generation, "a bucket is being deleted");
+        Ok(())
+    }
+
+    async fn finish(&self, request: Request<BucketDeletionRequest>) -> Result<(), Refused> {
+        let (ticket, BucketDeletionRequest { name, generation }) = admitted(request);
+        ticket.note_dataset(&name);
+        self.check_known(&name, generation)?;
+        if self.find(&name)?.is_some_and(|bucket| bucket.generation == generation && !bucket.deleting) {
+            let why = format!("bucket {name:?} is not being deleted: nothing was changed; call BeginDeletion first");
+            return Err(Refused::new(ErrorCode::BucketConflict, why));
+        }
+        self.membership.advance_deletion(&ticket, |table| table.finish_deletion(&name, generation)).await?;
+        tracing::info!(target: "dynamo_node::membership", bucket = name, generation, "a bucket is deleted");
+        Ok(())
+    }
+}
+
+fn state(bucket: &BucketSettings) -> BucketState {
+    BucketState { bucket: Some(bucket.to_wire()), generation: bucket.generation, deleting: bucket.deleting }
+}
+
+fn unknown(name: &str) -> Refused {
+    let why = format!("there is no bucket {name:?}: nothing was deleted; check the name (dynamo bucket list)");
+    Refused::new(ErrorCode::UnknownBucket, why)
+}
+
+type Answer<T> = Result<Response<T>, Status>;
+
+#[tonic::async_trait]
+impl Buckets for BucketsService {
+    async fn list_states(&self, _: Request<ListBucketsRequest>) -> Answer<ListBucketStatesResponse> {
+        let buckets = self.node.buckets.all().iter().map(|bucket| state(bucket)).collect();
+        Ok(Response::new(ListBucketStatesResponse { buckets }))
+    }
+
+    async fn plan_deletion(&self, request: Request<DescribeBucketRequest>) -> Answer<BucketState> {
+        self.plan(&request.into_inner().name).map(Response::new).map_err(status)
+    }
+
+    async fn begin_deletion(&self, request: Request<BucketDeletionRequest>) -> Answer<BucketDeletionResponse> {
+        self.begin(request).await.map_err(status)?;
+        Ok(Response::new(BucketDeletionResponse {}))
+    }
+
+    async fn finish_deletion(&self, request: Request<BucketDeletionRequest>) -> Answer<BucketDeletionResponse> {
+        self.finish(request).await.map_err(status)?;
+        Ok(Response::new(BucketDeletionResponse {}))
+    }
+}

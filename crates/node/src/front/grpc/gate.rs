@@ -1,0 +1,67 @@
+//! Checks each gRPC call before its message is read: the cluster that it is meant for, and its caller's right.
+
+use std::{future::ready, sync::Arc};
+
+use axum::{
+    extract::{Request, State},
+    http::StatusCode,
+    middleware::{Next, from_fn_with_state},
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
+use tonic::{Code, Status, service::Routes};
+
+use super::calls::{METRICS, intent_of};
+use crate::{
+    front::{self, Door, Refusal, cluster_check},
+    local_node::LocalNode,
+    requests::reply::{named, status},
+    tls::Speaker,
+};
+
+/// Adds the check to these calls, and serves the metrics if there are any.
+pub fn gated(routes: Routes, node: Arc<LocalNode>, metrics: Option<Metrics>) -> Routes {
+    let mut router = routes.into_axum_router();
+    if let Some(metrics) = metrics {
+        router = router.route(METRICS, get(move || ready(([("content-type", CONTENT_TYPE)], metrics.render()))));
+    }
+    router.layer(from_fn_with_state(node, pass)).into()
+}
+
+async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Next) -> Response {
+    if let Err(refused) = cluster_check::check(&node.cluster.name, request.headers()) {
+        return status(refused).into_http();
+    }
+    let speaker = request.extensions_mut().remove::<Speaker>().unwrap_or_default();
+    let visitor = node.front.identify(Door::Grpc, &speaker, request.headers());
+    let intent = intent_of(request.uri().path());
+    let admitted = match (intent.kind.is_data(), intent.needs) {
+        (true, Some(needed)) => front::check(&node, &visitor, intent.operation, needed).map(|()| None),
+        _ => front::admit(&node, &visitor, intent).await.map(Some),
+    };
+    match admitted.map_err(Status::from) {
+        Ok(None) => {
+            request.extensions_mut().insert(visitor);
+            next.run(request).await
+        }
+        Ok(Some(ticket)) => {
+            request.extensions_mut().insert(ticket);
+            next.run(request).await
+        }
+        Err(why) if request.uri().path() == METRICS => {
+            let status = match why.code() {
+                Code::PermissionDenied => StatusCode::FORBIDDEN,
+                _ => StatusCode::UNAUTHORIZED,
+            };
+            (status, [("www-authenticate", "Bearer")], format!("{}\n", why.message())).into_response()
+        }
+        Err(why) => why.into_http(),
+    }
+}
+
+impl From<Refusal> for Status {
+    fn from(refusal: Refusal) -> Self {
+        if refusal.lacks_credentials() { named(Code::Unauthenticated, refusal.into()) } else { status(refusal.into()) }
+    }
+}

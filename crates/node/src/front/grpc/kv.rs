@@ -1,0 +1,119 @@
+//! The service for clients: unary calls, batches, and the description of the ring (§4.1, 6.4).
+//!
+//! It decides nothing. Each request gets its own ticket, also in a batch, and goes to [`requests::call`].
+
+use std::sync::Arc;
+
+use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
+use dynamo_wire::v1::{
+    BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
+    DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
+    batch_get_response, batch_put_response, kv_server::Kv,
+};
+use tonic::{Request, Response, Status};
+
+use super::{admin::describe_ring, visit};
+use crate::{
+    cluster::membership::Membership,
+    front::{self, Visitor},
+    local_node::LocalNode,
+    requests,
+    requests::reply::{failure, status},
+};
+
+/// Serves `dynamo.v1.Kv`.
+pub struct KvService {
+    node: Arc<LocalNode>,
+    membership: Arc<Membership>,
+}
+
+impl KvService {
+    /// The service in front of `node`.
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
+        Self { node, membership }
+    }
+
+    async fn call<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Answer {
+        let (visitor, message) = visit(request);
+        front::call(&self.node, &visitor, kind(message)).await
+    }
+
+    async fn get_in_batch(&self, visitor: &Arc<Visitor>, get: GetRequest) -> Answer {
+        let request = ClientRequest::Get(get);
+        let ticket = front::admit_request(&self.node, visitor, &request).await?;
+        requests::call_in_batch(&self.node, ticket, request).await
+    }
+
+    fn batch_fits(&self, items: usize) -> Result<(), Status> {
+        let limit = self.node.limits.batch_items;
+        if items <= limit {
+            return Ok(());
+        }
+        Err(status(Refused::new(
+            ErrorCode::InvalidArgument,
+            format!("a batch of {items} items is over the limit of {limit}: nothing was done; send several batches"),
+        )))
+    }
+}
+
+fn written(answer: Answer) -> Result<PutResponse, Refused> {
+    match answer? {
+        ClientResponse::Written { context, siblings } => Ok(PutResponse { context, siblings }),
+        _ => unreachable!("a write is answered as a write"),
+    }
+}
+
+fn found(answer: Answer) -> Result<GetResponse, Refused> {
+    match answer? {
+        ClientResponse::Get(get) => Ok(get),
+        _ => unreachable!("a get is answered as a get"),
+    }
+}
+
+#[tonic::async_trait]
+impl Kv for KvService {
+    async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
+        found(self.call(request, ClientRequest::Get).await).map(Response::new).map_err(status)
+    }
+
+    async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
+        written(self.call(request, ClientRequest::Put).await).map(Response::new).map_err(status)
+    }
+
+    async fn delete(&self, request: Request<DeleteRequest>) -> Result<Response<DeleteResponse>, Status> {
+        let written = written(self.call(request, ClientRequest::Delete).await).map_err(status)?;
+        Ok(Response::new(DeleteResponse { context: written.context }))
+    }
+
+    async fn batch_get(&self, request: Request<BatchGetRequest>) -> Result<Response<BatchGetResponse>, Status> {
+        use batch_get_response::{Result as Item, result::Result as Outcome};
+        let (visitor, BatchGetRequest { gets }) = visit(request);
+        self.batch_fits(gets.len())?;
+        let answers = gets.into_iter().map(|get| self.get_in_batch(&visitor, get));
+        let results = futures_util::future::join_all(answers).await.into_iter().map(|answer| Item {
+            result: Some(match found(answer) {
+                Ok(response) => Outcome::Found(response),
+                Err(refused) => Outcome::Failure(failure(refused)),
+            }),
+        });
+        Ok(Response::new(BatchGetResponse { results: results.collect() }))
+    }
+
+    async fn batch_put(&self, request: Request<BatchPutRequest>) -> Result<Response<BatchPutResponse>, Status> {
+        use batch_put_response::{Result as Item, result::Result as Outcome};
+        let (visitor, BatchPutRequest { puts }) = visit(request);
+        self.batch_fits(puts.len())?;
+        let answers = puts.into_iter().map(|put| front::call(&self.node, &visitor, ClientRequest::Put(put)));
+        let results = futures_util::future::join_all(answers).await.into_iter().map(|answer| Item {
+            result: Some(match written(answer) {
+                Ok(response) => Outcome::Written(response),
+                Err(refused) => Outcome::Failure(failure(refused)),
+            }),
+        });
+        Ok(Response::new(BatchPutResponse { results: results.collect() }))
+    }
+
+    async fn describe_ring(&self, _: Request<DescribeRingRequest>) -> Result<Response<DescribeRingResponse>, Status> {
+        Ok(Response::new(describe_ring(&self.node, &self.membership)))
+    }
+}

@@ -1,0 +1,34 @@
+//! The door for gRPC. The `gate` checks each call before its message is read, by the table in `calls`. The services
+//! translate messages and decide nothing. Those for records, losses and insight stand beside their state.
+
+pub mod admin;
+pub mod buckets;
+mod calls;
+pub(super) mod gate;
+pub mod kv;
+pub mod ring;
+pub mod tables;
+pub mod tasks;
+pub mod types;
+mod view;
+
+use std::sync::Arc;
+
+use tonic::Request;
+
+use super::{Ticket, Visitor};
+
+/// The caller and the message of a call about data. Its service asks for a ticket for each key.
+pub fn visit<T>(request: Request<T>) -> (Arc<Visitor>, T) {
+    take(request)
+}
+
+/// The ticket and the message of any other call.
+pub fn admitted<T>(request: Request<T>) -> (Ticket, T) {
+    take(request)
+}
+
+fn take<E: Send + Sync + 'static, T>(request: Request<T>) -> (E, T) {
+    let (_, mut extensions, message) = request.into_parts();
+    (extensions.remove().expect("the gate adds it to each call of this kind"), message)
+}

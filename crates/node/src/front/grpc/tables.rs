@@ -1,0 +1,44 @@
+//! Serves the calls that only buckets of the mode `table` have (`tables.proto`).
+
+use std::sync::Arc;
+
+use dynamo_request::buckets::BucketSettings;
+use dynamo_wire::v1::{CreateBucketResponse, CreateTableRequest, WriteRequest, WriteResponse, tables_server::Tables};
+use tonic::{Request, Response, Status};
+
+use super::{admitted, visit};
+use crate::{
+    cluster::{bucket_creation::create_bucket, membership::Membership},
+    front,
+    local_node::LocalNode,
+    requests::{self, reply::status},
+};
+
+/// Serves `dynamo.v1.Tables`.
+pub struct TablesService {
+    node: Arc<LocalNode>,
+    membership: Arc<Membership>,
+}
+
+impl TablesService {
+    /// The service in front of `node`.
+    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
+        Self { node, membership }
+    }
+}
+
+#[tonic::async_trait]
+impl Tables for TablesService {
+    async fn create(&self, request: Request<CreateTableRequest>) -> Result<Response<CreateBucketResponse>, Status> {
+        let (ticket, CreateTableRequest { name }) = admitted(request);
+        let settings = BucketSettings::table(&name).map_err(status)?;
+        create_bucket(&self.node, &self.membership, &ticket, settings).await.map(Response::new).map_err(status)
+    }
+
+    async fn write(&self, request: Request<WriteRequest>) -> Result<Response<WriteResponse>, Status> {
+        let (visitor, write) = visit(request);
+        let ticket = front::admit(&self.node, &visitor, front::intent_to_write(&write.bucket)).await;
+        let ticket = ticket.map_err(|refusal| status(requests::counted(&self.node, refusal.into())))?;
+        requests::write(&self.node, ticket, write).await.map(Response::new).map_err(status)
+    }
+}

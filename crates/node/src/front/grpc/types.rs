@@ -1,0 +1,51 @@
+//! Serves the calls for sets, maps and counters (`types.proto`).
+
+use std::sync::Arc;
+
+use dynamo_request::{ClientRequest, ClientResponse, Refused, buckets::BucketSettings};
+use dynamo_wire::v1::{
+    CreateBucketRequest, CreateBucketResponse, ErrorCode, FetchRequest, FetchResponse, UpdateRequest, UpdateResponse,
+    types_server::Types,
+};
+use tonic::{Request, Response, Status};
+
+use super::{admitted, visit};
+use crate::{
+    cluster::{bucket_creation::create_bucket, membership::Membership},
+    front,
+    local_node::LocalNode,
+    requests::reply::status,
+};
+
+/// Serves `dynamo.v1.Types`.
+pub struct TypesService {
+    pub node: Arc<LocalNode>,
+    pub membership: Arc<Membership>,
+}
+
+#[tonic::async_trait]
+impl Types for TypesService {
+    async fn create(&self, request: Request<CreateBucketRequest>) -> Result<Response<CreateBucketResponse>, Status> {
+        let (ticket, CreateBucketRequest { bucket }) = admitted(request);
+        let Some(bucket) = bucket.filter(|bucket| bucket.data_type().is_some()) else {
+            let why = "the mode is neither set, map nor counter: nothing was created; call Admin.CreateBucket";
+            return Err(status(Refused::new(ErrorCode::InvalidArgument, why)));
+        };
+        let settings = BucketSettings::from_wire(&bucket, self.node.cluster.view().ring().n()).map_err(status)?;
+        create_bucket(&self.node, &self.membership, &ticket, settings).await.map(Response::new).map_err(status)
+    }
+
+    async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchResponse>, Status> {
+        let (visitor, fetch) = visit(request);
+        match front::call(&self.node, &visitor, ClientRequest::Fetch(fetch)).await.map_err(status)? {
+            ClientResponse::Fetched(fetched) => Ok(Response::new(fetched.into_response())),
+            _ => unreachable!("a fetch is answered as a fetch"),
+        }
+    }
+
+    async fn update(&self, request: Request<UpdateRequest>) -> Result<Response<UpdateResponse>, Status> {
+        let (visitor, update) = visit(request);
+        front::call(&self.node, &visitor, ClientRequest::Update(Box::new(update))).await.map_err(status)?;
+        Ok(Response::new(UpdateResponse {}))
+    }
+}

@@ -1,0 +1,51 @@
+//! Decides who may call: the callers of gRPC, with the same rights, but no web page.
+//!
+//! A page could use its visitor's browser to reach a cluster. Its writes have an `Origin`. Its reads have none if it
+//! points its own host name at the node (DNS rebinding), so a loopback address without TLS takes only loopback names.
+
+use std::{net::IpAddr, sync::Arc};
+
+use dynamo_wire::v1::ErrorCode;
+use http::{
+    header::{HOST, ORIGIN},
+    request::Parts,
+    uri::Authority,
+};
+
+use super::{HttpApi, problem::Problem, route::Operation};
+use crate::{
+    front::{self, Door, Visitor, cluster_check},
+    tls::Speaker,
+};
+
+/// What a request's connection says about its caller.
+#[derive(Clone)]
+pub(super) struct Line {
+    pub speaker: Speaker,
+    pub is_plain_loopback: bool,
+}
+
+impl HttpApi {
+    /// Checks a request before its body is read.
+    pub(super) fn check(&self, head: &Parts, line: &Line, operation: Operation) -> Result<Arc<Visitor>, Problem> {
+        if head.headers.contains_key(ORIGIN) {
+            let what = "the request has an Origin, and web pages may not call a node";
+            return Err(Problem::new(ErrorCode::NotAllowed, what, "call it from your server"));
+        }
+        if line.is_plain_loopback && head.headers.get(HOST).is_some_and(|host| !is_loopback(host.as_bytes())) {
+            let what = "the request has reached a loopback address under another name";
+            return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
+        }
+        let visitor = self.node.front.identify(Door::Http, &line.speaker, &head.headers);
+        front::check(&self.node, &visitor, operation.name(), operation.right())?;
+        cluster_check::check(&self.node.cluster.name, &head.headers)?;
+        Ok(visitor)
+    }
+}
+
+fn is_loopback(host: &[u8]) -> bool {
+    Authority::try_from(host).is_ok_and(|authority| {
+        let name = authority.host().trim_matches(['[', ']']);
+        name.eq_ignore_ascii_case("localhost") || name.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+    })
+}

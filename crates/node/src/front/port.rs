@@ -1,0 +1,122 @@
+//! Serves the clients' port, which has the doors for gRPC, frames and HTTP.
+
+use std::{sync::Arc, time::Duration};
+
+use dynamo_process::metrics::Metrics;
+use dynamo_wire::v1::{
+    admin_server::AdminServer, buckets_server::BucketsServer, dynamo_db_admin_server::DynamoDbAdminServer,
+    insight_server::InsightServer, kv_server::KvServer, losses_server::LossesServer,
+    ring_admin_server::RingAdminServer, tables_server::TablesServer, tasks_server::TasksServer,
+    types_server::TypesServer,
+};
+use tokio::net::TcpListener;
+use tonic_health::pb::health_server::{Health, HealthServer};
+
+use super::{
+    dynamodb::DynamoDbAdminService,
+    frames::SessionService,
+    grpc::{
+        admin::AdminService, buckets::BucketsService, gate::gated, kv::KvService, ring::RingService,
+        tables::TablesService, tasks::TasksService, types::TypesService,
+    },
+    http::HttpApi,
+};
+use crate::{
+    cluster::membership::Membership,
+    config::LimitsConfig,
+    insight::InsightService,
+    local_node::LocalNode,
+    losses::LossesService,
+    memory,
+    net::{connections::incoming, graceful_close::GracefulClose, grpc::server, link::PEER_MESSAGE_BYTES},
+    records::{self, NodeRecords},
+    system::files_open::FilesOpen,
+    tls::NodeTls,
+};
+
+/// The parts of the node that serve clients.
+pub struct Clients {
+    /// Limits for requests.
+    pub limits: LimitsConfig,
+    /// The file handles that the DynamoDB API leaves.
+    pub files: FilesOpen,
+    /// Handles their requests.
+    pub node: Arc<LocalNode>,
+    /// Knows the other nodes.
+    pub membership: Arc<Membership>,
+    /// Serves ring changes.
+    pub ring: RingService,
+    /// Lists the background work.
+    pub tasks: TasksService,
+    /// Manages the tables of the DynamoDB API.
+    pub dynamodb: DynamoDbAdminService,
+    /// Scans and stores.
+    pub records: Arc<NodeRecords>,
+    /// Finds hot keys, and explains requests.
+    pub insight: Arc<InsightService>,
+    /// Their open sessions.
+    pub sessions: GracefulClose,
+    /// The time for a body or an answer of the HTTP API.
+    pub http_transfer: Duration,
+    /// With TLS they are served on this port.
+    pub metrics: Metrics,
+}
+
+/// Serves clients. Returns only if that fails.
+pub async fn serve_clients(
+    listener: TcpListener,
+    clients: Clients,
+    health: HealthServer<impl Health>,
+) -> Result<(), tonic::transport::Error> {
+    let Clients {
+        limits,
+        files,
+        node,
+        membership,
+        ring,
+        tasks,
+        dynamodb,
+        records,
+        insight,
+        sessions,
+        http_transfer,
+        metrics,
+    } = clients;
+    let reflection = tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(dynamo_wire::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .build_v1()
+        .expect("the descriptors were generated with the code");
+    let kv = KvServer::new(KvService::new(node.clone(), membership.clone()))
+        .max_decoding_message_size(limits.message_bytes)
+        .max_encoding_message_size(PEER_MESSAGE_BYTES);
+    let tables = TablesServer::new(TablesService::new(node.clone(), membership.clone()))
+        .max_decoding_message_size(limits.message_bytes);
+    let types = TypesServer::new(TypesService { node: node.clone(), membership: membership.clone() })
+        .max_decoding_message_size(limits.message_bytes);
+    let routes = records::routes(records.clone())
+        .add_service(health)
+        .add_service(reflection)
+        .add_service(kv)
+        .add_service(tables)
+        .add_service(types)
+        .add_service(InsightServer::from_arc(insight).max_decoding_message_size(limits.message_bytes))
+        .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
+        .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
+        .add_service(LossesServer::new(LossesService(node.clone())))
+        .add_service(TasksServer::new(tasks))
+        .add_service(DynamoDbAdminServer::new(dynamodb))
+        .add_service(RingAdminServer::new(ring));
+    let routes = memory::grpc::for_clients(routes, node.memory.clone(), http_transfer);
+    let acceptor = node.front.tls.as_ref().map(NodeTls::for_clients);
+    let routes = gated(routes, node.clone(), acceptor.is_some().then_some(metrics));
+    let http = HttpApi::new(node.clone(), records, sessions.clone(), http_transfer);
+    let frames = SessionService::new(node, sessions, limits.message_bytes);
+    let places = files.for_clients(limits.connections);
+    let incoming = incoming(listener, "client", places, acceptor, frames, Some(http.clone().http1()));
+    server()
+        .max_concurrent_streams(limits.session_inflight as u32)
+        .add_routes(http.beside(routes))
+        .serve_with_incoming(incoming)
+        .await
+}

@@ -1,0 +1,74 @@
+//! A caller at a door.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use dynamo_admission::Caller;
+use dynamo_tls::{Name, Token, bearer};
+use http::{HeaderMap, header::AUTHORIZATION};
+
+use super::Front;
+use crate::tls::Speaker;
+
+/// How a call has reached the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Door {
+    Grpc,
+    Frames,
+    Http,
+    DynamoDb,
+    /// Through none: the node works for itself, or for a peer.
+    Inside,
+}
+
+/// Who calls, from where, and through which door.
+pub struct Visitor {
+    pub caller: Caller,
+    pub from: Option<SocketAddr>,
+    pub door: Door,
+    shown: Option<Shown>,
+}
+
+/// The credentials of a caller on the clients' port. A session or a listing checks them again when the tokens change.
+#[derive(Clone)]
+struct Shown {
+    names: Arc<[Name]>,
+    token: Option<Token>,
+    tokens_number: u64,
+}
+
+impl Visitor {
+    /// For a door that has identified the caller by itself.
+    pub fn new(caller: Caller, from: Option<SocketAddr>, door: Door) -> Arc<Self> {
+        Arc::new(Self { caller, from, door, shown: None })
+    }
+}
+
+impl Front {
+    /// Identifies a caller on the clients' port, by its certificate and its token.
+    pub fn identify(&self, door: Door, speaker: &Speaker, headers: &HeaderMap) -> Arc<Visitor> {
+        let token = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes())).map(Token::of);
+        self.visitor(door, speaker.address, speaker.names.clone(), token)
+    }
+
+    /// Identifies the caller again if the tokens have changed.
+    pub fn renew(&self, visitor: &mut Arc<Visitor>) {
+        if let (Some(tls), Some(shown)) = (&self.tls, &visitor.shown)
+            && shown.tokens_number != tls.tokens_number()
+        {
+            let Shown { names, token, .. } = shown.clone();
+            *visitor = self.visitor(visitor.door, visitor.from, Some(names), token);
+        }
+    }
+
+    fn visitor(
+        &self,
+        door: Door,
+        from: Option<SocketAddr>,
+        names: Option<Arc<[Name]>>,
+        token: Option<Token>,
+    ) -> Arc<Visitor> {
+        let Some(tls) = &self.tls else { return Visitor::new(self.anonymous.clone(), from, door) };
+        let shown = Shown { names: names.unwrap_or_default(), token, tokens_number: tls.tokens_number() };
+        Arc::new(Visitor { caller: tls.caller(&shown.names, shown.token.as_ref()), from, door, shown: Some(shown) })
+    }
+}

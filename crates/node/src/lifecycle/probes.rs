@@ -1,0 +1,227 @@
+//! The HTTP port. It serves `/metrics` for Prometheus, `/healthz` (the process answers) and `/readyz` (the node takes
+//! requests).
+//!
+//! The port is always in plaintext and without authentication, because kubelet has no credentials to show. With TLS,
+//! the metrics move to the clients' port, and only the two probes remain here.
+//!
+//! `POST /prestop` drains the node before a stop. Only callers on this machine may use it, and no web pages.
+//!
+//! Readiness never depends on a quorum. If nodes waited for one before they are ready, there would never be one.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    Router,
+    extract::{ConnectInfo, RawQuery, connect_info::Connected},
+    http::{HeaderMap, StatusCode, header},
+    response::{IntoResponse, Response},
+    routing::{get, post},
+    serve::IncomingStream,
+};
+use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
+use dynamo_wire::v1::{
+    admin_server::AdminServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server,
+};
+use tokio::{
+    net::TcpListener,
+    sync::{Mutex, watch},
+};
+use tonic::server::NamedService;
+use tonic_health::{
+    ServingStatus,
+    pb::health_server::{Health, HealthServer},
+    server::HealthReporter,
+};
+
+use crate::{
+    front::grpc::{admin::AdminService, kv::KvService, ring::RingService},
+    lifecycle::drain::{Drain, Ends, PATIENCE_MAX_S},
+};
+
+/// The services on the clients' port with a gRPC health status. The name "" stands for the whole node, and load
+/// balancers ask for that. All services have the status of the node.
+const SERVICES: [&str; 5] = [
+    "",
+    KvServer::<KvService>::NAME,
+    AdminServer::<AdminService>::NAME,
+    RingAdminServer::<RingService>::NAME,
+    tables_server::SERVICE_NAME,
+];
+
+/// Whether the node takes requests. `/readyz` and the gRPC health service report it.
+#[derive(Debug)]
+pub struct Readiness {
+    state: Mutex<State>,
+    health: HealthReporter,
+}
+
+/// What the node is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Starting,
+    Ready,
+    Draining,
+}
+
+impl Readiness {
+    /// The state of a node that starts, and the gRPC health service that reports it.
+    pub async fn starting() -> (Self, HealthServer<impl Health>) {
+        let (health, service) = tonic_health::server::health_reporter();
+        let readiness = Self { state: Mutex::new(State::Starting), health };
+        readiness.tell(ServingStatus::NotServing).await;
+        (readiness, service)
+    }
+
+    /// Reports from now on that the node takes requests, unless it was told to drain while it started.
+    pub async fn ready(&self) {
+        let mut state = self.state.lock().await;
+        if *state == State::Starting {
+            *state = State::Ready;
+            self.tell(ServingStatus::Serving).await;
+        }
+    }
+
+    /// Whether the node is still starting and was not told to drain.
+    pub async fn is_starting(&self) -> bool {
+        *self.state.lock().await == State::Starting
+    }
+
+    /// Reports from now on that the node takes no new requests.
+    pub async fn draining(&self) {
+        let mut state = self.state.lock().await;
+        *state = State::Draining;
+        self.tell(ServingStatus::NotServing).await;
+    }
+
+    async fn tell(&self, status: ServingStatus) {
+        for service in SERVICES {
+            self.health.set_service_status(service, status).await;
+        }
+    }
+
+    async fn answer(&self) -> (StatusCode, &'static str) {
+        match *self.state.lock().await {
+            State::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+            State::Ready => (StatusCode::OK, "ready\n"),
+            State::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+        }
+    }
+}
+
+const ELSEWHERE: &str = "with TLS, metrics are on the clients' port, for those who may see them\n";
+
+impl Connected<IncomingStream<'_, TcpListener>> for Ends {
+    fn connect_info(stream: IncomingStream<'_, TcpListener>) -> Self {
+        Self { from: *stream.remote_addr(), at: stream.io().local_addr().ok() }
+    }
+}
+
+/// Drains the node, if the caller is on this machine.
+async fn prestop(
+    drain_hook: Arc<Drain>,
+    ends: Ends,
+    query: Option<String>,
+    headers: HeaderMap,
+) -> (StatusCode, String) {
+    // A browser on this machine would send the request for any page.
+    if headers.contains_key(header::ORIGIN) {
+        return (StatusCode::FORBIDDEN, "a web page may not ask for this: nothing was done\n".to_owned());
+    }
+    match patience(ends, query.as_deref()) {
+        Ok(patience) => (StatusCode::OK, drain_hook.run(patience).await),
+        Err(refused) => refused,
+    }
+}
+
+/// Checks the caller, and reads the time limit from the query.
+fn patience(ends: Ends, query: Option<&str>) -> Result<Duration, (StatusCode, String)> {
+    if !ends.are_here() {
+        let why = "only a process of the node's own machine may ask for this: nothing was done\n";
+        return Err((StatusCode::FORBIDDEN, why.to_owned()));
+    }
+    let seconds = query.and_then(|query| query.strip_prefix("seconds=")?.parse::<u64>().ok());
+    let seconds = seconds.filter(|seconds| *seconds <= PATIENCE_MAX_S);
+    let unsaid = || {
+        let why = format!("say for how long at most, ?seconds=0 to {PATIENCE_MAX_S}: nothing was done\n");
+        (StatusCode::BAD_REQUEST, why)
+    };
+    seconds.map(Duration::from_secs).ok_or_else(unsaid)
+}
+
+/// Serves until `stop` turns true. Without `metrics`, these are served elsewhere.
+pub async fn serve(
+    listener: TcpListener,
+    metrics: Option<Metrics>,
+    drain_hook: Drain,
+    mut stop: watch::Receiver<bool>,
+) -> std::io::Result<()> {
+    let (readiness, drain_hook) = (drain_hook.readiness.clone(), Arc::new(drain_hook));
+    let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery, headers: HeaderMap| {
+        prestop(drain_hook, ends, query, headers)
+    };
+    let app = Router::new()
+        .route("/metrics", get(move || std::future::ready(figures(metrics.as_ref()))))
+        .route("/healthz", get(|| std::future::ready("ok\n")))
+        .route("/readyz", get(async move || readiness.answer().await))
+        .route("/prestop", post(ask))
+        .fallback((StatusCode::NOT_FOUND, "here are /metrics, /healthz and /readyz\n"));
+    let app = app.into_make_service_with_connect_info::<Ends>();
+    axum::serve(listener, app).with_graceful_shutdown(async move { drop(stop.wait_for(|stop| *stop).await) }).await
+}
+
+fn figures(metrics: Option<&Metrics>) -> Response {
+    match metrics {
+        Some(metrics) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], metrics.render()).into_response(),
+        None => (StatusCode::FORBIDDEN, ELSEWHERE).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Request;
+    use tonic_health::{pb::HealthCheckRequest, server::HealthService};
+
+    use super::*;
+
+    /// The answer of `/readyz`, and that of the health service, which is the same for each name.
+    async fn told(readiness: &Readiness) -> (&'static str, i32) {
+        let service = HealthService::from_health_reporter(readiness.health.clone());
+        let mut answers = Vec::new();
+        for service_name in SERVICES {
+            let request = HealthCheckRequest { service: service_name.to_owned() };
+            answers.push(service.check(Request::new(request)).await.unwrap().into_inner().status);
+        }
+        assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
+        (readiness.answer().await.1, answers[0])
+    }
+
+    #[tokio::test]
+    async fn balancers_that_ask_over_grpc_and_over_http_are_told_the_same() {
+        let (serving, not) = (ServingStatus::Serving as i32, ServingStatus::NotServing as i32);
+        let (readiness, _) = Readiness::starting().await;
+        assert_eq!((readiness.is_starting().await, told(&readiness).await), (true, ("starting\n", not)));
+        readiness.ready().await;
+        assert_eq!((readiness.is_starting().await, told(&readiness).await), (false, ("ready\n", serving)));
+        readiness.draining().await;
+        assert_eq!(told(&readiness).await, ("draining\n", not));
+    }
+
+    #[tokio::test]
+    async fn a_node_that_was_told_to_hand_over_while_it_started_does_not_get_ready() {
+        let (readiness, _) = Readiness::starting().await;
+        readiness.draining().await;
+        readiness.ready().await;
+        assert_eq!(told(&readiness).await, ("draining\n", ServingStatus::NotServing as i32));
+    }
+
+    #[test]
+    fn who_is_elsewhere_is_refused_and_who_is_here_says_for_how_long() {
+        let ends = |from: &str| Ends { from: from.parse().unwrap(), at: Some("10.0.0.7:9400".parse().unwrap()) };
+        let code = |from: &str, query| patience(ends(from), query).map_err(|(code, _)| code);
+        assert_eq!(code("10.0.0.8:4000", Some("seconds=1")), Err(StatusCode::FORBIDDEN));
+        assert_eq!(code("10.0.0.7:4000", Some("seconds=1")), Ok(Duration::from_secs(1)));
+        for query in [None, Some(""), Some("seconds"), Some("seconds=-1"), Some("seconds=3601"), Some("minutes=1")] {
+            assert_eq!(code("127.0.0.1:4000", query), Err(StatusCode::BAD_REQUEST), "{query:?}");
+        }
+    }
+}

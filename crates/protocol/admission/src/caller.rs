@@ -1,0 +1,57 @@
+//! Who calls, and why a caller is turned away.
+
+use std::sync::Arc;
+
+use crate::{Right, Rights};
+
+/// An application or a person, as the credentials of a call show it.
+#[derive(Debug, Clone)]
+pub struct Caller {
+    name: Arc<str>,
+    /// What it may do.
+    pub rights: Arc<Rights>,
+}
+
+impl Caller {
+    /// The name of a caller without credentials.
+    pub const ANONYMOUS: &str = "anonymous";
+    /// The name of a caller whose credentials the node does not know.
+    pub const UNKNOWN: &str = "unknown";
+
+    /// The name says what kind of credentials it has, and whose: `key:shop`, `token:admin.ops`. It holds no secret.
+    pub fn new(name: impl Into<Arc<str>>, rights: Arc<Rights>) -> Self {
+        Self { name: name.into(), rights }
+    }
+
+    /// See [`Caller::new`].
+    pub fn name(&self) -> &Arc<str> {
+        &self.name
+    }
+
+    /// Decides whether it may make a call that needs this right.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn check(&self, needed: Right) -> Result<(), Denial> {
+        if self.rights.have(needed) {
+            return Ok(());
+        }
+        let is_known = !self.rights.cluster.is_empty();
+        let why = match &*self.name {
+            _ if is_known => "your credentials are not enough for this",
+            Self::ANONYMOUS => "you have not shown who you are",
+            _ => "your credentials are not known here",
+        };
+        let message = format!("{why}: nothing was read or written; give {} of this cluster", needed.given_by());
+        Err(Denial { is_known, message })
+    }
+}
+
+/// A caller lacks a right.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Denial {
+    /// Whether the caller has any right at all.
+    pub is_known: bool,
+    /// Says which credentials the call needs.
+    pub message: String,
+}

@@ -1,0 +1,58 @@
+//! One node's part in the database.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dynamo_item::log::Logged;
+use futures_util::future::BoxFuture;
+
+use crate::{
+    TableSchema,
+    catalog::Catalog,
+    indexes::{Indexes, OwnWrites},
+    tasks::{TaskBackend, TaskReport, Tasks, Worked},
+};
+
+/// The node's cache of the catalog, and the work that no client waits for. Every node has one, also without a port
+/// for the API, because it leads partitions like any other.
+pub struct Database<S> {
+    /// The definitions of tables.
+    pub catalog: Catalog<S>,
+    /// What this node's clients have lately changed in global indexes.
+    pub own_writes: OwnWrites,
+    tasks: Tasks<S>,
+    indexes: Indexes<S>,
+}
+
+impl<S> Default for Database<S> {
+    fn default() -> Self {
+        let (catalog, own_writes, tasks, indexes) = Default::default();
+        Database { catalog, own_writes, tasks, indexes }
+    }
+}
+
+impl<S: TableSchema> Database<S> {
+    /// See [`Tasks::step`]. The node repeats this for as long as it serves tables.
+    pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
+        self.tasks.step(&self.catalog, &self.indexes, backend)
+    }
+
+    /// See [`Indexes::run`]. The node runs this once, beside the tasks.
+    pub fn keep_indexes<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
+        self.indexes.run(&self.catalog, backend)
+    }
+
+    /// See [`Indexes::on_logged`].
+    pub fn on_logged(&self, logged: Logged, now_ms: u64) {
+        self.indexes.on_logged(logged, now_ms);
+    }
+
+    /// See [`Indexes::take_repairs`].
+    pub fn take_repairs(&self) -> BTreeMap<Arc<str>, u64> {
+        self.indexes.take_repairs()
+    }
+
+    /// The node's background tasks.
+    pub fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
+        [self.tasks.reports(), self.indexes.reports(now_ms)].concat()
+    }
+}

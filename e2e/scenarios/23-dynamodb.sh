@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154
 # boto3 writes with conditions and counters, while nodes are killed, the cluster grows and an access key is added.
 # Then a rolling restart fails no write of clients that keep their connections, and these spread over all nodes again.
-# subject: crates/operator/src/authority/access_keys.rs crates/node/src/dynamodb/access_keys.rs e2e/lib/table_client.py
-# subject: e2e/images/boto3 e2e/lib/boto3.sh crates/node/src/dynamodb/port.rs
+# subject: crates/operator/src/authority/access_keys.rs crates/node/src/front/dynamodb/access_keys.rs e2e/lib/table_client.py
+# subject: e2e/images/boto3 e2e/lib/boto3.sh crates/node/src/front/dynamodb/port.rs
 # Replaces the function of lib/client.sh, so that client_writes follows boto3.
 client_wrote() { (k logs deployment/web 2>/dev/null || true) | sed -n 's/^\([0-9]*\) writes, .*/\1/p' | tail -n 1; }
 

@@ -4,6 +4,7 @@
 
 mod alerts;
 mod backups;
+mod doors;
 mod dynamodb_port;
 mod output;
 mod tables;

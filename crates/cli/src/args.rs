@@ -14,6 +14,7 @@ use clap::{
     builder::{BoolishValueParser, PathBufValueParser, TypedValueParser},
 };
 use dynamo_client::{CallerFiles, Client, Config, Routing};
+pub use dynamo_terminal::shown::shown;
 use dynamo_version::text;
 use serde::Deserialize;
 
@@ -79,14 +80,6 @@ pub fn key_bytes(key: &OsStr, is_base64: bool) -> Result<Bytes, Failure> {
     dynamo_json::from_base64(key.as_bytes()).map_err(|error| {
         Failure::usage(format!("the key {} is no base64: {error}. Nothing was asked for", Path::new(key).display()))
     })
-}
-
-/// A key in a form for users.
-pub fn shown(key: &[u8]) -> String {
-    match std::str::from_utf8(key) {
-        Ok(text) => text.to_owned(),
-        Err(_) => called::word(OsStr::from_bytes(key)),
-    }
 }
 
 /// Which cluster to ask.

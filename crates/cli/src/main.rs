@@ -4,21 +4,20 @@
 mod args;
 mod bench;
 mod bulk;
-mod called;
 mod change;
 mod commands;
 mod confirm;
 mod console;
-mod exchange;
-mod failure;
 mod local;
 mod output;
 mod patience;
-mod progress;
 mod records;
 mod typed;
 
 use std::process::ExitCode;
+
+use dynamo_exchange as exchange;
+use dynamo_terminal::{called, failure, progress};
 
 /// The nodes of `dynamo local` run in this binary, too, and most of the memory is theirs.
 #[global_allocator]

@@ -1,7 +1,6 @@
 //! Prints results: tables and sentences for users, JSON documents for programs.
 
 use std::{
-    borrow::Cow,
     env,
     io::{self, Write},
 };
@@ -9,9 +8,10 @@ use std::{
 use clap::ValueEnum;
 use comfy_table::{Attribute, Cell, CellAlignment, ContentArrangement, Table, presets};
 pub use dynamo_json::bytes_to_json;
+pub use dynamo_terminal::shown::{bytes_for_people, key_line};
 use serde::Serialize;
 
-use crate::{called, failure::Failure};
+use crate::failure::Failure;
 
 /// For whom the output is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Default)]
@@ -77,29 +77,6 @@ pub fn print_table(table: &Table) -> Result<(), Failure> {
 /// A table without trailing blanks.
 pub fn trimmed(table: &Table) -> String {
     table.to_string().lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
-}
-
-/// A key as one line. It is quoted for a shell if it is not printable text, or if it could be taken for a quoted key.
-pub fn key_line(key: &[u8]) -> Cow<'_, str> {
-    match std::str::from_utf8(key) {
-        Ok(text) if !text.contains(char::is_control) && !text.starts_with("$'") => text.into(),
-        _ => called::escaped(key).into(),
-    }
-}
-
-/// A number of bytes in a form for users.
-pub fn bytes_for_people(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    if bytes < 1024 {
-        return format!("{bytes} B");
-    }
-    let mut value = bytes as f64 / 1024.0;
-    let mut unit = 0;
-    while value >= 1023.95 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    format!("{value:.1} {}", UNITS[unit])
 }
 
 #[cfg(test)]

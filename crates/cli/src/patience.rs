@@ -46,24 +46,29 @@ impl Patience {
     }
 }
 
-/// Parses a duration such as `90s`, `1h30m` or `30d`. Only 0 needs no unit.
+/// Parses a duration such as `90s`, `1.5h`, `1h30m` or `30d`. Only 0 needs no unit.
 pub fn duration(text: &str) -> Result<Duration, String> {
     match milliseconds(text.trim()) {
-        Some(ms) if ms <= LONGEST_MS => Ok(Duration::from_millis(ms)),
+        Some(ms) if ms <= LONGEST_MS as f64 => Ok(Duration::from_micros((ms * 1000.0).round() as u64)),
         Some(_) => Err("that is more than 100 years".to_owned()),
-        None => Err("give a whole number and a unit (ms, s, m for minutes, h, d, w), such as 90s or 1h30m".to_owned()),
+        None => Err("give a number and a unit (ms, s, m for minutes, h, d, w), such as 90s or 1h30m".to_owned()),
     }
 }
 
-fn milliseconds(text: &str) -> Option<u64> {
+/// The same for the length of a measurement, where a number without a unit means seconds.
+pub fn seconds(text: &str) -> Result<Duration, String> {
+    duration(text).or_else(|why| text.parse::<f64>().map_or(Err(why), |number| duration(&format!("{number}s"))))
+}
+
+fn milliseconds(text: &str) -> Option<f64> {
     if text == "0" {
-        return Some(0);
+        return Some(0.0);
     }
-    let (mut rest, mut sum) = (text, 0u64);
+    let (mut rest, mut sum) = (text, 0.0);
     loop {
-        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
         let (unit, ms) = UNITS_MS.iter().find(|(unit, _)| tail.starts_with(unit))?;
-        sum = sum.saturating_add(number.parse::<u64>().ok()?.saturating_mul(*ms));
+        sum += number.parse::<f64>().ok()? * *ms as f64;
         rest = &tail[unit.len()..];
         if rest.is_empty() {
             return Some(sum);
@@ -76,12 +81,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_a_sum_of_whole_numbers_with_units() {
-        for (text, ms) in [("0", 0), ("250ms", 250), (" 90s", 90_000), ("1h30m", 5_400_000), ("1w1d", 691_200_000)] {
+    fn a_duration_is_a_sum_of_numbers_with_units() {
+        for (text, ms) in
+            [("0", 0), ("250ms", 250), (" 90s", 90_000), ("1.5m", 90_000), ("1h30m", 5_400_000), ("1w1d", 691_200_000)]
+        {
             assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "30", "s", "1.5h", "-1s", "1h30", "6months", "1M", "1é", "9999999999999999999w"] {
+        for text in ["", "30", "s", "1.5.h", "NaN", "-1s", "1h30", "6months", "1M", "1é", "9999999999999999999w"] {
             assert!(duration(text).is_err(), "{text}");
+            assert_eq!(seconds(text).ok(), (text == "30").then_some(Duration::from_secs(30)), "{text}");
         }
     }
 }

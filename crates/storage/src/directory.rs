@@ -9,12 +9,14 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Read, Write},
+    io::{self, Read},
     path::{Path, PathBuf},
 };
 
 use parking_lot::Mutex;
 use rustix::{fs::FlockOperation, io::Errno};
+
+use dynamo_files::{Readers, write_atomically};
 
 use crate::error::StoreError;
 
@@ -95,7 +97,7 @@ impl Drop for DataDir {
 }
 
 fn write_format(path: &Path, format: u32) -> io::Result<()> {
-    write_whole(&path.join("FORMAT"), format!("dynamo storage {format}\n").as_bytes())
+    write_atomically(&path.join("FORMAT"), format!("dynamo storage {format}\n").as_bytes(), Readers::All)
 }
 
 fn check_format(path: &Path) -> Result<u32, StoreError> {
@@ -129,23 +131,6 @@ fn check_format(path: &Path) -> Result<u32, StoreError> {
             path: path.to_path_buf(),
             what: format!("{} does not name a format", format_path.display()),
         }),
-    }
-}
-
-/// Writes a file atomically: after a crash it has either its old content or all of the new one.
-pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let fresh = path.with_extension("new");
-    let mut file = File::create(&fresh)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&fresh, path)?;
-    sync_folder(path)
-}
-
-pub(crate) fn sync_folder(of: &Path) -> io::Result<()> {
-    match of.parent() {
-        Some(folder) => File::open(folder)?.sync_all(),
-        None => Ok(()),
     }
 }
 

@@ -18,7 +18,7 @@ use std::{
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::directory::{read_small, sync_folder};
+use crate::directory::read_small;
 
 const SLOT_BYTES: usize = 40;
 const MAGIC: u32 = 0x4859_4431;
@@ -88,7 +88,7 @@ impl HighWaterFile {
     /// Makes the file durable.
     pub fn sync(&self) -> io::Result<()> {
         self.file.sync_all()?;
-        sync_folder(&self.path)
+        dynamo_files::sync_name(&self.path)
     }
 }
 

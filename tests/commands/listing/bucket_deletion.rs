@@ -1,10 +1,12 @@
 //! Deletes buckets, and creates them again.
 
 use dynamo_client::{Code, Delete};
-use dynamo_test_cluster::nodes::Nodes;
+use dynamo_ring::NodeId;
+use dynamo_test_cluster::{nodes::Nodes, pki::CLUSTER};
 use dynamo_test_support::processes::output_of;
 use dynamo_wire::v1::Bucket;
 use futures_util::{StreamExt, stream};
+use serde_json::json;
 
 use super::{MODES, command, create, ends, fill, listed, ok, only, run, says, typed, with_client};
 
@@ -14,6 +16,11 @@ fn begin(nodes: &Nodes, generation: u64) {
     nodes.until("the deletion begins", || begin().is_ok());
 }
 
+/// The nodes wait for six times this before they take a deletion over.
+fn left_to_the_client() -> serde_json::Value {
+    json!({ "timeouts": { "request_ms": 30_000 } })
+}
+
 fn finish(nodes: &Nodes, generation: u64) {
     let finish = || with_client(nodes, async |client| client.finish_bucket_deletion("b", generation).await);
     nodes.until("the deletion ends", || finish().is_ok());
@@ -21,7 +28,7 @@ fn finish(nodes: &Nodes, generation: u64) {
 
 #[test]
 fn a_bucket_that_is_created_again_has_no_old_keys_and_is_safe_from_a_late_deleter() {
-    let nodes = Nodes::start(4);
+    let nodes = Nodes::start_with(4, &left_to_the_client());
     for (first, mode) in (0..).step_by(2).zip(MODES) {
         create(&nodes, "b", mode);
         let context = ok(&nodes, "put k0000 old --bucket b");
@@ -50,7 +57,7 @@ fn a_bucket_that_is_created_again_has_no_old_keys_and_is_safe_from_a_late_delete
 
 #[test]
 fn a_deletion_needs_consent_and_all_nodes_and_goes_on_after_a_crash() {
-    let nodes = Nodes::start(3);
+    let nodes = Nodes::start_with(3, &left_to_the_client());
     create(&nodes, "b", "siblings");
     fill(&nodes, "b", "k", 300);
     refusals_change_nothing(&nodes);
@@ -75,6 +82,30 @@ fn a_deletion_needs_consent_and_all_nodes_and_goes_on_after_a_crash() {
     nodes.until("no node stores a key", || {
         nodes.json(&["status"]).unwrap()["nodes"].as_array().unwrap().iter().all(|node| node["keys"] == 0)
     });
+}
+
+#[test]
+fn the_nodes_finish_a_deletion_that_its_client_has_left() {
+    let nodes = Nodes::start_with(3, &json!({ "timeouts": { "request_ms": 600 } }));
+    for (generation, mode) in (0..).zip(MODES) {
+        create(&nodes, "b", mode);
+        fill(&nodes, "b", "k", 300);
+        begin(&nodes, generation);
+        if generation == 0 {
+            // The member with the lowest id deletes.
+            let away = ["node-1", "node-2"].into_iter().max_by_key(|name| NodeId::initial(CLUSTER, name)).unwrap();
+            nodes.kill(away);
+            nodes.until("a task says what it waits for", || {
+                let tasks = String::from_utf8(run(&nodes, "tasks").stdout).unwrap();
+                tasks.lines().any(|line| line.contains("delete-bucket") && line.contains(away))
+            });
+            nodes.restart(away);
+        }
+        nodes.until("the bucket is gone", || says(&run(&nodes, "bucket describe b"), 2, "there is no bucket"));
+        nodes.until("no node stores a key", || {
+            nodes.json(&["status"]).unwrap()["nodes"].as_array().unwrap().iter().all(|node| node["keys"] == 0)
+        });
+    }
 }
 
 fn refusals_change_nothing(nodes: &Nodes) {

@@ -11,6 +11,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use dynamo_text::ini::{self, LeadingSign, Line, unquoted};
 use object_store::{CredentialProvider, aws::AwsCredential};
 use parking_lot::Mutex;
 
@@ -130,26 +131,17 @@ fn read(path: &Path) -> Result<Arc<AwsCredential>, Error> {
 /// file of shell variables works, too.
 fn profiles(text: &str) -> BTreeMap<&str, BTreeMap<String, &str>> {
     let (mut profiles, mut profile) = (BTreeMap::<_, BTreeMap<_, _>>::new(), "");
-    for line in text.split(['\n', '\r']).map(without_comment) {
-        if let Some((name, _)) = line.strip_prefix('[').and_then(|line| line.split_once(']')) {
-            profile = unquoted(name.trim().trim_start_matches("profile "));
-        } else if let Some((name, value)) = line.trim_start_matches("export ").split_once(['=', ':']) {
-            profiles.entry(profile).or_default().insert(name.trim().to_ascii_uppercase(), unquoted(value));
+    for (_, line) in ini::lines(text, LeadingSign::Value) {
+        match line {
+            Line::Section(name) => profile = unquoted(name.trim_start_matches("profile ").trim()),
+            Line::Setting(name, value) => {
+                let name = name.trim_start_matches("export ").trim().to_ascii_uppercase();
+                profiles.entry(profile).or_default().insert(name, unquoted(value));
+            }
+            Line::Other => {}
         }
     }
     profiles
-}
-
-/// A comment begins the line, or follows a blank. A value may still begin with its sign.
-fn without_comment(line: &str) -> &str {
-    let lacks_value = |before: &str| before.split_once('=').is_some_and(|(_, value)| value.trim().is_empty());
-    let ends = |before: &&str| before.is_empty() || (before.ends_with([' ', '\t']) && !lacks_value(before));
-    line.match_indices(['#', ';']).map(|(at, _)| &line[..at]).find(ends).unwrap_or(line).trim()
-}
-
-fn unquoted(value: &str) -> &str {
-    let value = value.trim();
-    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
 }
 
 fn assemble(origin: &str, get: impl Fn(&str) -> Result<Option<String>, Error>) -> Result<Arc<AwsCredential>, Error> {

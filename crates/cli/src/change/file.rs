@@ -3,6 +3,7 @@
 
 use std::{fs, path::Path};
 
+use dynamo_files::{Readers, write_atomically};
 use dynamo_wire::v1::{
     JoinEdit, LeaveEdit, RemoveEdit, ReplaceEdit, RingEdit, UpdateEdit,
     ring_edit::Edit::{Join, Leave, Remove, Replace, Update},
@@ -10,10 +11,7 @@ use dynamo_wire::v1::{
 use serde::{Deserialize, Serialize};
 
 use super::meant::Meant;
-use crate::{
-    failure::Failure,
-    local::layout::{Readers, write_atomically},
-};
+use crate::failure::Failure;
 
 const HEAD: &str =
     "# A planned change of the ring. `dynamo ring apply --plan FILE` applies it to the version of the ring that

@@ -60,10 +60,10 @@ pub struct Command {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000_000), value_name = "PER_SECOND")]
     rate: Option<u32>,
     /// How long to measure (30s, 2m, 500ms)
-    #[arg(long, default_value = "30s", value_parser = duration)]
+    #[arg(long, default_value = "30s", value_parser = crate::patience::seconds)]
     duration: Duration,
     /// How long to run before that
-    #[arg(long, default_value = "5s", value_parser = duration)]
+    #[arg(long, default_value = "5s", value_parser = crate::patience::seconds)]
     warmup: Duration,
     /// Which key next
     #[arg(long, value_enum, default_value_t)]
@@ -205,35 +205,5 @@ impl Command {
             "r": self.r,
             "w": self.w,
         })
-    }
-}
-
-/// Parses `30s`, `2m`, `1.5h` or `500ms`. A number without a unit means seconds.
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let seconds = match &text[digits.len()..] {
-        "ms" => 0.001,
-        "" | "s" => 1.0,
-        "m" => 60.0,
-        "h" => 3600.0,
-        unit => return Err(format!("no unit {unit:?}: ms, s, m or h")),
-    };
-    let number: f64 = digits.parse().map_err(|_| "expected a number and a unit, like 30s".to_owned())?;
-    Duration::try_from_secs_f64(number * seconds).map_err(|error| error.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_read_as_people_write_them() {
-        assert_eq!(duration("30s").unwrap(), Duration::from_secs(30));
-        assert_eq!(duration("1.5m").unwrap(), Duration::from_secs(90));
-        assert_eq!(duration("500ms").unwrap(), Duration::from_millis(500));
-        assert_eq!(duration("7").unwrap(), Duration::from_secs(7));
-        for bad in ["", "s", "3 parsecs", "-1s", "NaN", "infs"] {
-            assert!(duration(bad).is_err(), "{bad}");
-        }
     }
 }

@@ -23,8 +23,8 @@ Examples:
   dynamo bucket delete sessions          # counts its keys, and asks
   dynamo bucket delete sessions --yes
 
-All nodes have to be up. The bucket refuses its clients as soon as you confirm. If the command is interrupted, run it \
-again. After a cluster's first deletion its nodes can't go back to release 0.1.0.";
+All nodes have to be up. The bucket refuses its clients as soon as you confirm. If the command is interrupted, the \
+nodes finish the deletion. After a cluster's first deletion its nodes can't go back to release 0.1.0.";
 
 /// Deletes a bucket with all its keys
 #[derive(Debug, Args)]
@@ -48,13 +48,15 @@ impl Command {
         let (client, progress) = (self.endpoint.connect().await?, Progress::default());
         let state = self.patience.repeat(&progress, || client.plan_bucket_deletion(&self.name)).await?;
         let deletion = Deletion { name: &self.name, state, client, patience: self.patience, progress };
-        deletion.confirm(self.yes).await?;
+        let found = deletion.confirm(self.yes).await?;
         let deleted = deletion.run().await.map_err(|error| {
             let again = self.endpoint.command(&format!("bucket delete {}", self.name));
             let message =
                 format!("{error}. The bucket may be partly deleted, and refuse its clients. Run `{again}` again");
             Failure::Told(exit_of(&error.code), message)
         })?;
+        // The nodes help with a deletion that takes long.
+        let deleted = deleted.max(found);
         if self.output.json() {
             return output::document(&json!({ "bucket": self.name, "deleted": deleted }));
         }
@@ -72,20 +74,21 @@ struct Deletion<'a> {
 }
 
 impl Deletion<'_> {
-    async fn confirm(&self, yes: bool) -> Result<(), Failure> {
+    /// Returns the number of keys.
+    async fn confirm(&self, yes: bool) -> Result<u64, Failure> {
         let name = self.name;
         let count = self.keys(self.state.deleting).await?.count().await?;
         let keys = counted(count.keys, "key");
         if self.state.deleting {
             count.show(&format!("Bucket {name} is being deleted, and has {keys} left"));
-            return confirm::ask("Finish the deletion?", yes);
+            return confirm::ask("Finish the deletion?", yes).map(|()| count.keys);
         }
         count.show(&format!("Bucket {name} has {keys}"));
         if yes {
-            return Ok(());
+            return Ok(count.keys);
         }
         let prompt = format!("This can't be undone. Type the bucket's name to delete it ({name}): ");
-        if confirm::answer(&prompt, "Confirm with --yes")? == name { Ok(()) } else { Err(confirm::declined()) }
+        if confirm::answer(&prompt, "Confirm with --yes")? == name { Ok(count.keys) } else { Err(confirm::declined()) }
     }
 
     /// Returns the number of keys that it has deleted.

@@ -9,15 +9,9 @@ use tokio::sync::mpsc;
 
 use crate::{
     args,
+    exchange::input::{self, Input},
     failure::Failure,
-    records::{
-        Record,
-        input::{self, Input},
-        insist,
-        key::Problem,
-        lanes,
-        summary::Progress,
-    },
+    records::{Record, insist, key::Problem, lanes, summary::Progress},
 };
 
 const EXAMPLES: &str = "\

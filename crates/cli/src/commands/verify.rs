@@ -16,12 +16,12 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::{
     args,
+    exchange::input::{self, Input},
     failure::Failure,
     records::{
-        Record,
-        input::{self, Input, Item},
-        insist,
+        Record, insist,
         key::Problem,
+        keyed::{self, Item},
         lanes,
         summary::Progress,
     },
@@ -103,7 +103,7 @@ fn index(file: &Path, key_field: &str) -> io::Result<(File, HashMap<u128, u64>)>
         }
     };
     let (mut last, mut number) = (HashMap::new(), 0);
-    Input::new(input.try_clone()?, None).read(key_field, |item| {
+    keyed::read(Input::new(input.try_clone()?, None), key_field, |item| {
         if let Item::Record(record) = item {
             number += 1;
             last.insert(xxh3_128(&record.key), number);

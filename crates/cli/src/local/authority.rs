@@ -7,11 +7,12 @@
 use std::{fs, io};
 
 use dynamo_client::CallerFiles;
+use dynamo_files::{Readers, write_atomically};
 use dynamo_tls::{Name, Role};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType};
 use serde_json::{Value, json};
 
-use super::layout::{Layout, NodePlan, Readers, write_atomically};
+use super::layout::{Layout, NodePlan};
 use crate::failure::Failure;
 
 /// The hosts for which the certificates are valid.

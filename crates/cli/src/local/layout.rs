@@ -2,9 +2,7 @@
 
 use std::{
     fs::{self, File, TryLockError},
-    io::{self, Write},
     net::TcpListener,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
@@ -212,30 +210,11 @@ pub fn is_free(layout: &Layout, port: u16) -> bool {
     check_ports(&[layout.plan(0, String::new(), 1, port)]).is_ok()
 }
 
-/// Who may read a file.
-#[derive(Debug, Clone, Copy)]
-pub enum Readers {
-    /// Only the user who runs the cluster: the file holds its secret.
-    Owner = 0o600,
-    /// All users that the umask allows.
-    All = 0o666,
-}
-
-/// Replaces a file. A reader sees either the old file or the new one, and never a part.
-pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    // A file that a crash left behind may have other permissions.
-    let _ = fs::remove_file(&partial);
-    let mut file = File::options().write(true).create_new(true).mode(readers as u32).open(&partial)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&partial, path)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::local::settings::{Asked, Settings};
+    use dynamo_files::{Readers, write_atomically};
 
     fn plans(dir: &Path, port: u16) -> Vec<NodePlan> {
         let layout = Layout::new(dir).unwrap();

@@ -7,13 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use dynamo_files::{Readers, write_atomically};
 use dynamo_node::cgroup_limits::Machine;
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 
 use super::{
     authority::Authority,
-    layout::{Layout, NodePlan, Readers, address, write_atomically},
+    layout::{Layout, NodePlan, address},
     roster::{Added, Left, Replacing},
 };
 use crate::failure::Failure;

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, convert::Infallible, fs, io, path::PathBuf, time::Duration};
 
+use dynamo_files::{Readers, write_atomically};
 use indicatif::ProgressBar;
 use rustix::process::Signal;
 use serde_json::json;
@@ -15,7 +16,7 @@ use tokio::{
 use super::{
     control::{Asked, Reply, Row},
     dynamodb::{self, Endpoint},
-    layout::{Layout, NodePlan, Readers, address, write_atomically},
+    layout::{Layout, NodePlan, address},
     node_process::NodeProcess,
     roster::id_of,
     settings::{Flags, Settings, node_yaml},

@@ -3,13 +3,14 @@
 
 use std::{future::Future, ops::ControlFlow};
 
+use dynamo_exchange::input::Input;
 use dynamo_text::NotText;
 use tokio::{sync::mpsc, task::JoinSet};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     Record,
-    input::{Input, Item},
+    keyed::{self, Item},
     summary::Progress,
 };
 use crate::failure::Failure;
@@ -48,7 +49,7 @@ pub async fn run<W: Future<Output = ()> + Send + 'static>(
     let reader = tokio::task::spawn_blocking(move || {
         let position = input.position();
         let (mut records, mut bad) = (0usize, 0usize);
-        input.read(&key_field, |item| {
+        keyed::read(input, &key_field, |item| {
             told.position(position.get());
             match item {
                 Item::Bad(line, problem) => {

@@ -1,13 +1,13 @@
 //! Files of records for `load` and `verify`. The key of a record is one of its fields. The value is the text of the
 //! whole record.
 //!
-//! - `input`: reads a file
+//! - `keyed`: reads a file
 //! - `key`: finds the key
 //! - `lanes`: divides records among workers
 //! - `summary`: counts the results
 
-pub mod input;
 pub mod key;
+pub mod keyed;
 pub mod lanes;
 pub mod summary;
 

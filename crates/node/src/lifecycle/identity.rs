@@ -7,10 +7,11 @@
 
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
 };
 
+use dynamo_files::{Readers, temporary, write_atomically};
 use dynamo_ring::NodeId;
 use rustix::{fs::FlockOperation, io::Errno};
 use serde::{Deserialize, Serialize};
@@ -282,18 +283,8 @@ fn holds_data(dir: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-fn temporary(path: &Path) -> PathBuf {
-    path.with_extension("yaml.new")
-}
-
-/// Replaces the file. A crash leaves either the old file or the new one.
 fn write(path: &Path, identity: &Identity) -> io::Result<()> {
-    let new = temporary(path);
-    let mut file = File::create(&new)?;
-    file.write_all(config::to_yaml(identity).as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&new, path)?;
-    File::open(path.parent().expect("a file in a directory"))?.sync_all()
+    write_atomically(path, config::to_yaml(identity).as_bytes(), Readers::All)
 }
 
 #[cfg(test)]

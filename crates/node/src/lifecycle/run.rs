@@ -334,6 +334,7 @@ impl Assembly {
         tasks.spawn(api.clone().run_tasks(end.clone()));
         tasks.spawn(losses::save_given_up(node.clone(), api.clone(), end.clone()));
         let records = NodeRecords::new(node.clone(), membership.clone(), api.clone(), network.identity(), config);
+        tasks.spawn(records.clone().finish_deletions(end.clone()));
         let peers = PeerCalls::new(network.identity(), membership.clone());
         let insight = Arc::new(InsightService { node: node.clone(), peers });
         let files = FilesOpen::here().without(listeners.dynamodb.as_ref().map_or(0, |port| port.connections));
@@ -350,7 +351,12 @@ impl Assembly {
             node: node.clone(),
             membership: membership.clone(),
             dynamodb: DynamoDbAdminService { api: api.clone(), port: dynamodb.clone() },
-            tasks: TasksService { node: node.clone(), api, maintenance: ring_admin.maintenance_status() },
+            tasks: TasksService {
+                node: node.clone(),
+                api,
+                records: records.clone(),
+                maintenance: ring_admin.maintenance_status(),
+            },
             ring: ring_admin,
             records: records.clone(),
             insight: insight.clone(),

@@ -8,6 +8,7 @@
 //! | `datasets` | finds, describes and creates buckets and DynamoDB tables |
 //! | `pages`, `listing` | one page of a scan, and a stream of keys that is made of pages |
 //! | `store` | writes records |
+//! | `deletion` | finishes the deletion of a bucket |
 //! | `streams` | reads the streams of DynamoDB tables |
 //! | `archive` | answers the archiver |
 //! | `peers`, `replica` | asks other nodes, and answers them |
@@ -16,6 +17,7 @@
 
 mod archive;
 mod datasets;
+mod deletion;
 mod listing;
 mod observe;
 mod pages;
@@ -58,6 +60,7 @@ pub struct NodeRecords {
     /// Scans of buckets leave half of the store's reading threads to requests. Further reads wait.
     reads: Semaphore,
     window: Window,
+    deletion: Mutex<Option<deletion::Deletion>>,
     metrics: RecordMetrics,
 }
 
@@ -79,6 +82,7 @@ impl NodeRecords {
             pages: Semaphore::new(PAGES),
             reads: Semaphore::new((config.storage.readers / 2).max(1)),
             window: Window::new(&config.limits),
+            deletion: Mutex::default(),
             metrics: RecordMetrics::new(),
         })
     }

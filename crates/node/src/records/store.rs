@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// The most records in a call.
-const RECORDS_MAX: usize = 1000;
+pub(super) const RECORDS_MAX: usize = 1000;
 /// Records that have not begun after this time are refused, so that the caller gets an answer before it gives up.
 const CALL_TIME: Duration = Duration::from_secs(30);
 /// A bucket's group with fewer records is not worth a question to each home.

@@ -4,6 +4,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use dynamo_item::codec::Codec;
+use dynamo_reader::{Reader, Unreadable};
 use dynamo_ring::{
     NodeId,
     register::{self, Value},
@@ -108,6 +109,27 @@ pub enum Answer {
 /// Why bytes are no question or answer. Nothing was done with them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed(pub String);
+
+impl From<Unreadable> for Malformed {
+    fn from(unreadable: Unreadable) -> Self {
+        Self(unreadable.why().into())
+    }
+}
+
+pub(crate) type Input<'a> = Reader<'a, Malformed>;
+
+pub(crate) fn put_partitions<'a>(
+    out: &mut Vec<u8>,
+    partitions: impl IntoIterator<Item = &'a u16, IntoIter: ExactSizeIterator>,
+) {
+    let partitions = partitions.into_iter();
+    out.extend_from_slice(&(partitions.len() as u32).to_be_bytes());
+    partitions.for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
+}
+
+pub(crate) fn read_partitions<T: FromIterator<u16>>(input: &mut Input<'_>) -> Result<T, Malformed> {
+    (0..input.u32()?).map(|_| input.u16()).collect()
+}
 
 impl fmt::Display for Malformed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

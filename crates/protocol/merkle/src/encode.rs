@@ -19,7 +19,8 @@ use std::fmt;
 
 use crate::message::{Message, Reply, Request};
 use crate::roots::{Roots, RootsAnswer};
-use input::Input;
+use dynamo_reader::Unreadable;
+use input::MessageReader;
 use output::Output;
 
 /// The format of messages that is written, and the newest that is read.
@@ -67,6 +68,16 @@ impl fmt::Display for DecodeError {
 
 impl std::error::Error for DecodeError {}
 
+impl From<Unreadable> for DecodeError {
+    fn from(unreadable: Unreadable) -> Self {
+        match unreadable {
+            Unreadable::Truncated => Self::Truncated,
+            Unreadable::TrailingBytes => Self::TrailingBytes,
+            Unreadable::NotCanonical(what) => Self::NotCanonical(what),
+        }
+    }
+}
+
 impl Message {
     /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
@@ -94,31 +105,31 @@ impl Message {
 
     /// Reads an encoding.
     pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
-        let mut input = Input::new(bytes);
-        match input.u8()? {
+        let mut reader = MessageReader::new(bytes);
+        match reader.input.u8()? {
             FORMAT => {}
             0 => return Err(DecodeError::NotCanonical("format 0")),
             found => return Err(DecodeError::NewerFormat { found }),
         }
-        let message = match input.u8()? {
+        let message = match reader.input.u8()? {
             ROOTS => {
-                let (round, epoch) = (input.u32()?, input.number()?);
-                Message::Roots(Roots { round, epoch, roots: input.roots()? })
+                let (round, epoch) = (reader.input.narrow()?, reader.input.varint()?);
+                Message::Roots(Roots { round, epoch, roots: reader.roots()? })
             }
             ROOTS_ANSWER => {
-                let (round, epoch) = (input.u32()?, input.number()?);
-                let (differing, refused) = (input.partitions()?, input.partitions()?);
+                let (round, epoch) = (reader.input.narrow()?, reader.input.varint()?);
+                let (differing, refused) = (reader.partitions()?, reader.partitions()?);
                 Message::RootsAnswer(RootsAnswer { round, epoch, differing, refused })
             }
             kind @ (ASK_NODES | ASK_PAGES) => {
-                let (call, epoch, shape) = (input.call()?, input.number()?, input.shape()?);
-                Message::Request(Request { call, epoch, shape, ask: input.ask(kind)? })
+                let (call, epoch, shape) = (reader.call()?, reader.input.varint()?, reader.shape()?);
+                Message::Request(Request { call, epoch, shape, ask: reader.ask(kind)? })
             }
             kind @ (ANSWER_NODES | ANSWER_PAGES | REFUSED) => {
-                Message::Reply(Reply { call: input.call()?, answer: input.answer(kind)? })
+                Message::Reply(Reply { call: reader.call()?, answer: reader.answer(kind)? })
             }
             _ => return Err(DecodeError::NotCanonical("a message of unknown kind")),
         };
-        if input.is_at_end() { Ok(message) } else { Err(DecodeError::TrailingBytes) }
+        if reader.input.rest().is_empty() { Ok(message) } else { Err(DecodeError::TrailingBytes) }
     }
 }

@@ -4,6 +4,7 @@
 //! Numbers are big-endian, and names have a length byte. The check is the first half of the MD5 of everything before
 //! it. Decoding accepts only a ring that passes [`Ring::check`], and never panics.
 
+use dynamo_reader::{Reader, Unreadable};
 use md5::{Digest, Md5};
 
 use crate::{
@@ -65,17 +66,14 @@ impl Ring {
         if check(body) != sum {
             return Err(RingError::Malformed("its check does not fit"));
         }
-        let mut input = Input(&body[1..]);
-        let epoch = u64::from_be_bytes(input.take()?);
-        let partitions = PartitionCount::try_from(u32::from_be_bytes(input.take()?))?;
-        let [n] = input.take()?;
-        let count = u16::from_be_bytes(input.take()?);
-        let members = (0..count).map(|_| input.member()).collect::<Result<Vec<_>, _>>()?;
-        let owners =
-            (0..partitions.get()).map(|_| input.take().map(u16::from_be_bytes)).collect::<Result<Vec<_>, _>>()?;
-        if !input.0.is_empty() {
-            return Err(RingError::Malformed("bytes after its end"));
-        }
+        let mut input = Reader::<RingError>::new(&body[1..]);
+        let epoch = input.u64()?;
+        let partitions = PartitionCount::try_from(input.u32()?)?;
+        let [n] = input.array()?;
+        let count = input.u16()?;
+        let members = (0..count).map(|_| member(&mut input)).collect::<Result<Vec<_>, _>>()?;
+        let owners = (0..partitions.get()).map(|_| input.u16()).collect::<Result<Vec<_>, _>>()?;
+        input.end()?;
         Ring::from_parts(epoch, partitions, n, members, owners)
     }
 }
@@ -94,26 +92,18 @@ pub(crate) fn check(body: &[u8]) -> [u8; CHECK] {
     digest[..CHECK].try_into().expect("half of it")
 }
 
-/// The bytes that are still to be read.
-pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
+pub(crate) fn member<E: From<Unreadable>>(input: &mut Reader<'_, E>) -> Result<Member, E> {
+    let (id, weight) = (NodeId(input.u128()?), input.u32()?);
+    let mut text = || {
+        let length = input.u8()?;
+        let text = String::from_utf8(input.take(length.into())?.to_vec());
+        text.map_err(|_| E::from(Unreadable::NotCanonical("a name that is no text")))
+    };
+    Ok(Member { id, weight, name: text()?, zone: text()? })
+}
 
-impl Input<'_> {
-    pub(crate) fn take<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], RingError> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(RingError::Malformed("it ends too early"))?;
-        self.0 = rest;
-        Ok(*taken)
-    }
-
-    fn text(&mut self) -> Result<String, RingError> {
-        let [length] = self.take()?;
-        let (taken, rest) = self.0.split_at_checked(length.into()).ok_or(RingError::Malformed("it ends too early"))?;
-        self.0 = rest;
-        String::from_utf8(taken.to_vec()).map_err(|_| RingError::Malformed("a name that is no text"))
-    }
-
-    pub(crate) fn member(&mut self) -> Result<Member, RingError> {
-        let id = NodeId(u128::from_be_bytes(self.take()?));
-        let weight = u32::from_be_bytes(self.take()?);
-        Ok(Member { id, weight, name: self.text()?, zone: self.text()? })
+impl From<Unreadable> for RingError {
+    fn from(unreadable: Unreadable) -> Self {
+        Self::Malformed(unreadable.why())
     }
 }

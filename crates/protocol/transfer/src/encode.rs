@@ -7,8 +7,8 @@
 //! - An answer is `epoch | sealed and whole u8`, then the question's name and what is answered.
 //! - A step down the tree and its answer are messages of `merkle`, which come last.
 //!
-//! Decoding accepts only what encoding produces, and never panics. It allocates at most a few times the input. States
-//! are slices of the input.
+//! Decoding accepts only what encoding produces, and never panics. It allocates at most a few times the reader. States
+//! are slices of the reader.
 
 mod input;
 mod output;
@@ -17,9 +17,10 @@ use std::fmt;
 
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Message};
+use dynamo_reader::Unreadable;
 
 use crate::question::{Answer, Ask, Page, Question, Refused, Reply};
-pub(crate) use input::Input;
+pub(crate) use input::MessageReader;
 pub(crate) use output::Output;
 
 /// The format of questions and answers that is written, and the newest that is read.
@@ -61,6 +62,16 @@ pub enum DecodeError {
     NotCanonical(&'static str),
     /// The step down the tree can't be read.
     Tree(merkle::DecodeError),
+}
+
+impl From<Unreadable> for DecodeError {
+    fn from(unreadable: Unreadable) -> Self {
+        match unreadable {
+            Unreadable::Truncated => Self::Truncated,
+            Unreadable::TrailingBytes => Self::TrailingBytes,
+            Unreadable::NotCanonical(what) => Self::NotCanonical(what),
+        }
+    }
 }
 
 impl fmt::Display for DecodeError {
@@ -120,22 +131,22 @@ impl Question {
 
     /// Reads an encoding.
     pub fn decode(bytes: &Bytes) -> Result<Question, DecodeError> {
-        let (kind, mut input) = Input::begin(bytes)?;
+        let (kind, mut reader) = MessageReader::begin(bytes)?;
         if kind == ASK_TREE {
-            let Message::Request(request) = Message::decode(input.rest())? else {
+            let Message::Request(request) = Message::decode(reader.input.rest())? else {
                 return Err(DecodeError::NotCanonical("no step down the tree"));
             };
             let merkle::Request { call, epoch, shape, ask } = request;
             return Ok(Question { call, epoch, ask: Ask::Tree { shape, ask } });
         }
-        let (call, epoch) = (input.call()?, input.number()?);
+        let (call, epoch) = (reader.call()?, reader.input.varint()?);
         let ask = match kind {
-            ASK_FETCH => Ask::Fetch { bytes_max: input.u32()?, keys: input.list(2, Input::key)? },
-            ASK_PUSH => Ask::Push(input.records()?),
-            ASK_PAGE => Ask::Page { bytes_max: input.u32()?, after: input.key_or_none()? },
+            ASK_FETCH => Ask::Fetch { bytes_max: reader.input.narrow()?, keys: reader.list(2, MessageReader::key)? },
+            ASK_PUSH => Ask::Push(reader.records()?),
+            ASK_PAGE => Ask::Page { bytes_max: reader.input.narrow()?, after: reader.key_or_none()? },
             _ => return Err(DecodeError::NotCanonical("a question of unknown kind")),
         };
-        input.end().map(|()| Question { call, epoch, ask })
+        reader.input.end().map(|()| Question { call, epoch, ask })
     }
 }
 
@@ -179,14 +190,14 @@ impl Answer {
 
     /// Reads an encoding.
     pub fn decode(bytes: &Bytes) -> Result<Answer, DecodeError> {
-        let (kind, mut input) = Input::begin(bytes)?;
-        let (epoch, bits) = (input.number()?, input.u8()?);
+        let (kind, mut reader) = MessageReader::begin(bytes)?;
+        let (epoch, bits) = (reader.input.varint()?, reader.input.u8()?);
         if bits > 3 {
             return Err(DecodeError::NotCanonical("an unknown bit"));
         }
         let (sealed, whole) = (bits & 1 != 0, bits & 2 != 0);
         if kind == TREE {
-            return match Message::decode(input.rest())? {
+            return match Message::decode(reader.input.rest())? {
                 Message::Reply(merkle::Reply { answer: merkle::Answer::Refused { .. }, .. }) => {
                     Err(DecodeError::NotCanonical("a refusal within an answer"))
                 }
@@ -196,20 +207,20 @@ impl Answer {
                 _ => Err(DecodeError::NotCanonical("no answer to a step down the tree")),
             };
         }
-        let call = input.call()?;
+        let call = reader.call()?;
         let reply = match kind {
-            FETCHED => Reply::Fetched(input.list(1, Input::stored)?),
-            PUSHED => Reply::Pushed { refused: input.u32()? },
+            FETCHED => Reply::Fetched(reader.list(1, MessageReader::stored)?),
+            PUSHED => Reply::Pushed { refused: reader.input.narrow()? },
             PAGE => {
-                let (damaged, go_on) = (input.u32()?, input.key_or_none()?);
-                Reply::Page(Page { records: input.records()?, damaged, go_on })
+                let (damaged, go_on) = (reader.input.narrow()?, reader.key_or_none()?);
+                Reply::Page(Page { records: reader.records()?, damaged, go_on })
             }
             REFUSED => {
-                let reason = REASONS.get(usize::from(input.u8()?)).copied();
+                let reason = REASONS.get(usize::from(reader.input.u8()?)).copied();
                 Reply::Refused(reason.ok_or(DecodeError::NotCanonical("an unknown reason"))?)
             }
             _ => return Err(DecodeError::NotCanonical("an answer of unknown kind")),
         };
-        input.end().map(|()| Answer { call, epoch, sealed, whole, reply })
+        reader.input.end().map(|()| Answer { call, epoch, sealed, whole, reply })
     }
 }

@@ -134,11 +134,11 @@ impl ContextCodec {
         if sealed[5..HEAD] != self.key(bucket, key) {
             return Err(ContextError::OtherKey);
         }
-        let mut rest = Input(&sealed[HEAD..]);
+        let mut rest = Input::new(&sealed[HEAD..]);
         let damaged = |_: DecodeError| ContextError::Damaged;
         let causality = Causality::decode_from(&mut rest).map_err(damaged)?;
         let latest = rest.u64().map_err(damaged)?;
-        if rest.is_at_end() { Ok((causality, Timestamp(latest))) } else { Err(ContextError::Damaged) }
+        if rest.end().is_ok() { Ok((causality, Timestamp(latest))) } else { Err(ContextError::Damaged) }
     }
 
     fn key(&self, bucket: &str, key: &[u8]) -> [u8; 8] {

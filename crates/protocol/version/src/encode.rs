@@ -20,6 +20,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use dynamo_reader::{Reader, Unreadable, put_bytes, put_varint};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
@@ -76,6 +77,16 @@ impl fmt::Display for DecodeError {
 }
 
 impl std::error::Error for DecodeError {}
+
+impl From<Unreadable> for DecodeError {
+    fn from(unreadable: Unreadable) -> Self {
+        match unreadable {
+            Unreadable::Truncated => Self::Truncated,
+            Unreadable::TrailingBytes => Self::TrailingBytes,
+            Unreadable::NotCanonical(what) => Self::NotCanonical(what),
+        }
+    }
+}
 
 impl SiblingSet {
     /// The canonical encoding (§4.4): equal sets have equal bytes.
@@ -135,7 +146,7 @@ impl SiblingSet {
     /// # Errors
     /// The bytes are not what [`SiblingSet::encode`] gives, or a newer version wrote them.
     pub fn decode(encoded: Bytes) -> Result<Self, DecodeError> {
-        let mut input = Input(&encoded);
+        let mut input = Input::new(&encoded);
         match input.u8()? {
             PLAIN | FORMAT => {}
             0 => return Err(DecodeError::NotCanonical("format 0")),
@@ -155,9 +166,7 @@ impl SiblingSet {
             }
             set.siblings.push(sibling);
         }
-        if !input.is_at_end() {
-            return Err(DecodeError::TrailingBytes);
-        }
+        input.end()?;
         if count == 0 && !set.causality.is_empty() {
             // No write leaves such a state. If it were accepted, a key with acknowledged writes would seem never
             // written.
@@ -188,7 +197,7 @@ impl SiblingSet {
             VALUE => Payload::Value(encoded.slice_ref(input.bytes()?)),
             ENTRY if encoded[0] == FORMAT => {
                 let packed = input.bytes()?;
-                Input(packed).bytes()?;
+                Input::new(packed).bytes()?;
                 Payload::Entry(Entry(encoded.slice_ref(packed)))
             }
             SHARE if encoded[0] == FORMAT => Payload::Share(input.u64()?.cast_signed()),
@@ -262,8 +271,8 @@ impl Causality {
     /// Decodes into an empty history.
     fn fill_from(&mut self, input: &mut Input<'_>) -> Result<(), DecodeError> {
         for _ in 0..input.count(ENTRY_BYTES_MIN)? {
-            let actor = input.actor()?;
-            self.vector.push((actor, input.counter()?));
+            let actor = read_actor(input)?;
+            self.vector.push((actor, read_counter(input)?));
         }
         // The vector is looked up by index and by binary search below, so its order is checked first.
         if !self.is_normal() {
@@ -297,7 +306,7 @@ impl Causality {
     fn get_dot(&self, input: &mut Input<'_>) -> Result<Dot, DecodeError> {
         let actor = match input.varint()? {
             0 => {
-                let actor = input.actor()?;
+                let actor = read_actor(input)?;
                 if self.counter(&actor) > 0 {
                     return Err(DecodeError::NotCanonical("an actor spelled out that the vector has"));
                 }
@@ -309,7 +318,7 @@ impl Causality {
                 entry.0
             }
         };
-        Ok(Dot { actor, counter: input.counter()? })
+        Ok(Dot { actor, counter: read_counter(input)? })
     }
 }
 
@@ -319,102 +328,18 @@ fn put_actor(out: &mut Vec<u8>, actor: &Actor) {
     put_varint(out, actor.key_epoch);
 }
 
+pub(crate) type Input<'a> = Reader<'a, DecodeError>;
+
 #[inline]
-pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_varint(out, bytes.len() as u64);
-    out.extend_from_slice(bytes);
+fn read_actor(input: &mut Input<'_>) -> Result<Actor, DecodeError> {
+    Ok(Actor { node: input.u128()?, incarnation: input.varint()?, key_epoch: input.varint()? })
 }
 
 #[inline]
-fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-/// The bytes that are still to be read.
-pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
-
-impl<'a> Input<'a> {
-    pub(crate) fn is_at_end(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(crate) fn u64(&mut self) -> Result<u64, DecodeError> {
-        Ok(u64::from_be_bytes(self.array()?))
-    }
-
-    fn u8(&mut self) -> Result<u8, DecodeError> {
-        let (first, rest) = self.0.split_first().ok_or(DecodeError::Truncated)?;
-        self.0 = rest;
-        Ok(*first)
-    }
-
-    /// Reads a length, and as many bytes.
-    #[inline(always)]
-    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
-        let length = usize::try_from(self.varint()?).map_err(|_| DecodeError::Truncated)?;
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Truncated)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    fn array<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], DecodeError> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::Truncated)?;
-        self.0 = rest;
-        Ok(*taken)
-    }
-
-    #[inline]
-    fn actor(&mut self) -> Result<Actor, DecodeError> {
-        let node = u128::from_be_bytes(self.array()?);
-        Ok(Actor { node, incarnation: self.varint()?, key_epoch: self.varint()? })
-    }
-
-    #[inline]
-    fn counter(&mut self) -> Result<u64, DecodeError> {
-        match self.varint()? {
-            0 => Err(DecodeError::NotCanonical("a counter of 0")),
-            counter if counter > COUNTER_MAX => Err(DecodeError::NotCanonical("a counter that no node reaches")),
-            counter => Ok(counter),
-        }
-    }
-
-    /// Reads how many items follow. Each has at least `item_bytes_min` bytes, so a false count allocates nothing.
-    #[inline]
-    fn count(&mut self, item_bytes_min: usize) -> Result<usize, DecodeError> {
-        let count = self.varint()?;
-        if count > (self.0.len() / item_bytes_min) as u64 {
-            return Err(DecodeError::Truncated);
-        }
-        Ok(count as usize)
-    }
-
-    #[inline]
-    fn varint(&mut self) -> Result<u64, DecodeError> {
-        let [byte @ ..0x80, rest @ ..] = self.0 else { return self.long_varint() };
-        self.0 = rest;
-        Ok(u64::from(*byte))
-    }
-
-    fn long_varint(&mut self) -> Result<u64, DecodeError> {
-        let mut value = 0;
-        for shift in (0..u64::BITS).step_by(7) {
-            let byte = self.u8()?;
-            if shift == 63 && byte > 1 {
-                break;
-            }
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return if byte == 0 && shift > 0 {
-                    Err(DecodeError::NotCanonical("a number with leading zeroes"))
-                } else {
-                    Ok(value)
-                };
-            }
-        }
-        Err(DecodeError::NotCanonical("a number of more than 64 bits"))
+fn read_counter(input: &mut Input<'_>) -> Result<u64, DecodeError> {
+    match input.varint()? {
+        0 => Err(DecodeError::NotCanonical("a counter of 0")),
+        counter if counter > COUNTER_MAX => Err(DecodeError::NotCanonical("a counter that no node reaches")),
+        counter => Ok(counter),
     }
 }

@@ -6,11 +6,9 @@
 use std::{cmp::Reverse, collections::BTreeMap, fmt};
 
 use bytes::Bytes;
+use dynamo_reader::put_bytes;
 
-use crate::{
-    Causality, Dot, Payload, Sibling, SiblingSet, Timestamp,
-    encode::{Input, put_bytes},
-};
+use crate::{Causality, Dot, Payload, Sibling, SiblingSet, Timestamp, encode::Input};
 
 /// A name with its value. It is kept as it is encoded: the name's length, the name, and the value.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -27,8 +25,8 @@ impl Entry {
 
     #[inline]
     fn parts(&self) -> (&[u8], &[u8]) {
-        let mut input = Input(&self.0);
-        (input.bytes().expect("the decoder has checked it"), input.0)
+        let mut input = Input::new(&self.0);
+        (input.bytes().expect("the decoder has checked it"), input.rest())
     }
 }
 

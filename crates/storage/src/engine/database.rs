@@ -48,10 +48,7 @@ use super::{
     stretch::Memtables,
     view::View,
 };
-use crate::{
-    directory::sync_folder,
-    space::{SpaceProbe, disk_probe},
-};
+use crate::space::{SpaceProbe, disk_probe};
 
 const KEYSPACE: &str = "records";
 /// A key that belongs to no space, so no read finds it.
@@ -145,7 +142,7 @@ impl Open {
         let records = database.keyspace(KEYSPACE, || options(memtable_bytes)).map_err(damaged)?;
         if !settings.must_exist {
             // fjall syncs the content of the tree's folder, but not the entry that names the folder.
-            sync_folder(records.path())?;
+            dynamo_files::sync_name(records.path())?;
         }
         let may_flush = flushes_left(&records).is_some();
         if was_there && may_flush && disk_probe(path).free_bytes()? > database.write_buffer_size() + OPENING_BYTES {

@@ -24,7 +24,6 @@ use super::{
     read_turns::ReadTurns,
     stored_settings,
 };
-use crate::directory::sync_folder;
 
 const KEYSPACE: &str = "large-values";
 /// The key of the count. It belongs to no space. It is also the entry that lasts: fjall deletes a journal only if each
@@ -73,7 +72,7 @@ impl LargeValues {
             )));
         }
         if is_new {
-            sync_folder(keyspace.path())?;
+            dynamo_files::sync_name(keyspace.path())?;
             flush(database, &keyspace)?;
             presence::note_large_values(folder)?;
         }

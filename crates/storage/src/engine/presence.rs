@@ -15,7 +15,7 @@ use std::{
 };
 
 use super::{EngineError, journal};
-use crate::directory::write_whole;
+use dynamo_files::{Readers, write_atomically};
 
 /// The folder of the trees.
 const TREES: &str = "keyspaces";
@@ -31,7 +31,7 @@ pub(super) fn has_large_values(folder: &Path) -> bool {
 }
 
 pub(super) fn note_large_values(folder: &Path) -> io::Result<()> {
-    write_whole(&folder.join(LARGE_VALUES), &[])
+    write_atomically(&folder.join(LARGE_VALUES), &[], Readers::All)
 }
 
 /// Returns an error that names the missing file, if a database that was in use has lost one.

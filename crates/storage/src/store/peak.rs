@@ -5,7 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::directory::{read_small, write_whole};
+use dynamo_files::{Readers, write_atomically};
+
+use crate::directory::read_small;
 
 /// The file is kept from this difference on.
 const REMEMBERED_BYTES: u64 = 8 << 20;
@@ -28,7 +30,7 @@ impl Peak {
         self.bytes = self.bytes.max(live);
         let wanted = Some(self.bytes).filter(|peak| peak - live >= REMEMBERED_BYTES);
         let store = || match wanted {
-            Some(peak) => write_whole(&self.path, format!("{peak}\n").as_bytes()),
+            Some(peak) => write_atomically(&self.path, format!("{peak}\n").as_bytes(), Readers::All),
             None => std::fs::remove_file(&self.path),
         };
         if wanted != self.in_file && store().is_ok() {

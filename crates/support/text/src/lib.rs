@@ -8,6 +8,7 @@
 //! Neither checks what the text means, and [`lines`] does not check that UTF-8 is valid: a parser does that.
 
 mod encoding;
+pub mod ini;
 mod lines;
 
 pub use lines::{LineError, Lines, Text, lines, text};

@@ -10,11 +10,11 @@ mod session;
 mod verify;
 
 use clap::{Args, Subcommand};
-use dynamo_backup::{Error, Selection, Summary, location};
+use dynamo_backup::{Error, Selection, Summary};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -79,23 +79,6 @@ struct Datasets {
 impl Datasets {
     fn selection(&self) -> Selection {
         Selection { buckets: self.buckets.clone(), tables: self.tables.clone() }
-    }
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        let exit = match &error {
-            Error::Damaged(_) => Exit::NotFound,
-            _ if error.is_refusal() => Exit::Usage,
-            _ => Exit::Unavailable,
-        };
-        Self::Told(exit, error.to_string())
-    }
-}
-
-impl From<location::Error> for Failure {
-    fn from(error: location::Error) -> Self {
-        Error::Location(error).into()
     }
 }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use dynamo_admission::{Caller, Rights};
 use dynamo_dynamodb::signature::Secret;
+use dynamo_text::ini::{self, LeadingSign, Line, unquoted};
 use dynamo_tls::TOKEN_BYTES_MIN;
 
 const ID: &str = "aws_access_key_id";
@@ -36,9 +37,8 @@ pub(super) fn caller_of(id: &str, rights: Arc<Rights>) -> Caller {
 /// The keys of a file. It may have none.
 pub(super) fn parse(text: &str) -> Result<Vec<AccessKey>, String> {
     let mut sections: Vec<Section> = Vec::new();
-    let lines = text.lines().flat_map(|line| line.split('\r')).map(content);
-    for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.is_empty()) {
-        let is_heading = line.starts_with('[') && line.ends_with(']');
+    for (number, line) in ini::lines(text, LeadingSign::Comment) {
+        let is_heading = matches!(line, Line::Section(_));
         if is_heading || sections.is_empty() {
             sections.push(Section { line: number, ..Section::default() });
         }
@@ -47,14 +47,6 @@ pub(super) fn parse(text: &str) -> Result<Vec<AccessKey>, String> {
         }
     }
     sections.into_iter().map(Section::into_key).collect()
-}
-
-/// A line without its comment and outer blanks. Files that were joined may have a byte order mark on any line.
-fn content(line: &str) -> &str {
-    let line = line.trim_start_matches('\u{feff}');
-    let begins_word = |at: &usize| *at == 0 || line[..*at].ends_with(char::is_whitespace);
-    let comment = line.match_indices(['#', ';']).map(|(at, _)| at).find(begins_word);
-    line[..comment.unwrap_or(line.len())].trim()
 }
 
 #[derive(Default)]
@@ -68,9 +60,9 @@ struct Section {
 }
 
 impl Section {
-    fn set(&mut self, line: &str) -> Result<(), String> {
-        let (name, value) = line.split_once(['=', ':']).ok_or("expected `name = value` or `[section]`")?;
-        match name.trim().to_ascii_lowercase().as_str() {
+    fn set(&mut self, line: Line<'_>) -> Result<(), String> {
+        let Line::Setting(name, value) = line else { return Err("expected `name = value` or `[section]`".into()) };
+        match name.to_ascii_lowercase().as_str() {
             ID if self.id.is_none() => self.id = Some(id(unquoted(value))?),
             SECRET if self.secret.is_none() => self.secret = Some(secret(unquoted(value))?),
             ID | SECRET => return Err("a section has one key: begin another `[section]` for the next one".into()),
@@ -89,11 +81,6 @@ impl Section {
         let caller = caller_of(&id, Arc::new(Rights { read, write, manage, ..Rights::default() }));
         Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), caller })
     }
-}
-
-fn unquoted(value: &str) -> &str {
-    let value = value.trim();
-    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
 }
 
 fn is_name(text: &str) -> bool {

@@ -13,6 +13,7 @@ use crate::{
     dynamodb::NodeApi,
     local_node::LocalNode,
     maintenance::{self, MaintenanceStatus},
+    records::NodeRecords,
 };
 
 /// Serves `dynamo.v1.Tasks`.
@@ -21,6 +22,8 @@ pub struct TasksService {
     pub node: Arc<LocalNode>,
     /// Runs the tasks of leaders.
     pub api: Arc<NodeApi>,
+    /// Finishes the deletions of buckets.
+    pub records: Arc<NodeRecords>,
     /// The last status of maintenance.
     pub maintenance: Arc<ArcSwap<MaintenanceStatus>>,
 }
@@ -30,6 +33,7 @@ impl Tasks for TasksService {
     async fn list(&self, _: Request<ListTasksRequest>) -> Result<Response<ListTasksResponse>, Status> {
         let (status, tables) = (self.maintenance.load_full(), self.node.tables.summary());
         let mut tasks: Vec<Task> = self.api.tasks().into_iter().map(of_leader).collect();
+        tasks.extend(self.records.deletion_task());
         let left = [
             ("catch-up", tables.behind as u64, "partitions"),
             ("refill", status.refilling as u64, "partitions"),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::message::Malformed;
+use crate::message::{Input, put_partitions, read_partitions};
 
 /// The stages of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,11 +100,12 @@ impl RoundAsk {
     /// # Errors
     /// The bytes are none.
     pub fn decode(bytes: &[u8]) -> Result<RoundAsk, Malformed> {
-        let mut input = Input(bytes);
+        let mut input = Input::new(bytes);
         let [round, version] = [input.u64()?, input.u64()?];
         let stage = Stage::of(input.u8()?)?;
-        let partitions = input.partitions()?;
-        input.end(RoundAsk { round, version, stage, partitions })
+        let partitions = read_partitions(&mut input)?;
+        let read = RoundAsk { round, version, stage, partitions };
+        input.end().map(|()| read)
     }
 }
 
@@ -122,7 +124,7 @@ impl RoundReply {
     /// # Errors
     /// The bytes are none.
     pub fn decode(bytes: &[u8]) -> Result<RoundReply, Malformed> {
-        let mut input = Input(bytes);
+        let mut input = Input::new(bytes);
         let [round, version, boot] = [input.u64()?, input.u64()?, input.u64()?];
         let stage = Stage::of(input.u8()?)?;
         let flags = input.u8()?;
@@ -130,9 +132,10 @@ impl RoundReply {
             return Err(Malformed("flags of a round that this version does not know".into()));
         }
         let (done, more) = (flags & 1 == 1, flags & 2 == 2);
-        let found = u32::from_be_bytes(input.take()?);
-        let partitions = input.partitions()?;
-        input.end(RoundReply { round, version, stage, boot, done, found, more, partitions })
+        let found = input.u32()?;
+        let partitions = read_partitions(&mut input)?;
+        let read = RoundReply { round, version, stage, boot, done, found, more, partitions };
+        input.end().map(|()| read)
     }
 }
 
@@ -155,18 +158,18 @@ impl Items {
     /// # Errors
     /// The bytes are none.
     pub fn decode(bytes: &[u8]) -> Result<Items, Malformed> {
-        let mut input = Input(bytes);
+        let mut input = Input::new(bytes);
         let version = input.u64()?;
-        let partition = u16::from_be_bytes(input.take()?);
+        let partition = input.u16()?;
         let mut items = Vec::new();
-        for _ in 0..u32::from_be_bytes(input.take()?) {
+        for _ in 0..input.u32()? {
             let digest = input.u64()?;
-            let length = u32::from_be_bytes(input.take()?) as usize;
-            let (key, rest) = input.0.split_at_checked(length).ok_or_else(short)?;
-            input.0 = rest;
+            let length = input.u32()? as usize;
+            let key = input.take(length)?;
             items.push(Item { key: Bytes::copy_from_slice(key), digest });
         }
-        input.end(Items { version, partition, items })
+        let read = Items { version, partition, items };
+        input.end().map(|()| read)
     }
 }
 
@@ -178,48 +181,12 @@ pub(crate) fn encode_same(version: u64, same: &[bool]) -> Vec<u8> {
 }
 
 pub(crate) fn decode_same(bytes: &[u8]) -> Result<(u64, Vec<bool>), Malformed> {
-    let mut input = Input(bytes);
+    let mut input = Input::new(bytes);
     let version = input.u64()?;
-    let same = input.0.iter().map(|byte| match byte {
+    let same = input.rest().iter().map(|byte| match byte {
         0 => Ok(false),
         1 => Ok(true),
         _ => Err(Malformed("an item that is neither the same nor another".into())),
     });
     Ok((version, same.collect::<Result<_, _>>()?))
-}
-
-fn put_partitions(out: &mut Vec<u8>, partitions: &BTreeSet<u16>) {
-    out.extend_from_slice(&(partitions.len() as u32).to_be_bytes());
-    partitions.iter().for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
-}
-
-struct Input<'a>(&'a [u8]);
-
-impl Input<'_> {
-    fn take<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], Malformed> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or_else(short)?;
-        self.0 = rest;
-        Ok(*taken)
-    }
-
-    fn u8(&mut self) -> Result<u8, Malformed> {
-        self.take().map(|[byte]| byte)
-    }
-
-    fn u64(&mut self) -> Result<u64, Malformed> {
-        self.take().map(u64::from_be_bytes)
-    }
-
-    fn partitions(&mut self) -> Result<BTreeSet<u16>, Malformed> {
-        let count = u32::from_be_bytes(self.take()?);
-        (0..count).map(|_| self.take().map(u16::from_be_bytes)).collect()
-    }
-
-    fn end<T>(&self, read: T) -> Result<T, Malformed> {
-        if self.0.is_empty() { Ok(read) } else { Err(Malformed("bytes after a round's end".into())) }
-    }
-}
-
-fn short() -> Malformed {
-    Malformed("a message of a round that ends too early".into())
 }

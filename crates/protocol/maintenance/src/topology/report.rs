@@ -3,6 +3,7 @@
 use dynamo_ring::NodeId;
 
 use crate::message::Malformed;
+use crate::message::{Input, put_partitions, read_partitions};
 
 /// How far a gaining node has come with one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,71 +90,38 @@ impl Report {
     /// # Errors
     /// The bytes are none.
     pub fn decode(bytes: &[u8]) -> Result<Report, Malformed> {
-        let mut input = Input(bytes);
+        let mut input = Input::new(bytes);
         let [version, incarnation, bytes] = [input.u64()?, input.u64()?, input.u64()?];
         let [surrendered, refilling] = [input.u32()?, input.u32()?];
-        let sealed = match input.take()? {
+        let sealed = match input.array()? {
             [0] => false,
             [1] => true,
             _ => return Err(Malformed("a report that is neither sealed nor not".into())),
         };
-        let length = usize::from(u16::from_be_bytes(input.take()?));
-        let (blocked, rest) = input.0.split_at_checked(length).ok_or_else(short)?;
-        input.0 = rest;
+        let length = usize::from(input.u16()?);
+        let blocked = input.take(length)?;
         let blocked = String::from_utf8(blocked.to_vec()).map_err(|_| Malformed("words that are no text".into()))?;
-        let lacking = input.partitions()?;
+        let lacking = read_partitions(&mut input)?;
         let mut fills = Vec::new();
         for _ in 0..input.u32()? {
-            let partition = u16::from_be_bytes(input.take()?);
-            fills.push(FillReport { partition, caught_up: input.nodes()?, drained: input.nodes()? });
+            let partition = input.u16()?;
+            fills.push(FillReport { partition, caught_up: read_nodes(&mut input)?, drained: read_nodes(&mut input)? });
         }
-        let tables = match input.0 {
+        let tables = match input.rest() {
             [] => TableReport::default(),
             _ => TableReport {
-                caught_up: input.partitions()?,
-                handed_over: input.partitions()?,
-                sealed: input.take()? == [1],
+                caught_up: read_partitions(&mut input)?,
+                handed_over: read_partitions(&mut input)?,
+                sealed: input.array()? == [1],
             },
         };
-        if !input.0.is_empty() {
+        if !input.rest().is_empty() {
             return Err(Malformed("bytes after a report's end".into()));
         }
         Ok(Report { version, incarnation, sealed, lacking, fills, bytes, surrendered, refilling, blocked, tables })
     }
 }
 
-fn put_partitions(out: &mut Vec<u8>, partitions: &[u16]) {
-    out.extend_from_slice(&(partitions.len() as u32).to_be_bytes());
-    partitions.iter().for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
-}
-
-struct Input<'a>(&'a [u8]);
-
-impl Input<'_> {
-    fn take<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], Malformed> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or_else(short)?;
-        self.0 = rest;
-        Ok(*taken)
-    }
-
-    fn u64(&mut self) -> Result<u64, Malformed> {
-        self.take().map(u64::from_be_bytes)
-    }
-
-    fn u32(&mut self) -> Result<u32, Malformed> {
-        self.take().map(u32::from_be_bytes)
-    }
-
-    fn partitions(&mut self) -> Result<Vec<u16>, Malformed> {
-        (0..self.u32()?).map(|_| self.take().map(u16::from_be_bytes)).collect()
-    }
-
-    fn nodes(&mut self) -> Result<Vec<NodeId>, Malformed> {
-        let [count] = self.take()?;
-        (0..count).map(|_| Ok(NodeId(u128::from_be_bytes(self.take()?)))).collect()
-    }
-}
-
-fn short() -> Malformed {
-    Malformed("a report that ends too early".into())
+fn read_nodes(input: &mut Input<'_>) -> Result<Vec<NodeId>, Malformed> {
+    (0..input.u8()?).map(|_| input.u128().map(NodeId)).collect()
 }

@@ -10,12 +10,8 @@ impl Output {
         self.0.push(byte);
     }
 
-    pub(super) fn number(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.0.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.0.push(value as u8);
+    pub(super) fn number(&mut self, value: u64) {
+        dynamo_reader::put_varint(&mut self.0, value);
     }
 
     fn count<T>(&mut self, list: &[T]) {

@@ -8,6 +8,7 @@
 //! Numbers are big-endian. The check is the first half of the MD5 of everything before it. Each thing has one encoding:
 //! what decodes encodes to the same bytes. Decoding never panics.
 
+use dynamo_reader::{Reader, Unreadable};
 use md5::{Digest, Md5};
 
 use super::{
@@ -43,10 +44,10 @@ impl Value {
     /// # Errors
     /// Damaged bytes, a newer format, or a value that can't be.
     pub fn decode(bytes: &[u8]) -> Result<Value, RegisterError> {
-        let mut input = Input::open(bytes, VALUE)?;
-        let version = input.number()?;
-        let (previous, voters) = (input.voters()?, input.voters()?);
-        let payload = input.bytes()?.to_vec();
+        let mut input = open(bytes, VALUE)?;
+        let version = input.u64()?;
+        let (previous, voters) = (read_voters(&mut input)?, read_voters(&mut input)?);
+        let payload = read_bytes(&mut input)?.to_vec();
         input.end()?;
         if !voters.is_sorted() {
             return Err(RegisterError::Malformed("voters out of order"));
@@ -75,13 +76,13 @@ impl State {
     /// # Errors
     /// Damaged bytes, a newer format, or a state that can't be.
     pub fn decode(bytes: &[u8]) -> Result<State, RegisterError> {
-        let mut input = Input::open(bytes, STATE)?;
-        let me = input.voter()?;
-        let minted = input.number()?;
-        let promised = input.ballot()?;
-        let accepted = match input.take()? {
+        let mut input = open(bytes, STATE)?;
+        let me = read_voter(&mut input)?;
+        let minted = input.u64()?;
+        let promised = read_ballot(&mut input)?;
+        let accepted = match input.array()? {
             [0] => None,
-            [1] => Some(Accepted { ballot: input.ballot()?, value: Value::decode(input.bytes()?)? }),
+            [1] => Some(Accepted { ballot: read_ballot(&mut input)?, value: Value::decode(read_bytes(&mut input)?)? }),
             _ => return Err(RegisterError::Malformed("neither accepted nor not")),
         };
         input.end()?;
@@ -120,58 +121,43 @@ fn check(body: &[u8]) -> [u8; CHECK] {
     digest[..CHECK].try_into().expect("half of it")
 }
 
-const SHORT: RegisterError = RegisterError::Malformed("it ends too early");
+pub(super) type Input<'a> = Reader<'a, RegisterError>;
 
-pub(super) struct Input<'a>(&'a [u8]);
+impl From<Unreadable> for RegisterError {
+    fn from(unreadable: Unreadable) -> Self {
+        Self::Malformed(unreadable.why())
+    }
+}
 
-impl<'a> Input<'a> {
-    /// Checks the head and the check sum, and returns what is between them.
-    pub(super) fn open(bytes: &'a [u8], kind: u8) -> Result<Input<'a>, RegisterError> {
-        match bytes {
-            [first, found, ..] if *first == kind && *found > REGISTER_FORMAT => {
-                return Err(RegisterError::NewerFormat { found: *found, known: REGISTER_FORMAT });
-            }
-            [first, REGISTER_FORMAT, ..] if *first == kind => {}
-            _ => return Err(RegisterError::Malformed("it begins otherwise")),
+/// Checks the head and the check sum, and returns what is between them.
+pub(super) fn open(bytes: &[u8], kind: u8) -> Result<Input<'_>, RegisterError> {
+    match bytes {
+        [first, found, ..] if *first == kind && *found > REGISTER_FORMAT => {
+            return Err(RegisterError::NewerFormat { found: *found, known: REGISTER_FORMAT });
         }
-        let (body, sum) = bytes.split_last_chunk::<CHECK>().ok_or(SHORT)?;
-        if check(body) != *sum {
-            return Err(RegisterError::Malformed("its check does not fit"));
-        }
-        Ok(Input(body.get(2..).ok_or(SHORT)?))
+        [first, REGISTER_FORMAT, ..] if *first == kind => {}
+        _ => return Err(RegisterError::Malformed("it begins otherwise")),
     }
+    let (body, sum) = bytes.split_last_chunk::<CHECK>().ok_or(Unreadable::Truncated)?;
+    if check(body) != *sum {
+        return Err(RegisterError::Malformed("its check does not fit"));
+    }
+    Ok(Input::new(body.get(2..).ok_or(Unreadable::Truncated)?))
+}
 
-    pub(super) fn take<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], RegisterError> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(*taken)
-    }
+pub(super) fn read_voter(input: &mut Input<'_>) -> Result<Voter, RegisterError> {
+    Ok(Voter { id: NodeId(input.u128()?), incarnation: input.u64()? })
+}
 
-    pub(super) fn number(&mut self) -> Result<u64, RegisterError> {
-        self.take().map(u64::from_be_bytes)
-    }
+fn read_voters(input: &mut Input<'_>) -> Result<Vec<Voter>, RegisterError> {
+    (0..input.u16()?).map(|_| read_voter(input)).collect()
+}
 
-    pub(super) fn voter(&mut self) -> Result<Voter, RegisterError> {
-        Ok(Voter { id: NodeId(u128::from_be_bytes(self.take()?)), incarnation: self.number()? })
-    }
+pub(super) fn read_ballot(input: &mut Input<'_>) -> Result<Ballot, RegisterError> {
+    Ok(Ballot { counter: input.u64()?, proposer: read_voter(input)? })
+}
 
-    pub(super) fn voters(&mut self) -> Result<Vec<Voter>, RegisterError> {
-        let count = u16::from_be_bytes(self.take()?);
-        (0..count).map(|_| self.voter()).collect()
-    }
-
-    pub(super) fn ballot(&mut self) -> Result<Ballot, RegisterError> {
-        Ok(Ballot { counter: self.number()?, proposer: self.voter()? })
-    }
-
-    pub(super) fn bytes(&mut self) -> Result<&'a [u8], RegisterError> {
-        let length = u32::from_be_bytes(self.take()?) as usize;
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    pub(super) fn end(&self) -> Result<(), RegisterError> {
-        if self.0.is_empty() { Ok(()) } else { Err(RegisterError::Malformed("bytes after its end")) }
-    }
+pub(super) fn read_bytes<'a>(input: &mut Input<'a>) -> Result<&'a [u8], RegisterError> {
+    let length = input.u32()?;
+    input.take(length as usize)
 }

@@ -7,7 +7,7 @@
 
 use super::{
     encoding::REGISTER_FORMAT,
-    encoding::{Input, put_ballot, put_bytes, put_voter, sealed},
+    encoding::{Input, open, put_ballot, put_bytes, put_voter, read_ballot, read_bytes, read_voter, sealed},
     error::RegisterError,
     message::{Accepted, Answer, Ask, Reply, Request},
     value::Value,
@@ -41,12 +41,12 @@ impl Request {
     /// # Errors
     /// Damaged bytes, a newer format, or a value that can't be.
     pub fn decode(bytes: &[u8]) -> Result<Request, RegisterError> {
-        let mut input = Input::open(bytes, REQUEST)?;
-        let (to, ballot) = (input.voter()?, input.ballot()?);
-        let ask = match input.take()? {
+        let mut input = open(bytes, REQUEST)?;
+        let (to, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
+        let ask = match input.array()? {
             [0] => Ask::Prepare,
-            [1] => Ask::Accept(Value::decode(input.bytes()?)?),
-            [2] => Ask::QuorumRead { newer_than: input.number()? },
+            [1] => Ask::Accept(Value::decode(read_bytes(&mut input)?)?),
+            [2] => Ask::QuorumRead { newer_than: input.u64()? },
             _ => return Err(RegisterError::Malformed("an unknown question")),
         };
         input.end()?;
@@ -87,13 +87,13 @@ impl Reply {
     /// # Errors
     /// Damaged bytes, a newer format, or a value that can't be.
     pub fn decode(bytes: &[u8]) -> Result<Reply, RegisterError> {
-        let mut input = Input::open(bytes, REPLY)?;
-        let (from, ballot) = (input.voter()?, input.ballot()?);
-        let answer = match input.take()? {
+        let mut input = open(bytes, REPLY)?;
+        let (from, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
+        let answer = match input.array()? {
             [0] => Answer::Promised { accepted: accepted(&mut input)? },
             [1] => Answer::Accepted,
-            [2] => Answer::Refused { promised: input.ballot()? },
-            [3] => Answer::Elsewhere { me: input.voter()? },
+            [2] => Answer::Refused { promised: read_ballot(&mut input)? },
+            [3] => Answer::Elsewhere { me: read_voter(&mut input)? },
             [4] => Answer::Seen { accepted: accepted(&mut input)? },
             _ => return Err(RegisterError::Malformed("an unknown answer")),
         };
@@ -111,9 +111,9 @@ fn put_accepted(out: &mut Vec<u8>, accepted: Option<&Accepted>) {
 }
 
 fn accepted(input: &mut Input<'_>) -> Result<Option<Accepted>, RegisterError> {
-    match input.take()? {
+    match input.array()? {
         [0] => Ok(None),
-        [1] => Ok(Some(Accepted { ballot: input.ballot()?, value: Value::decode(input.bytes()?)? })),
+        [1] => Ok(Some(Accepted { ballot: read_ballot(input)?, value: Value::decode(read_bytes(input)?)? })),
         _ => Err(RegisterError::Malformed("neither accepted nor not")),
     }
 }

@@ -17,10 +17,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dynamo_reader::{Reader, Unreadable};
+
 use super::{Barrier, Gone, Move, Moves, RingChange, RingConfig, RingConfigError};
 use crate::{
-    encode::{CHECK, Input, check, put_member},
-    error::RingError,
+    encode::{CHECK, check, member, put_member},
     id::NodeId,
     position::Partition,
     ring::{Member, Ring},
@@ -103,43 +104,40 @@ impl RingConfig {
         if check(body) != sum {
             return Err(RingConfigError::Malformed("its check does not fit"));
         }
-        let mut input = Input(&body[2..]);
-        let length = u32::from_be_bytes(take(&mut input)?) as usize;
-        let (ring, rest) = input.0.split_at_checked(length).ok_or(RingConfigError::Malformed("it ends too early"))?;
-        input.0 = rest;
+        let mut input = Input::new(&body[2..]);
+        let length = input.u32()? as usize;
+        let ring = input.take(length)?;
         let ring = Ring::decode(ring)?;
         let incarnations = incarnations(&mut input)?;
         let mut gone = BTreeSet::new();
-        for _ in 0..u32::from_be_bytes(take(&mut input)?) {
-            gone.insert(Gone { id: id(&mut input)?, incarnation: u64::from_be_bytes(take(&mut input)?) });
+        for _ in 0..input.u32()? {
+            gone.insert(Gone { id: id(&mut input)?, incarnation: input.u64()? });
         }
-        let mut change = match take(&mut input)? {
+        let mut change = match input.array()? {
             [0] => None,
             [1] => Some(change(&mut input)?),
             _ => return Err(RingConfigError::Malformed("neither a change nor none")),
         };
-        if format == FORMAT_3 || (format > FORMAT_3 && change.is_some() && take(&mut input)? == [1]) {
+        if format == FORMAT_3 || (format > FORMAT_3 && change.is_some() && input.array()? == [1]) {
             change.as_mut().ok_or(RingConfigError::Malformed("a loss is accepted, and nothing changes"))?.accept_loss =
                 true;
         }
         let (mut barrier, mut leavers) = (Barrier::default(), BTreeSet::new());
         if format > FORMAT_1 {
-            let epoch = u64::from_be_bytes(take(&mut input)?);
-            barrier = Barrier { epoch, round: u64::from_be_bytes(take(&mut input)?) };
-            for _ in 0..u16::from_be_bytes(take(&mut input)?) {
+            let epoch = input.u64()?;
+            barrier = Barrier { epoch, round: input.u64()? };
+            for _ in 0..input.u16()? {
                 leavers.insert(id(&mut input)?);
             }
         }
-        let ([flags], types) = (if format > FORMAT_4 { take(&mut input)? } else { [0] }, format > FORMAT_6);
+        let ([flags], types) = (if format > FORMAT_4 { input.array()? } else { [0] }, format > FORMAT_6);
         let [tables, logs, deletes_buckets] = match format {
             ..=FORMAT_4 => [format == FORMAT_4, false, false],
             FORMAT_5 => [flags == 1, false, true],
             FORMAT_6 => [true, true, flags == 1],
             _ => [1, 2, 4].map(|bit| flags & bit != 0),
         };
-        if !input.0.is_empty() {
-            return Err(RingConfigError::Malformed("bytes after its end"));
-        }
+        input.end()?;
         let ring_config =
             RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, logs, deletes_buckets, types };
         // Later code relies on every step making a ring, so all steps are checked here.
@@ -179,16 +177,15 @@ fn put_change(out: &mut Vec<u8>, change: &RingChange) {
 }
 
 fn change(input: &mut Input<'_>) -> Result<RingChange, RingConfigError> {
-    let number = u64::from_be_bytes(take(input)?);
-    let length = usize::from(u16::from_be_bytes(take(input)?));
-    let (what, rest) = input.0.split_at_checked(length).ok_or(RingConfigError::Malformed("it ends too early"))?;
-    input.0 = rest;
+    let number = input.u64()?;
+    let length = usize::from(input.u16()?);
+    let what = input.take(length)?;
     let what = String::from_utf8(what.to_vec()).map_err(|_| RingConfigError::Malformed("words that are no text"))?;
     let (members, origin) = (members(input)?, members(input)?);
     let (steps, undo) = (steps(input)?, steps(input)?);
-    let lost = (0..u16::from_be_bytes(take(input)?)).map(|_| id(input)).collect::<Result<_, _>>()?;
+    let lost = (0..input.u16()?).map(|_| id(input)).collect::<Result<_, _>>()?;
     let incarnations = incarnations(input)?;
-    let cancelled = match take(input)? {
+    let cancelled = match input.array()? {
         [0] => false,
         [1] => true,
         _ => return Err(RingConfigError::Malformed("neither taken back nor not")),
@@ -205,21 +202,21 @@ fn put_incarnations(out: &mut Vec<u8>, incarnations: &BTreeMap<NodeId, u64>) {
 }
 
 fn incarnations(input: &mut Input<'_>) -> Result<BTreeMap<NodeId, u64>, RingConfigError> {
-    let incarnation = |input: &mut Input<'_>| Ok((id(input)?, u64::from_be_bytes(take(input)?)));
-    (0..u16::from_be_bytes(take(input)?)).map(|_| incarnation(input)).collect()
+    let incarnation = |input: &mut Input<'_>| Ok((id(input)?, input.u64()?));
+    (0..input.u16()?).map(|_| incarnation(input)).collect()
 }
 
 fn members(input: &mut Input<'_>) -> Result<Vec<Member>, RingConfigError> {
-    let count = u16::from_be_bytes(take(input)?);
-    (0..count).map(|_| input.member().map_err(malformed)).collect()
+    let count = input.u16()?;
+    (0..count).map(|_| member(input)).collect()
 }
 
 fn steps(input: &mut Input<'_>) -> Result<Vec<Moves>, RingConfigError> {
     let mut steps = Vec::new();
-    for _ in 0..u32::from_be_bytes(take(input)?) {
+    for _ in 0..input.u32()? {
         let mut moves = Vec::new();
-        for _ in 0..u32::from_be_bytes(take(input)?) {
-            let partition = Partition(u16::from_be_bytes(take(input)?));
+        for _ in 0..input.u32()? {
+            let partition = Partition(input.u16()?);
             moves.push(Move { partition, to: id(input)? });
         }
         steps.push(moves);
@@ -228,13 +225,13 @@ fn steps(input: &mut Input<'_>) -> Result<Vec<Moves>, RingConfigError> {
 }
 
 fn id(input: &mut Input<'_>) -> Result<NodeId, RingConfigError> {
-    Ok(NodeId(u128::from_be_bytes(take(input)?)))
+    Ok(NodeId(input.u128()?))
 }
 
-fn take<const LENGTH: usize>(input: &mut Input<'_>) -> Result<[u8; LENGTH], RingConfigError> {
-    input.take().map_err(malformed)
-}
+type Input<'a> = Reader<'a, RingConfigError>;
 
-fn malformed(_: RingError) -> RingConfigError {
-    RingConfigError::Malformed("it ends too early, or a name in it is no text")
+impl From<Unreadable> for RingConfigError {
+    fn from(unreadable: Unreadable) -> Self {
+        Self::Malformed(unreadable.why())
+    }
 }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Message, Roots, RootsAnswer};
 
-use crate::encode::{DecodeError, Input, Output};
+use crate::encode::{DecodeError, MessageReader, Output};
 
 /// A question about the roots of shared partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,13 +72,13 @@ impl RootsQuestion {
 
     /// Reads an encoding.
     pub fn decode(bytes: &Bytes) -> Result<RootsQuestion, DecodeError> {
-        let (kind, mut input) = Input::begin(bytes)?;
+        let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
             ASK_DIGEST => {
-                let (round, epoch, digest) = (input.u32()?, input.number()?, input.digest()?);
-                input.end().map(|()| RootsQuestion::Digest { round, epoch, digest })
+                let (round, epoch, digest) = (reader.input.narrow()?, reader.input.varint()?, reader.input.u64()?);
+                reader.input.end().map(|()| RootsQuestion::Digest { round, epoch, digest })
             }
-            ASK_EACH => match Message::decode(input.rest())? {
+            ASK_EACH => match Message::decode(reader.input.rest())? {
                 Message::Roots(roots) => Ok(RootsQuestion::Each(roots)),
                 _ => Err(DecodeError::NotCanonical("no roots")),
             },
@@ -108,13 +108,13 @@ impl RootsReply {
 
     /// Reads an encoding.
     pub fn decode(bytes: &Bytes) -> Result<RootsReply, DecodeError> {
-        let (kind, mut input) = Input::begin(bytes)?;
+        let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
             DIGEST => {
-                let (round, epoch, same) = (input.u32()?, input.number()?, input.flag()?);
-                input.end().map(|()| RootsReply::Digest { round, epoch, same })
+                let (round, epoch, same) = (reader.input.narrow()?, reader.input.varint()?, reader.flag()?);
+                reader.input.end().map(|()| RootsReply::Digest { round, epoch, same })
             }
-            EACH => match Message::decode(input.rest())? {
+            EACH => match Message::decode(reader.input.rest())? {
                 Message::RootsAnswer(answer) => Ok(RootsReply::Each(answer)),
                 _ => Err(DecodeError::NotCanonical("no answer to roots")),
             },

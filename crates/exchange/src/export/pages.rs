@@ -1,0 +1,86 @@
+//! Reads several partitions at once, page by page, and turns the pages into lines.
+
+use std::collections::VecDeque;
+
+use dynamo_client::Records;
+use dynamo_terminal::{failure::Failure, shown::shown};
+use dynamo_wire::v1::ScanRequest;
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinHandle;
+
+use super::Counts;
+use crate::line::Encoding;
+
+/// The pages that are still to be read.
+#[derive(Serialize, Deserialize)]
+pub struct Position {
+    pub partitions: u32,
+    /// The partitions before this one are done or open.
+    next_partition: u32,
+    /// Partitions with their cursors. They take turns.
+    open: VecDeque<(u32, Vec<u8>)>,
+}
+
+impl Position {
+    pub fn new(partitions: u32) -> Self {
+        Self { partitions, next_partition: 0, open: VecDeque::new() }
+    }
+
+    pub fn partitions_done(&self) -> u64 {
+        u64::from(self.next_partition).saturating_sub(self.open.len() as u64)
+    }
+}
+
+pub struct Page {
+    pub lines: Vec<u8>,
+    pub counts: Counts,
+    next: Vec<u8>,
+}
+
+pub struct Pages {
+    records: Records,
+    request: ScanRequest,
+    encoding: Encoding,
+    concurrency: usize,
+    /// One page for each of the first open partitions. No more is read until the caller takes a page.
+    fetching: VecDeque<JoinHandle<Result<Page, Failure>>>,
+}
+
+impl Pages {
+    pub fn new(records: Records, request: ScanRequest, encoding: Encoding, concurrency: usize) -> Self {
+        Self { records, request, encoding, concurrency, fetching: VecDeque::new() }
+    }
+
+    /// Returns the next page, and moves the position behind it.
+    pub async fn next(&mut self, position: &mut Position) -> Result<Option<Page>, Failure> {
+        while position.open.len() < self.concurrency && position.next_partition < position.partitions {
+            position.open.push_back((position.next_partition, Vec::new()));
+            position.next_partition += 1;
+        }
+        for (partition, after) in position.open.iter().take(self.concurrency).skip(self.fetching.len()) {
+            let request = ScanRequest { partition: *partition, after: after.clone().into(), ..self.request.clone() };
+            self.fetching.push_back(tokio::spawn(fetch(self.records.clone(), request, self.encoding.clone())));
+        }
+        let Some((task, (partition, _))) = self.fetching.pop_front().zip(position.open.pop_front()) else {
+            return Ok(None);
+        };
+        let page = task.await.expect("fetching does not panic")?;
+        if !page.next.is_empty() {
+            position.open.push_back((partition, page.next.clone()));
+        }
+        Ok(Some(page))
+    }
+}
+
+async fn fetch(records: Records, request: ScanRequest, encoding: Encoding) -> Result<Page, Failure> {
+    let response = records.scan(request).await?;
+    let (mut lines, mut counts) = (Vec::new(), Counts::default());
+    for record in &response.records {
+        let refusal = |why| Failure::usage(format!("the key {} can't be exported: {why}", shown(&record.key)));
+        counts.bytes += record.bytes() as u64;
+        counts.billed_bytes += encoding.write(record, &mut lines).map_err(refusal)? as u64;
+        counts.keys += 1;
+        counts.keys_with_siblings += u64::from(record.values.len() > 1);
+    }
+    Ok(Page { lines, counts, next: response.next.to_vec() })
+}

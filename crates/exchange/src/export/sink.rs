@@ -1,0 +1,288 @@
+//! Where an export goes. An unfinished export never looks finished: a stream lacks its last line, a file has another
+//! name, and a folder lacks its manifests.
+
+use std::{
+    fs::{self, File, TryLockError},
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
+
+use dynamo_files::sync_name;
+use dynamo_terminal::failure::Failure;
+use dynamo_wire::v1::Dataset;
+use flate2::{Compression, write::GzEncoder};
+
+use super::{Export, Format, State, part::PartWriter};
+use crate::{
+    check_local,
+    checkpoint::{Checkpoint, Pace},
+    explained, line, manifest,
+};
+
+const RESUME: &str = "The export is incomplete. Fix the cause, and run the command again with --resume";
+const START_OVER: &str = "Nothing was written. To start over, use --force without --resume";
+
+pub(super) trait Sink {
+    /// Writes a page. `state` already includes it.
+    fn write(&mut self, lines: &[u8], state: &mut State) -> io::Result<()>;
+    /// Completes the export, and returns its path.
+    fn finish(&mut self, state: &mut State) -> io::Result<Option<PathBuf>>;
+    fn failure(&self, error: io::Error) -> Failure;
+    /// What the user can do after any failure.
+    fn advice(&self) -> &'static str {
+        RESUME
+    }
+}
+
+/// Replaces `state` if the export resumes.
+pub(super) fn open(export: &Export, dataset: &Dataset, state: &mut State) -> Result<Box<dyn Sink>, Failure> {
+    export.path.as_deref().map_or(Ok(()), check_local)?;
+    Ok(match (export.format, export.path.as_deref()) {
+        (Format::Dynamodb, Some(path)) => Box::new(Folder::open(export, path, dataset, state)?),
+        (Format::Dynamodb, None) => {
+            return Err(Failure::usage("--format dynamodb writes several files. Nothing was written. Name a folder"));
+        }
+        (Format::Jsonl, Some(path)) if path.is_dir() || path.to_string_lossy().ends_with('/') => {
+            return Err(refusal(path, "is a folder. Nothing was written. Name a file, or add --format dynamodb"));
+        }
+        (Format::Jsonl, Some(path)) if path.is_file() || !path.exists() => Box::new(Lines::open(export, path, state)?),
+        (Format::Jsonl, _) if export.resume => {
+            return Err(Failure::usage("only an export to a file can resume. Nothing was written. Name the file"));
+        }
+        (Format::Jsonl, path) => Box::new(Stream::open(path, state)?),
+    })
+}
+
+fn refusal(path: &Path, why: &str) -> Failure {
+    Failure::usage(format!("{} {why}", path.display()))
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::file(format_args!("can't write {}", path.display()), error)
+}
+
+fn unresumable(path: &Path, error: &io::Error) -> Failure {
+    Failure::usage(format!("can't resume with {}: {error}. {START_OVER}", path.display()))
+}
+
+/// Keeps other exports away while the file is open. A file system without locks is no obstacle.
+fn locked(path: &Path, opened: io::Result<File>) -> Result<File, Failure> {
+    let file = opened.map_err(|error| Failure::usage(format!("can't write {}: {error}", path.display())))?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(refusal(path, "is being written by another export. Choose another name")),
+        _ => Ok(file),
+    }
+}
+
+/// Takes over the state of an interrupted export, if the user has asked for that.
+fn take_over(export: &Export, path: &Path, checkpoint: &Checkpoint, state: &mut State) -> Result<(), Failure> {
+    if !export.resume {
+        if checkpoint.0.exists() && !export.force {
+            return Err(refusal(path, "holds an unfinished export. Go on with --resume, or start over with --force"));
+        }
+        return Ok(());
+    }
+    match checkpoint.load::<State>().map_err(|failure| explained(failure, START_OVER))? {
+        Some(saved) if saved.subject != state.subject || saved.position.partitions != state.position.partitions => {
+            return Err(refusal(path, &format!("holds {}, not {}. {START_OVER}", saved.subject, state.subject)));
+        }
+        Some(saved) => *state = saved,
+        None => {}
+    }
+    Ok(())
+}
+
+/// Standard output, a pipe or a device.
+struct Stream {
+    out: Box<dyn Write>,
+    path: Option<PathBuf>,
+}
+
+impl Stream {
+    fn open(path: Option<&Path>, state: &State) -> Result<Self, Failure> {
+        let out: Box<dyn Write> = match path {
+            Some(path) => Box::new(File::options().write(true).open(path).map_err(|error| unwritable(path, &error))?),
+            None => Box::new(io::stdout()),
+        };
+        let mut stream = Self { out, path: path.map(Path::to_owned) };
+        stream.out.write_all(state.header.as_bytes()).map_err(|error| stream.failure(error))?;
+        Ok(stream)
+    }
+}
+
+impl Sink for Stream {
+    fn write(&mut self, lines: &[u8], _: &mut State) -> io::Result<()> {
+        self.out.write_all(lines)
+    }
+
+    fn finish(&mut self, state: &mut State) -> io::Result<Option<PathBuf>> {
+        self.out.write_all(line::end(state.counts.keys).as_bytes())?;
+        self.out.flush().map(|()| self.path.clone())
+    }
+
+    fn failure(&self, error: io::Error) -> Failure {
+        match &self.path {
+            Some(path) => unwritable(path, &error),
+            None => error.into(),
+        }
+    }
+
+    fn advice(&self) -> &'static str {
+        "The export is incomplete. Fix the cause, and run the command again"
+    }
+}
+
+/// A file of JSON lines.
+struct Lines {
+    path: PathBuf,
+    partial: PathBuf,
+    out: PartWriter,
+    checkpoint: Checkpoint,
+    pace: Pace,
+    force: bool,
+}
+
+impl Lines {
+    fn open(export: &Export, path: &Path, state: &mut State) -> Result<Self, Failure> {
+        const EXISTS: &str = "exists. Nothing was written. Choose another name, or replace it with --force";
+        if path.exists() && !export.force {
+            return Err(refusal(path, EXISTS));
+        }
+        // The export replaces the file that a link leads to, and not the link.
+        let path = path.canonicalize().ok().filter(|_| path.is_symlink()).unwrap_or(path.to_owned());
+        let partial = path.with_added_extension("partial");
+        let checkpoint = Checkpoint(path.with_added_extension("resume"));
+        let file = locked(&path, File::options().read(true).append(true).create(true).open(&partial))?;
+        take_over(export, &partial, &checkpoint, state)?;
+        let out = match state.parts.first() {
+            Some(part) => PartWriter::resume(file, part).map_err(|error| unresumable(&partial, &error))?,
+            None if !export.force && !export.resume && file.metadata().is_ok_and(|file| file.len() > 0) => {
+                return Err(refusal(&partial, EXISTS));
+            }
+            None => {
+                checkpoint.remove();
+                PartWriter::new(file).map_err(|error| unwritable(&partial, &error))?
+            }
+        };
+        let mut lines = Self { path, partial, out, checkpoint, pace: Pace::default(), force: export.force };
+        if state.parts.is_empty() {
+            lines.append(state.header.as_bytes()).map_err(|error| lines.failure(error))?;
+        }
+        Ok(lines)
+    }
+
+    /// Each page is a gzip member of its own, so that the file can be cut and continued behind any page.
+    fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+        if lines.is_empty() || self.path.extension().is_none_or(|ending| ending != "gz") {
+            return self.out.write_all(lines);
+        }
+        let mut member = GzEncoder::new(&mut self.out, Compression::fast());
+        member.write_all(lines)?;
+        member.finish().map(drop)
+    }
+}
+
+impl Sink for Lines {
+    fn write(&mut self, lines: &[u8], state: &mut State) -> io::Result<()> {
+        self.append(lines)?;
+        if self.pace.is_due() {
+            state.parts = vec![self.out.sync(state.counts.keys)?];
+            self.checkpoint.save(state)?;
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, state: &mut State) -> io::Result<Option<PathBuf>> {
+        self.append(line::end(state.counts.keys).as_bytes())?;
+        self.out.sync(state.counts.keys)?;
+        if self.path.exists() && !self.force {
+            return Err(io::Error::other("another program has created it meanwhile"));
+        }
+        fs::rename(&self.partial, &self.path)?;
+        self.checkpoint.remove();
+        sync_name(&self.path).map(|()| Some(self.path.clone()))
+    }
+
+    fn failure(&self, error: io::Error) -> Failure {
+        unwritable(&self.path, &error)
+    }
+}
+
+/// A folder in DynamoDB's format. The export resumes behind the last whole data file.
+struct Folder {
+    path: PathBuf,
+    dataset: Dataset,
+    /// The open data file, and the bytes of its lines.
+    data: Option<(GzEncoder<PartWriter>, usize)>,
+    checkpoint: Checkpoint,
+    _lock: File,
+}
+
+impl Folder {
+    fn open(export: &Export, root: &Path, dataset: &Dataset, state: &mut State) -> Result<Self, Failure> {
+        let lock = locked(root, fs::create_dir_all(root).and_then(|()| File::open(root)))?;
+        let checkpoint = Checkpoint(root.join("export.resume"));
+        take_over(export, root, &checkpoint, state)?;
+        let folder_of = |state: &State| root.join(manifest::ROOT).join(manifest::export_id(state.started));
+        let path = folder_of(state);
+        let earlier = checkpoint.load().ok().flatten().map(|saved| folder_of(&saved));
+        if let Some(given_up) = earlier.filter(|its| *its != path && !its.join(manifest::SUMMARY).exists()) {
+            let _ = fs::remove_dir_all(given_up);
+        }
+        for (number, part) in state.parts.iter().enumerate() {
+            let data = path.join(manifest::data_file(number));
+            let file = File::options().read(true).write(true).open(&data);
+            file.and_then(|file| PartWriter::resume(file, part)).map_err(|error| unresumable(&data, &error))?;
+        }
+        // The rest may be empty by now, and then nothing would replace a half-written file.
+        let _ = fs::remove_file(path.join(manifest::data_file(state.parts.len())));
+        let begun = checkpoint.save(state).and_then(|()| fs::create_dir_all(path.join(manifest::DATA)));
+        begun.map_err(|error| unwritable(root, &error))?;
+        Ok(Self { path, dataset: dataset.clone(), data: None, checkpoint, _lock: lock })
+    }
+
+    fn data_path(&self, state: &State) -> PathBuf {
+        self.path.join(manifest::data_file(state.parts.len()))
+    }
+
+    fn take_data(&mut self, state: &State) -> io::Result<(GzEncoder<PartWriter>, usize)> {
+        if let Some(open) = self.data.take() {
+            return Ok(open);
+        }
+        Ok((GzEncoder::new(PartWriter::new(File::create(self.data_path(state))?)?, Compression::fast()), 0))
+    }
+
+    fn close_data(&mut self, state: &mut State) -> io::Result<()> {
+        let keys = state.counts.keys - state.parts.iter().map(|part| part.keys).sum::<u64>();
+        let part = self.take_data(state)?.0.finish()?.sync(keys)?;
+        sync_name(&self.data_path(state))?;
+        state.parts.push(part);
+        self.checkpoint.save(state)
+    }
+}
+
+impl Sink for Folder {
+    fn write(&mut self, lines: &[u8], state: &mut State) -> io::Result<()> {
+        let (mut data, bytes) = self.take_data(state)?;
+        data.write_all(lines)?;
+        self.data = Some((data, bytes + lines.len()));
+        // Files double from 1 to 256 MiB. So a small export can resume, too, and a large one has few files.
+        let is_full = bytes + lines.len() >= (1 << 20) << state.parts.len().min(8);
+        if is_full { self.close_data(state) } else { Ok(()) }
+    }
+
+    fn finish(&mut self, state: &mut State) -> io::Result<Option<PathBuf>> {
+        if self.data.is_some() {
+            self.close_data(state)?;
+        }
+        let files = state.parts.iter().map(|part| (part.keys, part.md5)).collect();
+        let (header, started, bytes) = (&state.header, state.started, state.counts.billed_bytes);
+        manifest::Written { dataset: &self.dataset, header, started, bytes, files }.save(&self.path)?;
+        self.checkpoint.remove();
+        Ok(Some(self.path.clone()))
+    }
+
+    fn failure(&self, error: io::Error) -> Failure {
+        unwritable(&self.path, &error)
+    }
+}

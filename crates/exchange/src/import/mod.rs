@@ -1,0 +1,215 @@
+//! Reads an export into a bucket or table. A file is read twice: first to check all of it, then to write it. A stream
+//! can be read only once, so its import stops at the first bad line.
+
+mod decode;
+mod documents;
+mod files;
+mod resume;
+mod sheet;
+mod source;
+mod target;
+mod writer;
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use dynamo_client::Records;
+use dynamo_terminal::{
+    failure::{Exit, Failure},
+    progress::{Progress, counted},
+};
+use dynamo_wire::v1::Coverage;
+use serde::{Deserialize, Serialize};
+
+use self::{
+    decode::{Decoder, Entry},
+    resume::Resume,
+    source::{Batches, Source},
+    target::Target,
+    writer::Writer,
+};
+use super::{Name, explained};
+
+/// The check of a file lists this many bad lines.
+const LISTED_MAX: usize = 20;
+/// After this many bad lines and no good one, the rest of a file is not read.
+const HOPELESS: u64 = 10_000;
+
+/// Which value stays if a key has different ones in the file and in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+pub enum Winner {
+    /// Replace the cluster's values
+    File,
+    /// Keep the cluster's values
+    Cluster,
+}
+
+/// What the user has asked for.
+pub struct Import {
+    /// Files, folders, or `-` for standard input.
+    pub paths: Vec<PathBuf>,
+    /// Where the records go. `None` takes what the input names.
+    pub name: Option<Name>,
+    /// The names and types of a new table's key attributes.
+    pub keys: Vec<(String, String)>,
+    /// Only the keys that begin like this.
+    pub prefix: Bytes,
+    /// Which values stay if the cluster has a key already.
+    pub winner: Option<Winner>,
+    /// Goes on behind a line that is no record.
+    pub skip_bad_lines: bool,
+    /// Checks the input, and writes nothing.
+    pub dry_run: bool,
+    /// Goes on where an earlier run has stopped.
+    pub resume: bool,
+    /// How many batches it writes at once.
+    pub concurrency: usize,
+}
+
+/// What has become of the lines, also in an earlier run.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Counts {
+    /// Keys that now have the file's values.
+    pub keys: u64,
+    /// Those with several values.
+    pub keys_with_siblings: u64,
+    /// The size of the keys and values that were written.
+    pub bytes: u64,
+    /// Lines whose key has kept other values.
+    pub kept: u64,
+    /// Lines with the key of an earlier line. They do not count as keys.
+    #[serde(default)]
+    pub repeated: u64,
+    /// Bad lines, and records that the cluster has refused.
+    pub failures: u64,
+}
+
+/// An import that has begun to write, or a dry run.
+pub struct Imported {
+    /// Where the records went.
+    pub name: Name,
+    /// Whether the import has created that.
+    pub created: bool,
+    /// What has become of the lines.
+    pub counts: Counts,
+    /// The keys that an earlier run has written.
+    pub resumed_keys: u64,
+    /// Whether it has reached the end of a whole input.
+    pub ended: Result<(), Failure>,
+}
+
+impl Import {
+    /// Checks the input, and writes its records.
+    pub async fn run(&self, records: Records, progress: &Progress) -> Result<Imported, Failure> {
+        let source = Source::open(&self.paths, progress)?;
+        if self.resume && source.is_stream() {
+            return Err(refusal("only the import of a file can resume: repeat a stream without --resume".to_owned()));
+        }
+        let cluster = records.describe(Coverage::Unspecified).await?;
+        let declared = target::declared(self, &cluster);
+        let mut batches = source.read(declared.clone(), Some(progress.clone()));
+        let mut target = Target::choose(self, &source, batches.first().await.map_err(refusal)?, &cluster, progress)?;
+        let mut resume = None;
+        if self.dry_run || !source.is_stream() {
+            let (counts, digest) = self.check(&source, batches, &target, progress).await.map_err(refusal)?;
+            if self.dry_run {
+                return Ok(Imported { name: target.name, created: false, counts, resumed_keys: 0, ended: Ok(()) });
+            }
+            resume = Some(Resume::open(self, &source, &target, &cluster.cluster, digest, progress)?);
+            batches = source.read(declared, None);
+        }
+        let created = target.create(&records).await?;
+        let mut writer = Writer::new(self, records, &target, resume, progress);
+        let resumed_keys = writer.counts.keys;
+        progress.stage(format!("importing {}", target.dataset.name()));
+        let ended = self.write(&source, batches, &target, &mut writer, progress).await;
+        let counts = writer.counts;
+        Ok(Imported { name: target.name, created, counts, resumed_keys, ended })
+    }
+
+    /// Reads everything and writes nothing. Returns what the input holds, and its digest.
+    async fn check(
+        &self,
+        source: &Source,
+        mut batches: Batches,
+        target: &Target,
+        progress: &Progress,
+    ) -> Result<(Counts, u64), String> {
+        progress.stage(format!("checking {}", source.name));
+        let (mut decoder, mut counts, mut listed) = (Decoder::new(self, source, target), Counts::default(), Vec::new());
+        while (decoder.has_understood() || counts.failures < HOPELESS)
+            && let Some(batch) = batches.next(progress).await?
+        {
+            let before = counts;
+            for (place, text) in batch {
+                match decoder.decode(&place, text)? {
+                    Ok(None) => {}
+                    Ok(Some(entry)) => counts.add(&entry),
+                    Err(problem) => {
+                        counts.failures += 1;
+                        listed.extend((listed.len() < LISTED_MAX).then(|| format!("{place}: {problem}")));
+                    }
+                }
+            }
+            progress.add(counts.keys - before.keys, counts.bytes - before.bytes);
+        }
+        if let Some(first) = listed.first().filter(|_| !decoder.has_understood()) {
+            return Err(format!("{} has no record for the {}: {first}", source.name, target.name));
+        }
+        if !self.skip_bad_lines {
+            listed.iter().for_each(|problem| progress.note(problem));
+            let advice = "export it again, or import what it has with --skip-bad-lines";
+            decoder.check_end(&source.name).map_err(|why| format!("{why}: {advice}"))?;
+            if counts.failures > 0 {
+                let bad = counted(counts.failures, "bad line");
+                return Err(format!(
+                    "{} has {bad}: correct that, or import the rest with --skip-bad-lines",
+                    source.name
+                ));
+            }
+        }
+        decoder.warnings(counts.repeated).filter(|_| self.dry_run).for_each(|its| progress.note(its));
+        Ok((counts, decoder.digest()))
+    }
+
+    async fn write(
+        &self,
+        source: &Source,
+        mut batches: Batches,
+        target: &Target,
+        writer: &mut Writer<'_>,
+        progress: &Progress,
+    ) -> Result<(), Failure> {
+        let (mut decoder, mut read) = (Decoder::new(self, source, target), Ok(()));
+        while read.is_ok()
+            && let Some(batch) = batches.next(progress).await.transpose()
+        {
+            read = batch.and_then(|lines| {
+                lines.into_iter().try_for_each(|(place, text)| {
+                    let decoded = decoder.decode(&place, text)?;
+                    writer.add(place, decoded)
+                })
+            });
+            writer.send().await?;
+        }
+        writer.drain().await?;
+        decoder.warnings(writer.counts.repeated).for_each(|warning| progress.note(warning));
+        let read = read.and_then(|()| writer.finish(decoder.digest())).and_then(|()| decoder.check_end(&source.name));
+        let advice = "The records up to there are imported. It is safe to run the import again";
+        read.map_err(|why| explained(Failure::Told(Exit::NotFound, why), advice))?;
+        decoder.count_warning().into_iter().for_each(|warning| progress.note(warning));
+        Ok(())
+    }
+}
+
+impl Counts {
+    fn add(&mut self, Entry { record, is_repeat }: &Entry) {
+        *if *is_repeat { &mut self.repeated } else { &mut self.keys } += 1;
+        self.keys_with_siblings += u64::from(record.values.len() > 1 && !is_repeat);
+        self.bytes += record.bytes() as u64;
+    }
+}
+
+fn refusal(why: String) -> Failure {
+    explained(Failure::usage(why), "Nothing was written")
+}

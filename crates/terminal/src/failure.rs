@@ -1,0 +1,140 @@
+//! How a command fails: with a message for users, and an exit code for scripts.
+
+use std::{fmt, io, process::ExitCode};
+
+use dynamo_backup::{self as backup, location};
+use dynamo_client::Code;
+
+/// The exit codes. `dynamo --help` lists them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    /// The key does not exist, a load or verify had failures, or a node must not be switched off.
+    NotFound = 1,
+    /// The command line, the bucket or the context is wrong. The same command fails again.
+    Usage = 2,
+    /// There were not enough replicas, no node could be reached, or something broke. The same command may succeed
+    /// later.
+    Unavailable = 3,
+    /// The condition of a write did not hold. Nothing was changed.
+    ConditionFailed = 4,
+}
+
+/// Why a command failed.
+#[derive(Debug)]
+pub enum Failure {
+    /// Print the message, and exit with the code.
+    Told(Exit, String),
+    /// The message was printed already.
+    Silent(Exit),
+    /// The reader of the output has closed the pipe, as in `dynamo ring | head`. This is no failure.
+    BrokenPipe,
+}
+
+impl Failure {
+    /// Wrong usage.
+    pub fn usage(message: impl Into<String>) -> Self {
+        Self::Told(Exit::Usage, message.into())
+    }
+
+    /// A failure that may be temporary, or that was not expected.
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::Told(Exit::Unavailable, message.into())
+    }
+
+    /// Something does not exist.
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::Told(Exit::NotFound, message.into())
+    }
+
+    /// A file can't be used. `doing` says what the command tried.
+    pub fn file(doing: impl fmt::Display, error: &io::Error) -> Self {
+        Self::Told(Exit::Unavailable, format!("{doing}: {error}"))
+    }
+
+    /// Prints the message to standard error, and returns the exit code.
+    pub fn report(self) -> ExitCode {
+        match self {
+            Self::Told(exit, message) => {
+                dynamo_output::errln!("error: {message}");
+                ExitCode::from(exit as u8)
+            }
+            Self::Silent(exit) => ExitCode::from(exit as u8),
+            Self::BrokenPipe => ExitCode::SUCCESS,
+        }
+    }
+}
+
+impl From<dynamo_client::Error> for Failure {
+    fn from(error: dynamo_client::Error) -> Self {
+        Self::Told(exit_of(&error.code), error.to_string())
+    }
+}
+
+impl From<backup::Error> for Failure {
+    fn from(error: backup::Error) -> Self {
+        let exit = match &error {
+            backup::Error::Damaged(_) => Exit::NotFound,
+            _ if error.is_refusal() => Exit::Usage,
+            _ => Exit::Unavailable,
+        };
+        Self::Told(exit, error.to_string())
+    }
+}
+
+impl From<location::Error> for Failure {
+    fn from(error: location::Error) -> Self {
+        backup::Error::Location(error).into()
+    }
+}
+
+/// The exit code of a refused request.
+pub fn exit_of(code: &Code) -> Exit {
+    match code {
+        Code::InvalidArgument | Code::UnknownBucket | Code::BadContext | Code::BucketConflict => Exit::Usage,
+        Code::BadEndpoint | Code::NotAllowed | Code::BadCredentials | Code::Untrusted => Exit::Usage,
+        Code::UnknownNode => Exit::NotFound,
+        _ => Exit::Unavailable,
+    }
+}
+
+/// For errors of writing to standard output.
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Self::BrokenPipe,
+            _ => Self::unavailable(format!("can't write to standard output: {error}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_same_request_would_meet_again_is_wrong_usage_and_the_rest_is_not() {
+        for code in [
+            Code::InvalidArgument,
+            Code::UnknownBucket,
+            Code::BadContext,
+            Code::BucketConflict,
+            Code::BadEndpoint,
+            Code::NotAllowed,
+            Code::BadCredentials,
+            Code::Untrusted,
+        ] {
+            assert_eq!(exit_of(&code), Exit::Usage);
+        }
+        for code in [Code::NotEnoughReplicas, Code::Unreachable, Code::Timeout, Code::DiskFull, Code::RingConflict] {
+            assert_eq!(exit_of(&code), Exit::Unavailable);
+        }
+        assert_eq!(exit_of(&Code::UnknownNode), Exit::NotFound);
+    }
+
+    #[test]
+    fn a_reader_that_went_away_is_no_failure() {
+        let broken = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
+        assert!(matches!(broken, Failure::BrokenPipe));
+        assert!(matches!(Failure::from(io::Error::other("disk")), Failure::Told(Exit::Unavailable, _)));
+    }
+}

@@ -1,0 +1,169 @@
+//! Shows the progress of a long command on standard error: a bar on a terminal, and elsewhere a line now and then.
+
+use std::{
+    fmt::Display,
+    io::{self, IsTerminal},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use indicatif::{HumanCount, ProgressBar, ProgressStyle};
+
+use crate::shown::bytes_for_people;
+
+/// The time between two lines without a terminal, and between two notes that the command waits.
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
+const DRAW_INTERVAL: Duration = Duration::from_millis(100);
+
+const WITH_TOTAL: &str = "{bar:20} {percent}% {eta} left  {wide_msg}";
+const WITHOUT_TOTAL: &str = "{spinner} {elapsed}  {wide_msg}";
+
+/// The progress of a command, which has one stage at a time. Clones share it.
+#[derive(Clone, Default)]
+pub struct Progress(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    stage: Option<Stage>,
+    /// When the user was last told that the command waits.
+    waited: Option<Instant>,
+}
+
+struct Stage {
+    doing: String,
+    bar: Option<ProgressBar>,
+    keys: u64,
+    bytes: u64,
+    percent: Option<u64>,
+    started: Instant,
+    shown: Instant,
+}
+
+impl Progress {
+    /// Begins a stage, such as "exporting carts". Its counts begin at zero. Only notes are shown outside of a stage.
+    pub fn stage(&self, doing: impl Into<String>) {
+        self.finish();
+        let (doing, now) = (doing.into(), Instant::now());
+        let bar = io::stderr().is_terminal().then(|| {
+            let bar = ProgressBar::new_spinner().with_style(style(WITHOUT_TOTAL)).with_message(doing.clone());
+            bar.enable_steady_tick(DRAW_INTERVAL);
+            bar
+        });
+        self.state().stage = Some(Stage { doing, bar, keys: 0, bytes: 0, percent: None, started: now, shown: now });
+    }
+
+    /// Says how far the stage is, in any unit.
+    pub fn position(&self, done: u64, total: u64) {
+        self.update(|stage| {
+            if let Some(bar) = &stage.bar {
+                if stage.percent.is_none() {
+                    bar.set_style(style(WITH_TOTAL));
+                }
+                bar.set_length(total);
+                bar.set_position(done);
+            }
+            stage.percent = Some(done.min(total).saturating_mul(100) / total.max(1));
+        });
+    }
+
+    /// Counts more keys, and their bytes.
+    pub fn add(&self, keys: u64, bytes: u64) {
+        self.update(|stage| (stage.keys, stage.bytes) = (stage.keys + keys, stage.bytes + bytes));
+    }
+
+    /// Prints a line above the bar.
+    pub fn note(&self, line: impl Display) {
+        let print = || dynamo_output::errln!("{line}");
+        match self.state().stage.as_ref().and_then(|stage| stage.bar.as_ref()) {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+
+    /// Says why the command waits, unless it has just said so.
+    pub fn waiting(&self, why: impl Display) {
+        let mut state = self.state();
+        if state.waited.is_none_or(|waited| waited.elapsed() >= LINE_INTERVAL) {
+            state.waited = Some(Instant::now());
+            drop(state);
+            self.note(format_args!("waiting: {why}"));
+        }
+    }
+
+    /// Ends the stage and removes its bar. Call this before you print a result or ask a question.
+    pub fn finish(&self) {
+        self.state().stage = None;
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Stage)) {
+        if let Some(stage) = &mut self.state().stage {
+            change(stage);
+            stage.show();
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stage {
+    fn show(&mut self) {
+        if self.shown.elapsed() < if self.bar.is_some() { DRAW_INTERVAL } else { LINE_INTERVAL } {
+            return;
+        }
+        self.shown = Instant::now();
+        let text = format!("{}: {}", self.doing, amounts(self.keys, self.bytes, self.started.elapsed()));
+        match (&self.bar, self.percent) {
+            (Some(bar), _) => bar.set_message(text),
+            (None, Some(percent)) => dynamo_output::errln!("{text}, {percent}% done"),
+            (None, None) => dynamo_output::errln!("{text}"),
+        }
+    }
+}
+
+impl Drop for Stage {
+    fn drop(&mut self) {
+        self.bar.iter().for_each(ProgressBar::finish_and_clear);
+    }
+}
+
+fn style(template: &str) -> ProgressStyle {
+    ProgressStyle::with_template(template).expect("the template is checked by a test")
+}
+
+fn amounts(keys: u64, bytes: u64, elapsed: Duration) -> String {
+    let rate = |amount: u64| (amount as f64 / elapsed.as_secs_f64()) as u64;
+    match bytes {
+        0 => format!("{}, {}/s", counted(keys, "key"), HumanCount(rate(keys))),
+        _ => format!("{}, {}, {}/s", counted(keys, "key"), bytes_for_people(bytes), bytes_for_people(rate(bytes))),
+    }
+}
+
+/// A number with its noun: "1 key", "60,000 keys".
+pub fn counted(number: u64, noun: &str) -> String {
+    format!("{} {noun}{}", HumanCount(number), if number == 1 { "" } else { "s" })
+}
+
+/// Shows that the command waits. It draws only on a terminal.
+pub fn spinner(message: String) -> ProgressBar {
+    let spinner = ProgressBar::new_spinner().with_message(message);
+    spinner.enable_steady_tick(Duration::from_millis(120));
+    spinner
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_templates_of_the_bars_are_valid() {
+        assert!([WITH_TOTAL, WITHOUT_TOTAL].iter().all(|template| ProgressStyle::with_template(template).is_ok()));
+    }
+
+    #[test]
+    fn the_rate_is_in_bytes_if_there_are_any() {
+        assert_eq!(amounts(60_000, 0, Duration::from_secs(2)), "60,000 keys, 30,000/s");
+        assert_eq!(amounts(1, 4096, Duration::from_secs(2)), "1 key, 4.0 KiB, 2.0 KiB/s");
+    }
+}

@@ -1,0 +1,36 @@
+//! Keys and sizes, as people read them.
+
+use std::{borrow::Cow, ffi::OsStr, os::unix::ffi::OsStrExt};
+
+use crate::called;
+
+/// A key in a form for users.
+pub fn shown(key: &[u8]) -> String {
+    match std::str::from_utf8(key) {
+        Ok(text) => text.to_owned(),
+        Err(_) => called::word(OsStr::from_bytes(key)),
+    }
+}
+
+/// A key as one line. It is quoted for a shell if it is not printable text, or if it could be taken for a quoted key.
+pub fn key_line(key: &[u8]) -> Cow<'_, str> {
+    match std::str::from_utf8(key) {
+        Ok(text) if !text.contains(char::is_control) && !text.starts_with("$'") => text.into(),
+        _ => called::escaped(key).into(),
+    }
+}
+
+/// A number of bytes in a form for users.
+pub fn bytes_for_people(bytes: u64) -> String {
+    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
+    if bytes < 1024 {
+        return format!("{bytes} B");
+    }
+    let mut value = bytes as f64 / 1024.0;
+    let mut unit = 0;
+    while value >= 1023.95 && unit + 1 < UNITS.len() {
+        value /= 1024.0;
+        unit += 1;
+    }
+    format!("{value:.1} {}", UNITS[unit])
+}

@@ -1,0 +1,131 @@
+//! Holds all four doors against the same refusals.
+
+mod knock;
+
+use dynamo_test_cluster::{
+    nodes::Nodes,
+    pki::{Authority, CLUSTER, Pki},
+};
+use serde_json::{Value, json};
+
+use self::knock::{DOORS, Door, Knocker, Put, secret};
+
+/// Three nodes with tokens and access keys of the same names, and a bucket and a table `things`.
+struct House {
+    nodes: Nodes,
+    knocker: Knocker,
+    _pki: Pki,
+}
+
+const GOOD: Put<'_> = Put { who: Some("writer"), cluster: Some(CLUSTER), dataset: "things", key: "refused", bytes: 1 };
+
+impl House {
+    async fn new(sections: &Value) -> Self {
+        let pki = Pki::new(3, &Authority::new("ours"));
+        let tokens = pki.mount("tokens", &[("read.reader", &secret("reader")), ("client.writer", &secret("writer"))]);
+        let key = |who, rights| {
+            format!("[{who}]\naws_access_key_id = {who}\naws_secret_access_key = {}\nread = *\n{rights}\n", secret(who))
+        };
+        let keys = pki.mount("keys", &[("all", &(key("reader", "") + &key("writer", "write = *\nmanage = *")))]);
+        let mut settings = pki.settings(&json!({ "client_auth": "token", "tokens_dir": tokens }));
+        settings["dynamodb"] = json!({ "listen": "$DYNAMODB", "keys_dir": keys });
+        settings.as_object_mut().unwrap().extend(sections.as_object().unwrap().clone());
+        let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
+        nodes.ok(&["bucket", "create", "things"]);
+        let house = Self { knocker: Knocker::new(&nodes, &pki), nodes, _pki: pki };
+        let table = json!({
+            "TableName": "things", "BillingMode": "PAY_PER_REQUEST",
+            "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
+            "AttributeDefinitions": [{ "AttributeName": "k", "AttributeType": "S" }],
+        });
+        for door in DOORS {
+            house
+                .until(door, Put { key: "first", ..GOOD }, "ok", async || house.call("CreateTable", &table).await)
+                .await;
+        }
+        house
+    }
+
+    async fn call(&self, operation: &str, parameters: &Value) -> Value {
+        self.knocker.call("writer", operation, parameters).await
+    }
+
+    /// Repeats `before` and the put until that has this result. Returns the message.
+    async fn until<T>(&self, door: Door, put: Put<'_>, result: &str, before: impl AsyncFn() -> T) -> String {
+        let mut last = (String::new(), String::new());
+        let repeat = async {
+            while last.0 != result {
+                before().await;
+                last = self.knocker.put(door, put).await;
+            }
+        };
+        let is_in_time = tokio::time::timeout(dynamo_test_cluster::cluster::PATIENCE, repeat).await.is_ok();
+        assert!(is_in_time, "{door:?} never says {result}, but {last:?}");
+        last.1
+    }
+
+    async fn check_nothing_was_written(&self) {
+        assert_eq!(self.nodes.run(&["get", "refused", "--bucket", "things", "-r", "3"]).status.code(), Some(1));
+        let get = json!({ "TableName": "things", "Key": { "k": { "S": "refused" } }, "ConsistentRead": true });
+        assert_eq!(self.call("GetItem", &get).await, json!({}));
+    }
+}
+
+/// What is wrong with a put, and what gRPC, frames, HTTP and the DynamoDB API call that. "-" skips a door.
+const REFUSALS: [(&str, Put<'_>, [&str; 4]); 6] = [
+    (
+        "no credentials",
+        Put { who: None, ..GOOD },
+        [
+            "Unauthenticated NOT_ALLOWED",
+            "Unauthenticated NOT_ALLOWED",
+            "401 NOT_ALLOWED",
+            "400 MissingAuthenticationTokenException",
+        ],
+    ),
+    (
+        "unknown credentials",
+        Put { who: Some("stranger"), ..GOOD },
+        [
+            "Unauthenticated NOT_ALLOWED",
+            "Unauthenticated NOT_ALLOWED",
+            "401 NOT_ALLOWED",
+            "400 UnrecognizedClientException",
+        ],
+    ),
+    (
+        "no right to write",
+        Put { who: Some("reader"), ..GOOD },
+        ["PermissionDenied NOT_ALLOWED", "NOT_ALLOWED", "403 NOT_ALLOWED", "400 AccessDeniedException"],
+    ),
+    // An SDK names no cluster.
+    (
+        "another cluster",
+        Put { cluster: Some("other"), ..GOOD },
+        ["FailedPrecondition OTHER_CLUSTER", "FailedPrecondition OTHER_CLUSTER", "409 OTHER_CLUSTER", "-"],
+    ),
+    (
+        "no such bucket or table",
+        Put { dataset: "missing", ..GOOD },
+        ["NotFound UNKNOWN_BUCKET", "UNKNOWN_BUCKET", "404 UNKNOWN_BUCKET", "400 ResourceNotFoundException"],
+    ),
+    (
+        "too large",
+        Put { bytes: (1 << 20) + 1, ..GOOD },
+        ["InvalidArgument INVALID_ARGUMENT", "INVALID_ARGUMENT", "413 INVALID_ARGUMENT", "400 ValidationException"],
+    ),
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_door_makes_the_same_refusals_and_writes_nothing() {
+    let house = House::new(&json!({})).await;
+    for (wrong, put, names) in REFUSALS {
+        for (door, expected) in DOORS.into_iter().zip(names).filter(|(_, name)| *name != "-") {
+            let (name, message) = house.knocker.put(door, put).await;
+            assert_eq!(name, expected, "{wrong} at {door:?}: {message}");
+            // DynamoDB's own texts do not say it.
+            assert!(door == Door::DynamoDb || message.contains("nothing was"), "{wrong} at {door:?}: {message}");
+        }
+    }
+    house.check_nothing_was_written().await;
+}

@@ -1,18 +1,27 @@
 //! Apache Cassandra. The driver is maintained for it and for ScyllaDB. It uses prepared statements, and sends each
 //! request directly to a replica.
 
-use std::{num::NonZeroUsize, time::Duration};
+use std::{num::NonZeroUsize, ops::Range, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use futures_util::{TryStreamExt, stream};
 use scylla::{
     client::{PoolSize, session::Session, session_builder::SessionBuilder},
-    statement::{Consistency, SerialConsistency, prepared::PreparedStatement},
+    statement::{
+        Consistency, SerialConsistency,
+        batch::{Batch, BatchType},
+        prepared::PreparedStatement,
+    },
     value::{CqlValue, Row},
 };
 use std::sync::Arc;
 
-use crate::workload::{Driver, draw::key, ledger::Ledger};
+use crate::workload::{
+    Driver,
+    draw::{base64_text, key},
+    ledger::Ledger,
+};
 
 /// Connections to each node. Other measurements of it use the same number.
 const CONNECTIONS: NonZeroUsize = NonZeroUsize::MIN;
@@ -84,5 +93,71 @@ impl Driver for Cassandra {
         }
         self.session.execute_unpaged(&self.put, (&key(number)[..], &value[..])).await?;
         Ok(())
+    }
+}
+
+/// The tables of `dynamo-bench neighbours`. The quiet one has connections of its own.
+#[derive(Clone)]
+pub struct Neighbours {
+    quiet: Cassandra,
+    busy: Cassandra,
+    put: Arc<PreparedStatement>,
+    scan: Arc<PreparedStatement>,
+}
+
+impl Neighbours {
+    /// Creates the tables, and fills the one that is scanned.
+    ///
+    /// # Errors
+    /// No node answers, or a node refuses.
+    pub async fn fill(scanned_mib: u64) -> Result<Self> {
+        const NODES: [&str; 1] = ["127.0.0.1:9042"];
+        let (quiet, busy) = (Cassandra::connect(&NODES).await?, Cassandra::connect(&NODES).await?);
+        let session = &busy.session;
+        for table in ["busy", "scanned"] {
+            let create = format!("CREATE TABLE IF NOT EXISTS bench.{table} (k blob PRIMARY KEY, v text, n int)");
+            session.query_unpaged(create, &[]).await?;
+        }
+        session.await_schema_agreement().await?;
+        let mut put = session.prepare("INSERT INTO bench.busy (k, v) VALUES (?, ?)").await?;
+        put.set_consistency(Consistency::Quorum);
+        let filtered = "SELECT * FROM bench.scanned WHERE token(k) > ? AND token(k) <= ? AND n = 1 ALLOW FILTERING";
+        let mut scan = session.prepare(filtered).await?;
+        // A Scan of the DynamoDB API reads one replica.
+        scan.set_consistency(Consistency::One);
+        let fill = &session.prepare("INSERT INTO bench.scanned (k, v) VALUES (?, ?)").await?;
+        let write = |number| async move {
+            session.execute_unpaged(fill, (&key(number)[..], base64_text(1006))).await.map(drop)
+        };
+        stream::iter((0..scanned_mib << 10).map(Ok)).try_for_each_concurrent(16, write).await?;
+        Ok(Self { put: Arc::new(put), scan: Arc::new(scan), quiet, busy })
+    }
+
+    /// Reads a key of the quiet table.
+    pub async fn get_quiet(&self, number: u64) -> Result<()> {
+        self.quiet.get(0, number).await.map(drop)
+    }
+
+    /// Writes one.
+    pub async fn put_quiet(&self, number: u64, value: String) -> Result<()> {
+        self.quiet.put(0, number, value.into()).await
+    }
+
+    /// Writes keys of the busy table, several of them as an unlogged batch.
+    pub async fn put_busy(&self, numbers: Range<u64>, value: &str) -> Result<()> {
+        let rows = Vec::from_iter(numbers.map(|number| (key(number).to_vec(), value)));
+        if let [row] = &rows[..] {
+            return Ok(self.busy.session.execute_unpaged(&self.put, row).await.map(drop)?);
+        }
+        let mut batch = Batch::new(BatchType::Unlogged);
+        batch.set_consistency(Consistency::Quorum);
+        rows.iter().for_each(|_| batch.append_statement(PreparedStatement::clone(&self.put)));
+        Ok(self.busy.session.batch(&batch, rows).await.map(drop)?)
+    }
+
+    /// Reads one of so many equal parts of the ring, with a filter that no row passes.
+    pub async fn scan(&self, part: u64, parts: u64) -> Result<()> {
+        let token = |part: u64| i64::MIN.wrapping_add_unsigned(u64::MAX / parts * part);
+        Ok(self.busy.session.execute_unpaged(&self.scan, (token(part), token(part + 1))).await.map(drop)?)
     }
 }

@@ -7,12 +7,15 @@ mod features;
 mod hot;
 mod instructions;
 mod items;
+mod neighbours;
+mod overload;
 mod queue;
 mod ring;
 mod space;
 mod testbed;
 mod threads;
 mod typed;
+mod writes;
 
 use std::{cell::RefCell, path::PathBuf};
 
@@ -47,6 +50,10 @@ pub enum Command {
     Join(Subject<ring::Join>),
     /// How long writes to a partition key with very many items pause when its leader is killed
     LargeKey(Subject<failover::LargeKey>),
+    /// The latency of a quiet table beside a busy one
+    Neighbours(Subject<neighbours::Flags>),
+    /// Successful calls at three times the peak, and the latency afterwards
+    Overload(Subject<overload::Flags>),
     /// What a Query costs behind many deleted items
     Queue(Subject<queue::Flags>),
     /// How soon the disk space of removed data is free
@@ -57,6 +64,8 @@ pub enum Command {
     Threads(Subject<threads::Flags>),
     /// Updates of maps beside puts, and HTTP beside the DynamoDB API
     Typed(Subject<typed::Flags>),
+    /// CPU of a put with two indexes and a stream, and of a transaction within one partition key
+    Writes(Subject<writes::Flags>),
 }
 
 #[derive(Debug, Args)]
@@ -102,11 +111,14 @@ impl Command {
             Self::Instructions(subject) => subject.run("instructions", instructions::measure).await,
             Self::Join(subject) => subject.run("join", ring::join).await,
             Self::LargeKey(subject) => subject.run("large-key", failover::large_key).await,
+            Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
+            Self::Overload(subject) => subject.run("overload", overload::measure).await,
             Self::Queue(subject) => subject.run("queue", queue::measure).await,
             Self::Space(subject) => subject.run("space", space::freeing).await,
             Self::Text(subject) => subject.run("text", space::text).await,
             Self::Threads(subject) => subject.run("threads", threads::measure).await,
             Self::Typed(subject) => subject.run("typed", typed::measure).await,
+            Self::Writes(subject) => subject.run("writes", writes::measure).await,
         }
     }
 }

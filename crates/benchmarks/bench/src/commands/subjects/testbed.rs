@@ -28,6 +28,21 @@ pub struct Testbed {
     settle_s: u32,
 }
 
+/// The builds that take turns in a subject.
+#[derive(Debug, clap::Args)]
+pub struct Builds {
+    /// Another build of `dynamo` or of this program, whose nodes take turns with ours as `dynamo-before`
+    #[arg(long, value_name = "PROGRAM")]
+    before: Option<PathBuf>,
+}
+
+impl Builds {
+    /// Their names, and their programs.
+    pub fn each(&self) -> impl Iterator<Item = (&'static str, Option<PathBuf>)> + use<> {
+        self.before.clone().map(|program| ("dynamo-before", Some(program))).into_iter().chain([("dynamo", None)])
+    }
+}
+
 impl Lab {
     pub fn settings(&self) -> Settings {
         Settings { interface: Interface::Api(Calls::Plain), ..self.launch.settings() }
@@ -36,6 +51,11 @@ impl Lab {
     /// Starts this many empty nodes.
     pub async fn start(&self, nodes: usize) -> Result<Testbed> {
         self.start_cluster(Cluster::make(Settings { nodes, ..self.settings() })?).await
+    }
+
+    /// Starts three empty nodes of one of the [`Builds`].
+    pub async fn start_build(&self, program: Option<PathBuf>) -> Result<Testbed> {
+        self.start_cluster(Cluster::make(Settings { program, ..self.settings() })?).await
     }
 
     pub async fn start_cluster(&self, mut cluster: Cluster) -> Result<Testbed> {

@@ -1,9 +1,9 @@
 //! `dynamo-bench threads`: a node can't use more cores than the inverse of its busiest thread's share at full load.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::json;
 
-use super::{Lab, at_least, testbed::flat_out};
+use super::{Lab, at_least, testbed::flat_out, writes::busiest};
 use crate::{costs::Costs, drivers::ours::Bucket, rows::rounded, stores::ours::Cluster, workload::Load};
 
 #[derive(Debug, clap::Args)]
@@ -28,12 +28,7 @@ pub(super) async fn measure(lab: &Lab, &Flags { threads, keys, seconds }: &Flags
             let load = Load { keys, value_bytes: 1024, read_percent: 50, clients };
             let load = bed.bucket(bucket, load).await?;
             let before = Vec::from_iter(bed.cluster.pids().into_iter().map(|pid| (pid, Costs::take(&[pid]))));
-            let (outcome, mut shares) = (flat_out(&load, seconds).await?, Vec::new());
-            for used in before.iter().map(|(pid, earlier)| Costs::take(&[*pid]).since(earlier)) {
-                let all: f64 = used.threads().map(|(_, time)| time).sum();
-                shares.extend(used.threads().map(|(thread, time)| (100.0 * time / all, thread.to_owned())));
-            }
-            let busiest = shares.iter().max_by(|one, other| one.0.total_cmp(&other.0)).context("no node runs")?;
+            let (outcome, busiest) = (flat_out(&load, seconds).await?, busiest(&before)?);
             lab.report(json!({
                 "mode": name, "clients": clients, "threads": threads, "errors": outcome.tally.errors(),
                 "ops_per_s": outcome.rate().round(), "busiest": busiest.1, "busiest_percent": rounded(busiest.0),

@@ -1,0 +1,112 @@
+//! `dynamo-bench writes`: what the most expensive kinds of writes cost, beside a plain put.
+//!
+//! The table `derived` has two indexes that project all, and a stream with both images. The CPU for an item counts
+//! until the nodes have settled. A node can't use more cores than the inverse of its busiest thread's share.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+use super::items::{WRITERS, count, new_item};
+use super::testbed::{Builds, Testbed, flat_out};
+use super::{Lab, at_least};
+use crate::drivers::dynamodb::api::Api;
+use crate::workload::repeated::{Counted, repeated};
+use crate::workload::{Answer, draw::hex_text, tally::quantile_ms};
+use crate::{costs::Costs, rows::rounded};
+
+#[derive(Debug, clap::Args)]
+pub struct Flags {
+    /// Rounds, each with all kinds of writes
+    #[arg(long, default_value_t = 3, value_parser = at_least(1))]
+    rounds: u64,
+    /// Seconds for each kind
+    #[arg(long, default_value_t = 8, value_parser = at_least(1))]
+    seconds: u64,
+    /// The kinds
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "plain,derived,one-key,two-keys")]
+    kinds: Vec<Write>,
+    #[command(flatten)]
+    builds: Builds,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Write {
+    /// A put of 1 KiB
+    Plain,
+    /// The same with two indexes and a stream
+    Derived,
+    /// A transaction of two such puts with one partition key, and a token
+    OneKey,
+    /// The same with two partition keys
+    TwoKeys,
+}
+
+pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
+    for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
+        let bed = lab.start_build(program).await?;
+        create(&bed).await?;
+        for kind in &flags.kinds {
+            bed.settle().await?;
+            let before = Vec::from_iter(bed.cluster.pids().into_iter().map(|pid| (pid, Costs::take(&[pid]))));
+            let (watch, calls) = (bed.stopwatch(), count(load(&bed.api, *kind, WRITERS), flags.seconds).await?);
+            bed.settle().await?;
+            let (us, (percent, thread)) = (watch.cpu_us_each(calls), busiest(&before)?);
+            let alone = flat_out(&load(&bed.api, *kind, 1), 1).await?;
+            lab.report(json!({
+                "what": format!("{kind:?}").to_lowercase(), "store": store, "calls": calls, "us_per_call": us,
+                "busiest": thread, "busiest_percent": rounded(percent),
+                "alone_p50_ms": quantile_ms(&alone.tally.writes, 0.5),
+            }))?;
+        }
+    }
+    Ok(())
+}
+
+/// The thread with the largest share of its node's CPU since then, in percent.
+pub fn busiest(before: &[(u32, Costs)]) -> Result<(f64, String)> {
+    let mut shares = Vec::new();
+    for used in before.iter().map(|(pid, earlier)| Costs::take(&[*pid]).since(earlier)) {
+        let all: f64 = used.threads().map(|(_, time)| time).sum();
+        shares.extend(used.threads().map(|(thread, time)| (100.0 * time / all, thread.to_owned())));
+    }
+    shares.into_iter().max_by(|one, other| one.0.total_cmp(&other.0)).context("no node runs")
+}
+
+async fn create(bed: &Testbed) -> Result<()> {
+    let index = |key: &str| {
+        let schema = json!([{ "AttributeName": key, "KeyType": "HASH" }]);
+        json!({ "IndexName": format!("by_{key}"), "KeySchema": schema, "Projection": { "ProjectionType": "ALL" } })
+    };
+    let derived = json!({
+        "AttributeDefinitions": (["p", "g", "h"].map(|name| json!({ "AttributeName": name, "AttributeType": "S" }))),
+        "GlobalSecondaryIndexes": [index("g"), index("h")],
+        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" },
+    });
+    bed.api.create("plain", false, json!({})).await?;
+    bed.api.create("sorted", true, json!({})).await?;
+    bed.api.create("derived", false, derived).await.map(drop)
+}
+
+fn load(api: &Api, kind: Write, clients: usize) -> Arc<impl Counted + use<>> {
+    repeated(clients, api.clone(), move |api, client| async move {
+        let mut item = new_item();
+        item["h"] = json!({ "S": hex_text(8) });
+        let (operation, body) = match kind {
+            Write::Plain => ("PutItem", json!({ "TableName": "plain", "Item": item })),
+            Write::Derived => ("PutItem", json!({ "TableName": "derived", "Item": item })),
+            Write::OneKey | Write::TwoKeys => {
+                let puts = Value::from_iter(["1", "2"].map(|sort| {
+                    item["s"] = json!({ "N": sort });
+                    if kind == Write::TwoKeys {
+                        item["p"] = json!({ "S": hex_text(16) });
+                    }
+                    json!({ "Put": { "TableName": "sorted", "Item": item } })
+                }));
+                ("TransactWriteItems", json!({ "TransactItems": puts, "ClientRequestToken": hex_text(32) }))
+            }
+        };
+        api.call(client, operation, &body).await.map(|_| Answer::Written)
+    })
+}

@@ -4,7 +4,7 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
     "dynamo/v1/tables.proto",
@@ -18,6 +18,7 @@ const FILES: [&str; 13] = [
     "dynamo/v1/dynamodb_admin.proto",
     "dynamo/v1/insight.proto",
     "dynamo/v1/types.proto",
+    "dynamo/v1/doors.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -106,6 +106,7 @@ use crate::{
     validation = rules::IMAGE_OR_VERSION,
     validation = rules::DYNAMODB_NEEDS_ITS_RELEASE,
     validation = rules::DYNAMODB_FIELDS_NEED_THEIR_RELEASE,
+    validation = rules::TABLE_LIMITS_NEED_THEIR_RELEASE,
     validation = rules::CONFIG_OF_OTHERS
 )]
 #[x_kube(

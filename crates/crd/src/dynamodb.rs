@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{ServiceType, rules};
@@ -42,10 +43,26 @@ pub struct DynamoDb {
     /// them. It needs release 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes_encrypted: Option<bool>,
+    /// Which throughput in a table's definition limits the table: `Ignore` (the default) for none, `OnDemand` for its
+    /// OnDemandThroughput, or `All` for its ProvisionedThroughput too. Changing it restarts the nodes. It needs release
+    /// 0.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub table_limits: Option<TableLimits>,
     /// A further Service, CLUSTER-dynamodb, with only the port of this API. Use it to reach the API from outside
     /// without exposing the gRPC port. Changing it restarts no node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<DynamoDbService>,
+}
+
+/// Which throughput limits a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TableLimits {
+    /// None.
+    Ignore,
+    /// The OnDemandThroughput of a table that pays per request.
+    OnDemand,
+    /// That, and the ProvisionedThroughput of all other tables.
+    All,
 }
 
 /// The Service that has only the port of the DynamoDB API.
@@ -79,6 +96,11 @@ impl DynamoDb {
     /// `Some(true)` if the volumes are declared as encrypted, and otherwise `None`.
     pub fn encryption(&self) -> Option<bool> {
         self.volumes_encrypted.filter(|encrypted| *encrypted)
+    }
+
+    /// Which throughput limits a table, if any does.
+    pub fn limits(&self) -> Option<TableLimits> {
+        self.table_limits.filter(|limits| *limits != TableLimits::Ignore)
     }
 }
 

@@ -33,7 +33,7 @@ pub use clients::{Clients, ServiceType};
 pub use cluster::{Durability, DynamoCluster, DynamoClusterSpec, Slo};
 pub use declared::{DynamoAccessKey, DynamoTable};
 pub use definition::{backup_definitions, declared_definitions, definition, definition_yaml_value, sorted};
-pub use dynamodb::{DynamoDb, DynamoDbService};
+pub use dynamodb::{DynamoDb, DynamoDbService, TableLimits};
 pub use maintenance::{Maintenance, Replacement};
 pub use pods::PodOverrides;
 pub use replication::Replication;

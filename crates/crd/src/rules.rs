@@ -79,6 +79,7 @@ pub const ALL: &[Check] = &[
     IMAGE_OR_VERSION,
     DYNAMODB_NEEDS_ITS_RELEASE,
     DYNAMODB_FIELDS_NEED_THEIR_RELEASE,
+    TABLE_LIMITS_NEED_THEIR_RELEASE,
     SECRET_IS_NAMED,
     SECRET_IS_FOR_MODE_SECRET,
     CLIENT_AUTH_NEEDS_TLS,
@@ -229,6 +230,15 @@ pub const DYNAMODB_FIELDS_NEED_THEIR_RELEASE: Check = always(
      (!has(self.dynamodb.volumesEncrypted) || !self.dynamodb.volumesEncrypted))",
     "nodes of release 0.2 would not start with dynamodb.allowedOrigins or dynamodb.volumesEncrypted: set version to \
      0.3.0 or later, or leave these out",
+);
+
+/// The same for the limits of tables, which came with release 0.4.
+pub const TABLE_LIMITS_NEED_THEIR_RELEASE: Check = always(
+    "table limits need their release",
+    ".version",
+    "!has(self.dynamodb) || !has(self.dynamodb.tableLimits) || self.dynamodb.tableLimits == 'Ignore' || \
+     !has(self.version) || !(self.version.startsWith('0.2.') || self.version.startsWith('0.3.'))",
+    "nodes before release 0.4 would not start with dynamodb.tableLimits: set version to 0.4.0 or later, or leave it out",
 );
 
 /// Users may not set the keys that the operator sets. Unknown keys are left to the operator to find: keys have no

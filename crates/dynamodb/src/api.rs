@@ -3,23 +3,28 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_admission::{Access, Direction, Rights, Usage};
+use dynamo_admission::{Access, Demand, Direction, Rights, Usage};
 use dynamo_database::indexes::OwnWrites;
 use dynamo_item::TableId;
 use futures_util::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 
 use crate::{
-    Backend, Operation,
+    Backend, LimitKind, Meter, Operation,
     definition::{Catalog, Database, Table},
     error::{ApiError, ErrorKind, Result},
-    items, parameters,
+    items,
+    limits::Need,
+    parameters,
     program::Touch,
     recovery, streams, tables,
 };
 
 /// Only a node in trouble needs this long to deliver its logs.
 const DELIVERY_MS: u64 = 60_000;
+
+/// The tag that puts the calls about a table's items into the audit log: `writes`, or `all`.
+const AUDIT_TAG: &str = "dynamo:audit";
 
 /// One node's DynamoDB API.
 #[derive(Default)]
@@ -37,6 +42,8 @@ pub struct Call<'a> {
     pub body: Bytes,
     /// The rights of the caller.
     pub rights: &'a Rights,
+    /// Counts the units, if the call may meet a limit.
+    pub meter: Option<&'a dyn Meter>,
     /// What the answer says about its surroundings.
     pub setting: &'a Setting<'a>,
 }
@@ -65,14 +72,31 @@ pub struct Outcome {
     pub result: Result<Bytes, ApiError>,
     /// The existing tables that the call has used.
     pub tables: Vec<Arc<str>>,
-    /// The capacity units that it has used. A call that ran twice counts once.
+    /// What limits, metrics and the audit log need to know.
+    pub report: Report,
+}
+
+/// What a call has done, besides answering. Of a call that ran twice, it has the second run.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// The capacity units that it has used. A write whose condition failed has used some, too.
     pub usage: Vec<Usage>,
+    /// A table for which a limit has refused the call, or a part of a batch.
+    pub exceeded: Option<(Arc<str>, LimitKind)>,
+    /// A table to which the caller lacks a right.
+    pub denied: Option<String>,
+    /// The tables that it has tried to create or change, or whose backups. They need not exist.
+    pub managed: Vec<String>,
+    /// Whether it is about the items of a table whose tag asks for an audit.
+    pub is_audited: bool,
+    /// The least units of the writes that it has tried.
+    attempted: Vec<Usage>,
 }
 
 impl Outcome {
     /// Of a call that was not begun.
     pub fn refused(error: ApiError) -> Self {
-        Self { result: Err(error), tables: Vec::new(), usage: Vec::new() }
+        Self { result: Err(error), tables: Vec::new(), report: Report::default() }
     }
 }
 
@@ -87,8 +111,8 @@ impl Api {
     pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let (Database { catalog, own_writes, .. }, delivery_ms) = (&*self.database, self.delivery_ms);
-            let (used, usage, cached) = Default::default();
-            let mut context = Context { backend, catalog, own_writes, delivery_ms, call, used, usage, cached };
+            let (used, report, cached) = Default::default();
+            let mut context = Context { backend, catalog, own_writes, delivery_ms, call, used, report, cached };
             let mut result = context.run().await;
             if let Some(kind) = result.as_ref().err().filter(|error| error.may_be_outdated()).map(|error| error.kind) {
                 match context.refresh().boxed().await {
@@ -98,7 +122,11 @@ impl Api {
                     Ok(false) | Err(_) => {}
                 }
             }
-            Outcome { result, tables: context.used, usage: context.usage.into_inner() }
+            let mut report = context.report.into_inner();
+            if result.as_ref().is_err_and(ApiError::has_used_units) {
+                report.usage = std::mem::take(&mut report.attempted);
+            }
+            Outcome { result, tables: context.used, report }
         })
     }
 }
@@ -112,7 +140,7 @@ pub(crate) struct Context<'a> {
     pub delivery_ms: Option<u64>,
     pub call: Call<'a>,
     pub used: Vec<Arc<str>>,
-    usage: Mutex<Vec<Usage>>,
+    pub report: Mutex<Report>,
     /// The definitions that came from the cache.
     cached: Vec<Arc<Table>>,
 }
@@ -120,7 +148,7 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     fn run(&mut self) -> BoxFuture<'_, Result<Bytes>> {
         self.used.clear();
-        self.usage.get_mut().clear();
+        *self.report.get_mut() = Report::default();
         match self.call.operation {
             Operation::GetItem => items::get(self).boxed(),
             Operation::PutItem | Operation::UpdateItem | Operation::DeleteItem => items::write(self).boxed(),
@@ -158,14 +186,19 @@ impl Context<'_> {
         if !self.used.contains(&table.name) {
             self.used.push(table.name.clone());
         }
+        self.note_access(&table, access);
         recovery::check_restored(&table).map(|()| table)
     }
 
     /// Refuses a caller that lacks this access to a table.
     pub fn check(&self, access: Access, table: &str) -> Result<()> {
+        if access == Access::Manage && !self.report.lock().managed.iter().any(|known| known == table) {
+            self.report.lock().managed.push(table.to_owned());
+        }
         if self.call.rights.allow(access, table) {
             return Ok(());
         }
+        self.report.lock().denied = Some(table.to_owned());
         let verb = format!("{access:?}").to_lowercase();
         let message = format!(
             "the access key is not authorized to {verb} the table {table}: nothing was read or written; use a key \
@@ -174,10 +207,29 @@ impl Context<'_> {
         Err(ApiError::new(ErrorKind::AccessDenied, message))
     }
 
+    /// Notes whether the table wants this access to its items in the audit log. Any other value of the tag means `all`.
+    pub fn note_access(&self, table: &Table, access: Access) {
+        let tag = table.definition.tags.get(AUDIT_TAG).map(String::as_str);
+        if tag.is_some_and(|tag| tag != "writes" || access == Access::Write) {
+            self.report.lock().is_audited = true;
+        }
+    }
+
+    /// Notes the units that the call uses even if it fails.
+    pub fn note_attempt(&self, needs: &[Need<'_>]) {
+        let writes = needs.iter().filter_map(|need| match (need.direction, need.demand) {
+            (direction @ Direction::Write, Demand::Item(halves)) => {
+                Some(Usage { table: need.table.name.clone(), index: None, direction, halves })
+            }
+            _ => None,
+        });
+        self.report.lock().attempted.extend(writes);
+    }
+
     /// Notes the halves of units that the call has used of a table, or of the global index with this number.
     pub fn charge(&self, table: &Table, global: Option<usize>, direction: Direction, halves: u32) {
         let index = global.map(|number| table.definition.global_indexes[number].name.as_str().into());
-        self.usage.lock().push(Usage { table: table.name.clone(), index, direction, halves });
+        self.report.lock().usage.push(Usage { table: table.name.clone(), index, direction, halves });
     }
 
     /// Remembers what a write to a partition has changed in the table's global indexes.

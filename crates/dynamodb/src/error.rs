@@ -7,7 +7,10 @@ use bytes::Bytes;
 use dynamo_database::DatabaseError;
 use dynamo_item::Error;
 
-use crate::value::{Document, JsonWriter};
+use crate::{
+    LimitKind,
+    value::{Document, JsonWriter},
+};
 
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
 
@@ -52,6 +55,8 @@ pub(crate) enum Extra {
     Reasons(Vec<Option<ApiError>>),
     /// Marks a fault for which DynamoDB refuses a transaction instead of cancelling it.
     NeverValid,
+    /// The limit that is used up, and the ARN of the table or the index.
+    Throttled { reason: String, resource: String },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +88,7 @@ pub(crate) enum ErrorKind {
     Recovery(&'static str),
     LimitExceeded,
     Throttling,
+    Exceeded(LimitKind),
     Unavailable,
     Internal,
 }
@@ -171,6 +177,12 @@ impl ApiError {
         matches!(self.kind, ErrorKind::Validation | ErrorKind::Unfit | ErrorKind::NotFound)
     }
 
+    /// Whether the writes of a call with this error have reached their items.
+    pub(crate) fn has_used_units(&self) -> bool {
+        use ErrorKind::{Cancelled, ConditionFailed, DuplicateItem, Internal};
+        matches!(self.kind, ConditionFailed | DuplicateItem | Cancelled | Internal)
+    }
+
     pub(crate) fn strange_response() -> Self {
         DatabaseError::StrangeResponse.into()
     }
@@ -206,9 +218,21 @@ impl ApiError {
         }
     }
 
+    /// Whether the caller was turned away for its credentials, or for its origin.
+    pub fn is_denial(&self) -> bool {
+        use ErrorKind::{AccessDenied, Forbidden, IncompleteSignature, InvalidSignature, MissingToken, UnknownKey};
+        matches!(
+            self.kind,
+            MissingToken | IncompleteSignature | InvalidSignature | UnknownKey | AccessDenied | Forbidden
+        )
+    }
+
     /// Whether the same call may succeed later.
     pub fn may_pass(&self) -> bool {
-        matches!(self.kind, ErrorKind::Throttling | ErrorKind::Unavailable | ErrorKind::Internal)
+        matches!(
+            self.kind,
+            ErrorKind::Throttling | ErrorKind::Exceeded(_) | ErrorKind::Unavailable | ErrorKind::Internal
+        )
     }
 
     /// The error's type, for example `ValidationException`.
@@ -229,7 +253,9 @@ impl ApiError {
             ErrorKind::Cancelled => "TransactionConflict",
             ErrorKind::NotFound => "ResourceNotFound",
             ErrorKind::AccessDenied => "AccessDenied",
-            ErrorKind::Throttling => "ThrottlingError",
+            ErrorKind::Throttling | ErrorKind::Exceeded(LimitKind::OnDemand) => "ThrottlingError",
+            ErrorKind::Exceeded(LimitKind::Provisioned) => "ProvisionedThroughputExceeded",
+            ErrorKind::Exceeded(LimitKind::Key) => "RequestLimitExceeded",
             ErrorKind::Unavailable | ErrorKind::Internal => "InternalServerError",
             _ => "ValidationError",
         }
@@ -269,7 +295,9 @@ impl ApiError {
             ErrorKind::Trimmed => (DYNAMODB, "TrimmedDataAccessException"),
             ErrorKind::Recovery(name) => (DYNAMODB, name),
             ErrorKind::LimitExceeded => (DYNAMODB, "LimitExceededException"),
-            ErrorKind::Throttling => (AVAILABILITY, "ThrottlingException"),
+            ErrorKind::Throttling | ErrorKind::Exceeded(LimitKind::OnDemand) => (AVAILABILITY, "ThrottlingException"),
+            ErrorKind::Exceeded(LimitKind::Provisioned) => (DYNAMODB, "ProvisionedThroughputExceededException"),
+            ErrorKind::Exceeded(LimitKind::Key) => (DYNAMODB, "RequestLimitExceeded"),
             ErrorKind::Unavailable => (AVAILABILITY, "ServiceUnavailable"),
             ErrorKind::Internal => (DYNAMODB, "InternalServerError"),
         }
@@ -285,13 +313,19 @@ impl ApiError {
             ErrorKind::Serialization | ErrorKind::Cancelled | ErrorKind::Unfit | ErrorKind::OtherRequest
         );
         self.write_members(if is_capital { "Message" } else { "message" }, &mut json);
+        if let Some(Extra::Throttled { reason, resource }) = self.extra.as_deref() {
+            let is_small = self.kind == ErrorKind::Exceeded(LimitKind::OnDemand);
+            json.key(if is_small { "throttlingReasons" } else { "ThrottlingReasons" }).open(b'[').open(b'{');
+            json.key("reason").string(reason.as_bytes()).key("resource").string(resource.as_bytes());
+            json.close(b'}').close(b']');
+        }
         json.finish()
     }
 
     fn write_members(&self, message_key: &'static str, json: &mut JsonWriter) {
         json.key(message_key).string(self.message.as_bytes());
         match self.extra.as_deref() {
-            None | Some(Extra::NeverValid) => {}
+            None | Some(Extra::NeverValid | Extra::Throttled { .. }) => {}
             Some(Extra::Item(item)) => _ = json.key("Item").document_or_later(item),
             Some(Extra::Reasons(reasons)) => {
                 json.key("CancellationReasons").open(b'[');

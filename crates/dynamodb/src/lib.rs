@@ -12,6 +12,7 @@
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
 //! | `preview` | what a door can tell about a call without parsing it |
+//! | `limits` | the limits of keys and tables that a call has to keep |
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables`, [`streams`], [`recovery`] | the operations |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
@@ -25,6 +26,7 @@ mod expression;
 mod global_index;
 mod items;
 mod key_name;
+mod limits;
 mod operation;
 mod parameters;
 mod partiql;
@@ -38,13 +40,14 @@ pub mod streams;
 mod tables;
 mod value;
 
-pub use api::{Api, Call, Outcome, Setting};
+pub use api::{Api, Call, Outcome, Report, Setting};
 pub use definition::Database;
 pub use dynamo_admission::Rights;
 pub use dynamo_database::Backend;
 pub use error::ApiError;
 pub use futures_util::future::BoxFuture;
 pub use key_name::KeySpace;
+pub use limits::{LimitKind, Meter, TableLimits};
 pub use operation::Operation;
 pub use program::{evaluate, is_deletion};
 pub use value::{is_whole_json, whole_json};

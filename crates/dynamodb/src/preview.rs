@@ -3,8 +3,11 @@
 //! Parsing takes the memory and the time that the door hands out. A preview decides only where a call waits. The
 //! rights and the limits of a table are checked once the call is parsed, so a misleading body gains nothing there.
 
-use dynamo_admission::Kind;
+use std::collections::BTreeMap;
+
+use dynamo_admission::{Intent, Kind};
 use memchr::memmem;
+use serde_json::value::RawValue;
 
 use crate::Operation;
 
@@ -12,6 +15,14 @@ use crate::Operation;
 const NAME_BYTES_MAX: usize = 1024;
 
 impl Operation {
+    /// What a door knows about a call. A flood of questions takes turns, too. The changes of definitions are few, and
+    /// must get through.
+    pub fn intent(self, body: &[u8]) -> Intent<'_> {
+        let (kind, dataset) = self.preview(body);
+        let intent = Intent::new(self.name(), kind, dataset);
+        if kind == Kind::Change { intent } else { intent.with_turn(body.len()) }
+    }
+
     /// The sort of work, and the first table. The name is empty if the body shows none.
     pub fn preview(self, body: &[u8]) -> (Kind, &str) {
         let named = |member| text_of(body, member, b"");
@@ -40,6 +51,20 @@ impl Operation {
         let name = name.unwrap_or_default();
         let in_arn = name.split_once(":table/").and_then(|(_, rest)| rest.split('/').next());
         (kind, in_arn.unwrap_or(name))
+    }
+
+    /// What the audit log says about a change: the names of its parameters, and the backups and sources that it names.
+    pub fn summary(body: &[u8]) -> String {
+        const SHOWN: [&str; 5] = ["BackupName", "BackupArn", "SourceTableName", "SourceTableArn", "TagKeys"];
+        let members: BTreeMap<String, &RawValue> = serde_json::from_slice(body).unwrap_or_default();
+        let others = members.into_iter().filter(|(name, _)| !["TableName", "ResourceArn"].contains(&name.as_str()));
+        let shown = others.take(32).map(|(name, value)| {
+            match SHOWN.contains(&name.as_str()) || value.get().parse::<bool>().is_ok() {
+                true => format!("{name}={:.300}", value.get().replace('"', "")),
+                false => name,
+            }
+        });
+        Vec::from_iter(shown).join(" ")
     }
 }
 

@@ -153,8 +153,13 @@ impl Program {
 
     fn run(&self, globals: &[GlobalIndex], item: Option<&Item>) -> Result<Evaluated> {
         let is_silent = self.wanted == Wanted::default() && globals.is_empty();
-        let is_blind = is_silent && self.condition.0.is_empty() && !matches!(self.change, Change::Update { .. });
-        let old = item.filter(|_| !is_blind).map(|item| Document::open(item.value.clone())).transpose()?;
+        let is_blind = Wanted { units: false, ..self.wanted } == Wanted::default()
+            && globals.is_empty()
+            && self.condition.0.is_empty()
+            && !matches!(self.change, Change::Update { .. });
+        let old = item.filter(|_| !(is_blind && is_silent)).map(|item| Document::open(item.value.clone()));
+        // A blind write also replaces an item that can't be read.
+        let old = old.filter(|old| old.is_ok() || !is_blind).transpose()?;
         if !self.condition.holds(old.as_ref().unwrap_or(&Document::EMPTY)) {
             let shown = old.filter(|_| self.wanted.item_on_failure);
             return Ok(refusal(&Answer::ConditionFailed(shown.map(|old| old.bytes().clone()))));

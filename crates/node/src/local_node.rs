@@ -64,8 +64,8 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    /// The number of unfinished requests of clients, to buckets and to tables.
+    /// The number of unfinished requests of clients, to buckets and to tables, and of calls that wait for a turn.
     pub fn in_flight(&self) -> usize {
-        self.requests.in_flight() + self.tables.in_flight()
+        self.front.waiting() + self.requests.in_flight() + self.tables.in_flight()
     }
 }

@@ -56,6 +56,8 @@ pub struct Definition {
     pub stream: Option<String>,
     /// For how many days the table's history is kept.
     pub recovery_days: Option<u64>,
+    /// The most read units and write units in a second.
+    pub limits: [Option<u64>; 2],
     /// The tags, without the operator's own.
     pub tags: BTreeMap<String, String>,
     /// Whether the table is protected from deletion.
@@ -106,6 +108,7 @@ pub enum Change {
     Protect(bool),
     Untag(Vec<String>),
     Tag(BTreeMap<String, String>),
+    Limit([Option<u64>; 2]),
     EndTtl(String),
     StartTtl(String),
     EndStream,
@@ -223,6 +226,7 @@ fn changes(wanted: &Definition, has: &Definition) -> Vec<Change> {
     let mut lacking = wanted.tags.clone();
     lacking.retain(|key, value| has.tags.get(key) != Some(value));
     all.extend((!lacking.is_empty()).then_some(Change::Tag(lacking)));
+    all.extend((wanted.limits != has.limits).then_some(Change::Limit(wanted.limits)));
     if wanted.ttl != has.ttl {
         all.extend(has.ttl.clone().map(Change::EndTtl));
         all.extend(wanted.ttl.clone().map(Change::StartTtl));
@@ -260,6 +264,10 @@ impl fmt::Display for Change {
             Change::Protect(is_on) => write!(f, "switch deletion protection {}", if *is_on { "on" } else { "off" }),
             Change::Untag(keys) => write!(f, "remove the tags {}", listed(keys)),
             Change::Tag(tags) => write!(f, "set the tags {}", listed(tags.keys())),
+            Change::Limit(limits) => {
+                let [read, write] = limits.map(|units| units.map_or("unlimited".to_owned(), |units| units.to_string()));
+                write!(f, "allow {read} read units and {write} write units a second")
+            }
             Change::EndTtl(attribute) => write!(f, "end expiry by {attribute}"),
             Change::StartTtl(attribute) => write!(f, "let items expire by {attribute}"),
             Change::EndStream => f.write_str("end the stream"),

@@ -45,6 +45,9 @@ pub struct Command {
     #[arg(long = "allow-origin", value_name = "ORIGIN")]
     #[allow(rustdoc::bare_urls, reason = "this text is the flag's help")]
     allowed_origins: Vec<String>,
+    /// Throttles each table at the throughput in its definition, to test the retries of an application
+    #[arg(long)]
+    limit_tables: bool,
     /// Any other setting of the node, as in its YAML file; may be given often
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     sets: Vec<String>,
@@ -102,12 +105,12 @@ impl Command {
             },
             "dynamodb": {
                 "listen": api, "auth": "none", "allowed_origins": self.allowed_origins, "volumes_encrypted": true,
-                "deliver_before_reads": true,
+                "deliver_before_reads": true, "table_limits": if self.limit_tables { "all" } else { "ignore" },
             },
             "storage": {"durability": "interval", "reserve_mib": 16},
             "timeouts": {"drain_ms": 500},
             "tls": {"mode": "plaintext"},
-            "log": {"level": "error"},
+            "log": {"level": "error", "audit": false},
         });
         let load = || {
             let sets = self.sets.iter().map(|flag| Setting::from_flag(flag)).collect::<Result<Vec<_>, _>>()?;

@@ -48,6 +48,15 @@ pub struct DynamoAccessKeySpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
     pub manage: Vec<String>,
+    /// The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of 4 KiB.
+    /// Default: no limit. It needs release 0.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub read_units: Option<u32>,
+    /// The same for write units. A unit is a write of 1 KiB, to a table or to an index.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub write_units: Option<u32>,
     /// The Secret that the operator writes. Default: the name of this resource. It cannot change.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = SECRET))]
@@ -73,9 +82,9 @@ pub struct DynamoAccessKeyStatus {
     /// The generation of the spec that this status describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// `Ready`: the Secret has a key, and all ready nodes give it the rights of the spec. `Rotated`: no rotation is
-    /// under way, and no previous key is valid. Until it is ready, the resource is `Reconciling`, or `Stalled` if it
-    /// has needed a person for some minutes.
+    /// `Ready`: the Secret has a key, and all ready nodes give it the rights and limits of the spec. `Rotated`: no
+    /// rotation is under way, and no previous key is valid. Until it is ready, the resource is `Reconciling`, or
+    /// `Stalled` if it has needed a person for some minutes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

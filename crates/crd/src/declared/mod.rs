@@ -8,8 +8,8 @@ pub use access_key::{DynamoAccessKey, DynamoAccessKeySpec, DynamoAccessKeyStatus
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use table::{
     AttributeDefinition, DynamoTable, DynamoTableSpec, DynamoTableStatus, IndexStatus, KeySchemaElement, KeyType,
-    PointInTimeRecovery, Projection, ProjectionType, SecondaryIndex, StreamSpecification, StreamViewType, Tag,
-    TimeToLive,
+    OnDemandThroughput, PointInTimeRecovery, Projection, ProjectionType, SecondaryIndex, StreamSpecification,
+    StreamViewType, Tag, TimeToLive,
 };
 
 pub use crate::status::readiness::READY;

@@ -78,6 +78,10 @@ pub struct DynamoTableSpec {
     /// Recovery to any second. The cluster needs a DynamoBackupSchedule with `archive` for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point_in_time_recovery_specification: Option<PointInTimeRecovery>,
+    /// The most units that the table's callers may use in a second, in the whole cluster. It limits them only if the
+    /// cluster has dynamodb.tableLimits. A provisioned table is changed to pay per request for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_demand_throughput: Option<OnDemandThroughput>,
     /// The table's tags. The operator adds the tag dynamo-k8s.io/resource, and removes all others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 49))]
@@ -208,6 +212,20 @@ pub enum StreamViewType {
     /// Both.
     #[default]
     NewAndOldImages,
+}
+
+/// The limits of a table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OnDemandThroughput {
+    /// The read units in a second. A unit is a consistent read of 4 KiB. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub max_read_request_units: Option<u32>,
+    /// The write units in a second. A unit is a write of 1 KiB. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub max_write_request_units: Option<u32>,
 }
 
 /// Recovery to any second.

@@ -348,6 +348,10 @@ fn images() -> Vec<Case> {
             } }),
         )
         .keeps(&[DYNAMODB_FIELDS_NEED_THEIR_RELEASE]),
+        new("limits on old nodes", json!({ "version": "0.3.0", "dynamodb": { "tableLimits": "OnDemand" } }))
+            .breaks(TABLE_LIMITS_NEED_THEIR_RELEASE),
+        new("limits", json!({ "version": "0.4.0", "dynamodb": { "tableLimits": "All" } }))
+            .keeps(&[TABLE_LIMITS_NEED_THEIR_RELEASE]),
         new("the engine", json!({ "config": { "storage.engine": "memory" } })).breaks(CONFIG_OF_OTHERS),
         change(
             "the durability in other words, where there was no key",

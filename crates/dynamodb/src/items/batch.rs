@@ -19,6 +19,7 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     expression::{Condition, Projection},
+    limits::Need,
     parameters::{Clipped, Members, all, check_bounds, parse, required},
     program::{Wanted, Written},
     value::{Document, JsonWriter},
@@ -112,7 +113,7 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
     all([check_write_counts(tables), detail.clone().map(drop), wants_collections.clone().map(drop)])?;
     let (detail, wants_collections) = (detail?, wants_collections?);
 
-    let (mut batch, wanted) = (Batch::default(), Wanted { units: detail != Detail::None, ..Wanted::default() });
+    let (mut batch, wanted) = (Batch::default(), Wanted { units: true, ..Wanted::default() });
     for (name, writes) in tables {
         let table = batch.begin_part(name, context.table(Some(name), Access::Write).await?);
         for WriteRequest { put_request, delete_request } in &writes.0 {
@@ -187,24 +188,42 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
+    /// Takes the requests that the limits allow, and the positions of their entries. The others stay unprocessed.
+    fn allowed(&mut self, context: &Context<'_>) -> (Vec<usize>, Vec<Request>) {
+        let mut refusal = None;
+        let is_allowed = |(position, request): &(usize, Request)| {
+            let entry = &self.entries[*position];
+            let table = &self.parts[entry.part].table;
+            let need = match request.is_write() {
+                true => Need::to_write(table, entry.subject.size()),
+                false => Need::to_read(table, request.consistent),
+            };
+            context.take(&[need]).map_err(|error| refusal = Some(error)).is_ok()
+        };
+        let allowed = std::mem::take(&mut self.requests).into_iter().enumerate().filter(is_allowed).unzip();
+        self.errors.extend(refusal);
+        allowed
+    }
+
     async fn read(
         &mut self,
         context: &Context<'_>,
         inputs: &[(String, Input)],
         projections: &[Option<Projection>],
     ) -> Result<()> {
-        let mut responses = send_all(context.backend, std::mem::take(&mut self.requests), GETS_IN_FLIGHT);
+        let (positions, requests) = self.allowed(context);
+        let mut responses = send_all(context.backend, requests, GETS_IN_FLIGHT);
         let mut bytes = 0;
         // Each failure may have taken a whole deadline.
         while bytes < ITEM_BYTES_MAX && self.errors.len() < GETS_IN_FLIGHT {
-            let Some((position, response)) = responses.next().await else { break };
+            let Some((sent, response)) = responses.next().await else { break };
             match response
                 .item()
                 .map_err(ApiError::from)
                 .and_then(|item| Ok(item.map(|item| Document::open(item.value)).transpose()?))
             {
                 Ok(item) => {
-                    let (entry, size) = (&mut self.entries[position], item.as_ref().map_or(0, Document::size));
+                    let (entry, size) = (&mut self.entries[positions[sent]], item.as_ref().map_or(0, Document::size));
                     self.consumed.of(&self.parts[entry.part].table).add_read(
                         None,
                         size,
@@ -225,9 +244,11 @@ impl<'a> Batch<'a> {
 
     async fn write(&mut self, context: &Context<'_>) -> Result<()> {
         let partitions: Vec<u16> = self.requests.iter().map(|request| request.partition).collect();
-        let mut responses = send_all(context.backend, std::mem::take(&mut self.requests), WRITES_MAX);
+        let (positions, requests) = self.allowed(context);
+        let mut responses = send_all(context.backend, requests, WRITES_MAX);
         let mut is_uncertain = false;
-        while let Some((position, response)) = responses.next().await {
+        while let Some((sent, response)) = responses.next().await {
+            let position = positions[sent];
             let part = &self.parts[self.entries[position].part];
             is_uncertain |= response == Err(Error::MayBeWritten);
             // Starting again would repeat the other writes. The client's next call reads the new definition.

@@ -1,6 +1,7 @@
 //! What `Query`, `Scan` and `SELECT` share: filter, projection, and where a page ends.
 
 use bytes::Bytes;
+use dynamo_admission::{Demand, Direction};
 use dynamo_item::{Item, Key, PageSize, TableId};
 
 use super::{
@@ -13,6 +14,7 @@ use crate::{
     definition::Table,
     error::{ApiError, Result, ensure, refuse},
     expression::{Condition, Placeholders, Projection},
+    limits::Need,
     parameters::{check_name, one_of},
     partiql::Columns,
     schema::{Index, MISMATCH},
@@ -133,6 +135,12 @@ impl<'a> Page<'a> {
             consumed,
             last,
         })
+    }
+
+    /// Reserves the units of a page. Call it before the first request.
+    pub fn take_units(&self, context: &Context<'_>) -> Result<()> {
+        let global = self.global.map(|global| global.consumer.index);
+        context.take(&[Need { table: self.table, global, direction: Direction::Read, demand: Demand::Page }])
     }
 
     /// The table that has the items to read.

@@ -40,6 +40,7 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
         start_behind(start, &page, has_sort_test, &mut range)?;
     }
 
+    page.take_units(context)?;
     read_range(context, range, &mut page).await?;
     Ok(page.finish(context))
 }

@@ -52,6 +52,7 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
              TotalSegments: {total} Segment: {segment}"
         );
     }
+    page.take_units(context)?;
     read_partitions(context, partitions, input.exclusive_start_key.as_ref(), &mut page).await?;
     Ok(page.finish(context))
 }

@@ -18,6 +18,7 @@ use crate::{
     definition::Table,
     error::{ApiError, INVALID, Result, refuse},
     expression::{Condition, Update, legacy},
+    limits::Need,
     parameters::{all, one_of, parse, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
     schema::{Origin, Schema, index_keys},
@@ -32,6 +33,7 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     let projection = input.only_projection()?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
+    context.take(&[Need::to_read(&table, input.is_consistent())])?;
     let item = request_past_locks(context.backend, request)
         .await
         .item()?
@@ -51,7 +53,7 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     check_members(context.call.operation, &input)?;
     let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
     let wants_collection = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
-    let write = Write::parse(context.call.operation, &input, detail).map_err(ApiError::detected)?;
+    let write = Write::parse(context.call.operation, &input).map_err(ApiError::detected)?;
     let table = context.table(input.table_name.as_deref(), Access::Write).await?;
     let (backend, subject) = (context.backend, write.subject);
     let written = write.run(context, &table).await;
@@ -116,9 +118,9 @@ pub(super) enum WriteKind {
 }
 
 impl<'a> Write<'a> {
-    pub fn parse(operation: Operation, input: &'a Input, detail: Detail) -> Result<Self> {
+    pub fn parse(operation: Operation, input: &'a Input) -> Result<Self> {
         let subject = subject(operation, input)?;
-        let (wanted, mut placeholders) = (wanted(operation, input, detail)?, input.placeholders()?);
+        let (wanted, mut placeholders) = (wanted(operation, input)?, input.placeholders()?);
         let kind = match (operation, &input.update_expression) {
             (Operation::PutItem, _) => WriteKind::Put,
             (Operation::DeleteItem, _) => WriteKind::Delete,
@@ -140,7 +142,9 @@ impl<'a> Write<'a> {
 
     pub async fn run(self, context: &Context<'_>, table: &Table) -> Result<Written> {
         self.check_rights(context, table)?;
+        let need = Need::to_write(table, self.subject.size());
         let (key, mutation) = self.compile(&table.schema)?;
+        context.take(&[need])?;
         let request = write_request(context.backend, table.id, key, mutation);
         let partition = request.partition;
         let (written, touches) = Written::from_response(request_past_locks(context.backend, request).await)?;
@@ -181,7 +185,7 @@ impl<'a> Write<'a> {
     }
 }
 
-fn wanted(operation: Operation, input: &Input, detail: Detail) -> Result<Wanted> {
+fn wanted(operation: Operation, input: &Input) -> Result<Wanted> {
     let values = match input.return_values.as_deref() {
         None | Some("NONE") => ReturnValues::None,
         Some("ALL_OLD") => ReturnValues::AllOld,
@@ -191,5 +195,5 @@ fn wanted(operation: Operation, input: &Input, detail: Detail) -> Result<Wanted>
         Some(_) => ReturnValues::UpdatedNew,
     };
     let on_failure = input.return_values_on_condition_check_failure.as_deref();
-    Ok(Wanted { values, item_on_failure: on_failure == Some("ALL_OLD"), units: detail != Detail::None })
+    Ok(Wanted { values, item_on_failure: on_failure == Some("ALL_OLD"), units: true })
 }

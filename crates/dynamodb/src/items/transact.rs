@@ -28,6 +28,7 @@ use crate::{
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Extra, Result, ensure, refuse},
+    limits::Need,
     parameters::{Clipped, check_bounds, check_list, check_text, one_of, parse, required},
     program::Written,
     value::{Document, JsonWriter},
@@ -69,7 +70,7 @@ impl TransactInput {
 
 impl TransactItem {
     /// Its parameters, and the write that they describe. `number` counts from 1.
-    fn write(&self, number: usize, detail: Detail) -> Result<(&Input, Write<'_>)> {
+    fn write(&self, number: usize) -> Result<(&Input, Write<'_>)> {
         let all = [
             (&self.condition_check, "conditionCheck", Operation::DeleteItem),
             (&self.put, "put", Operation::PutItem),
@@ -93,7 +94,7 @@ impl TransactItem {
         if self.condition_check.is_some() && input.condition_expression.is_none() {
             return required(None, &at("conditionExpression"));
         }
-        let mut write = Write::parse(operation, input, detail)?;
+        let mut write = Write::parse(operation, input)?;
         write.wanted.values = Default::default();
         if self.condition_check.is_some() {
             write.kind = WriteKind::Check;
@@ -111,7 +112,7 @@ pub(crate) async fn transact_write(context: &mut Context<'_>) -> Result<Bytes> {
     let (items, detail) = (input.items()?, Detail::parse(input.return_consumed_capacity.as_deref())?);
     let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
     let token = checked_token(input.client_request_token.as_deref())?;
-    let writes = (1..).zip(items).map(|(number, item)| item.write(number, detail)).collect::<Result<Vec<_>>>()?;
+    let writes = (1..).zip(items).map(|(number, item)| item.write(number)).collect::<Result<Vec<_>>>()?;
     check_size(writes.iter().map(|(_, write)| write.subject))?;
 
     let (mut transaction, mut written) = (Transaction::default(), Vec::new());
@@ -162,6 +163,8 @@ pub(super) fn checked_token(token: Option<&str>) -> Result<Option<&str>> {
 pub(super) struct Transaction {
     subjects: Vec<(Arc<Table>, Key)>,
     intents: Vec<Intent>,
+    /// The size of what each write brings.
+    sizes: Vec<usize>,
     /// What a repeated call must agree in.
     meaning: Vec<u8>,
     /// For each item, why it can't take part. Any reason cancels the transaction before it asks a partition.
@@ -191,6 +194,7 @@ impl Transaction {
 
     pub fn add_write(&mut self, context: &Context<'_>, table: Arc<Table>, write: Write<'_>) -> Result<()> {
         write.check_rights(context, &table)?;
+        self.sizes.push(write.subject.size());
         let (key, program) = match write.into_program(&table.schema) {
             Ok(compiled) => compiled,
             Err(error) if error.extra.as_deref() == Some(&Extra::NeverValid) => return Err(error),
@@ -224,7 +228,9 @@ impl Transaction {
         arrived_ms: u64,
     ) -> Result<(ConsumedByTable, &'static str)> {
         self.check_fits()?;
-        let Transaction { subjects, intents, meaning, .. } = self;
+        let Transaction { subjects, intents, sizes, meaning, .. } = self;
+        context
+            .take(&Vec::from_iter(subjects.iter().zip(sizes).map(|((table, _), size)| Need::to_write(table, size))))?;
         let request_hash = hash_of(&meaning);
         drop(meaning);
         let identity = Identity { token: token.map(str::as_bytes), request_hash, arrived_ms };
@@ -259,6 +265,7 @@ impl Transaction {
         show: &(dyn Fn(usize, Document) -> Result<Option<Document>> + Sync),
     ) -> Result<Bytes> {
         self.check_fits()?;
+        context.take(&Vec::from_iter(self.subjects.iter().map(|(table, _)| Need::to_read(table, true))))?;
         let keys: Vec<(TableId, Key)> = self.subjects.iter().map(|(table, key)| (table.id, key.clone())).collect();
         let items = match transactions::read(context.backend, keys).await.map_err(failure)? {
             Snapshot::Taken(items) => items,

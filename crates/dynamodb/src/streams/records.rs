@@ -129,6 +129,9 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     let is_meant = |shard: &Shard| shard.name.number == number;
     let (found, shard) = find_shard(context, iterator.arn, &is_meant, false).await?;
     ensure!(iterator.seal(found.stream.id) == text, "{INVALID}");
+    if let Some(table) = context.catalog.cached(&found.table, context.backend.now_ms()) {
+        context.note_access(&table, Access::Read);
+    }
     let now_ms = about_now_ms(context.backend);
     if now_ms > iterator.issued_ms.saturating_add(ITERATOR_MS) {
         let message = "the iterator is older than 15 minutes: nothing was read; get a new one with GetShardIterator";

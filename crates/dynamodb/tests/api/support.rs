@@ -87,7 +87,7 @@ impl Node {
         let of_streams = Operation::from_target(&format!("DynamoDBStreams_20120810.{operation}"));
         let operation = of_streams.or_else(|_| Operation::from_target(&format!("DynamoDB_20120810.{operation}")))?;
         let setting = &Setting { region: "here", host: "node:1", volumes_encrypted: self.volumes_encrypted };
-        let call = Call { operation, body: body.into(), rights: &self.rights, setting };
+        let call = Call { operation, body: body.into(), rights: &self.rights, meter: None, setting };
         finish(&self.memory, self.api.call(&*self.memory, call))
             .result
             .map(|answer| serde_json::from_slice(&answer).unwrap())

@@ -17,7 +17,13 @@ pub async fn create_bucket(
     settings: BucketSettings,
 ) -> Result<CreateBucketResponse, Refused> {
     ticket.note_dataset(&settings.name);
-    let done = |created| Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created });
+    ticket.note_change(settings.to_wire().mode_name().to_owned());
+    let done = |created: bool| {
+        if !created {
+            ticket.note_unchanged();
+        }
+        Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created })
+    };
     if let Ok(existing) = node.buckets.get(&settings.name) {
         return if existing.to_wire() == settings.to_wire() { done(false) } else { Err(conflict(&existing)) };
     }

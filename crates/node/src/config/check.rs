@@ -136,6 +136,7 @@ impl Config {
             ("dynamodb.idle_ms", dynamodb.idle_ms, 10..=MS),
             ("dynamodb.transfer_ms", dynamodb.transfer_ms, 10..=MS),
             ("dynamodb.max_age_ms", dynamodb.max_age_ms, 10..=MS),
+            ("dynamodb.burst_ms", dynamodb.burst_ms, 200..=3_600_000),
             ("dynamodb.quiet_ms", dynamodb.quiet_ms, 0..=MS),
             ("dynamodb.stream_shard_ms", dynamodb.stream_shard_ms, 1000..=MS),
             ("dynamodb.stream_retention_ms", dynamodb.stream_retention_ms, 1000..=7 * MS),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use dynamo_database::streams::StreamLimits;
+use dynamo_dynamodb::TableLimits;
 use serde::{Deserialize, Serialize};
 
 use super::check::Problems;
@@ -55,6 +56,10 @@ pub struct DynamoDbConfig {
     pub stream_retention_min_ms: u64,
     /// Makes global indexes and streams show each acknowledged write at once. Each read of them asks all partitions.
     pub deliver_before_reads: bool,
+    /// Which throughput in a table's definition limits the table.
+    pub table_limits: TableLimits,
+    /// Milliseconds for which an unused limit of a key or a table saves up its units.
+    pub burst_ms: u64,
 }
 
 impl Default for DynamoDbConfig {
@@ -77,13 +82,15 @@ impl Default for DynamoDbConfig {
             stream_retention_ms: StreamLimits::default().retention_ms,
             stream_retention_min_ms: StreamLimits::default().retention_min_ms,
             deliver_before_reads: false,
+            table_limits: TableLimits::Ignore,
+            burst_ms: 1000,
         }
     }
 }
 
 impl DynamoDbConfig {
     /// The keys that nodes of release 0.2 refuse.
-    pub(super) const NEWER_KEYS: [&str; 8] = [
+    pub(super) const NEWER_KEYS: [&str; 10] = [
         "max_age_ms",
         "quiet_ms",
         "allowed_origins",
@@ -92,6 +99,8 @@ impl DynamoDbConfig {
         "stream_retention_ms",
         "stream_retention_min_ms",
         "deliver_before_reads",
+        "table_limits",
+        "burst_ms",
     ];
 
     /// The limits of streams. They apply also to a node without the port.

@@ -311,6 +311,8 @@ pub struct LogConfig {
     pub level: String,
     /// A request that takes this long is logged. 0 logs none.
     pub slow_request_ms: u64,
+    /// Whether the log has the lines of the audit log.
+    pub audit: bool,
 }
 
 /// How logs look.
@@ -446,7 +448,7 @@ impl Default for TombstonesConfig {
 
 impl Default for LogConfig {
     fn default() -> Self {
-        Self { format: LogFormat::Text, level: "info".into(), slow_request_ms: 250 }
+        Self { format: LogFormat::Text, level: "info".into(), slow_request_ms: 250, audit: true }
     }
 }
 
@@ -483,7 +485,7 @@ impl Config {
     }
 
     /// As YAML, the secret hidden. An unused section `dynamodb` is left out, because release 0.1 would refuse it.
-    /// So are unused keys that a later release has added to it, and `timeouts.clock_jump_ms`.
+    /// So are unused keys that a later release has added to it, `timeouts.clock_jump_ms` and `log.audit`.
     pub fn to_yaml(&self) -> String {
         let mut shown = self.clone();
         shown.cluster.secret = shown.cluster.secret.map(|_| HIDDEN.into());
@@ -496,6 +498,9 @@ impl Config {
         let has_usual_jump = self.timeouts.clock_jump_ms == TimeoutsConfig::default().clock_jump_ms;
         if let Some(section) = shown["timeouts"].as_mapping_mut().filter(|_| has_usual_jump) {
             section.shift_remove("clock_jump_ms");
+        }
+        if let Some(section) = shown["log"].as_mapping_mut().filter(|_| self.log.audit) {
+            section.shift_remove("audit");
         }
         if let Some(sections) = shown.as_mapping_mut().filter(|_| self.dynamodb == DynamoDbConfig::default()) {
             sections.shift_remove("dynamodb");

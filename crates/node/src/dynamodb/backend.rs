@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use dynamo_admission::Kind;
 use dynamo_database::{
     Backend, DatabaseError,
     backend::Feature,
@@ -75,13 +76,12 @@ impl NodeApi {
 
     /// Runs a call with the rights of the ticket's caller.
     pub async fn call(&self, ticket: &Ticket, operation: Operation, body: Bytes, setting: &Setting<'_>) -> Outcome {
-        let call = Call { operation, body, rights: &ticket.visitor().caller.rights, setting };
-        let (outcome, slowest) = Trip::slowest_of(self.api.call(self, call)).await;
-        match &outcome.tables[..] {
-            [] => {}
-            [table] => ticket.note_dataset(table),
-            tables => ticket.note_dataset(&tables.join(",")),
+        if operation.preview(&[]).0 == Kind::Change {
+            ticket.note_change(Operation::summary(&body));
         }
+        let call = Call { operation, body, rights: &ticket.visitor().caller.rights, meter: ticket.meter(), setting };
+        let (outcome, (requests, slowest)) = Trip::count(self.api.call(self, call)).await;
+        ticket.note_outcome(&outcome, requests);
         slowest.iter().for_each(|trip| trip.note_if_slow(ticket));
         outcome
     }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_admission::Right;
+use dynamo_admission::{Intent, Kind, Right};
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
 use dynamo_request::{ClientRequest, Refused};
 use dynamo_wire::{
@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{Door, Visitor, admit_then, check, cluster_check, intent_of, intent_to_write};
+use super::{Door, Visitor, admit_then, check, cluster_check, intent_of, intent_of_write};
 use crate::{
     local_node::LocalNode,
     memory::Inflow,
@@ -66,7 +66,7 @@ impl Framed for SessionService {
         cluster_check::check(cluster, headers).map_err(status)?;
         // Each request of the session is admitted by itself.
         let visitor = self.node.front.identify(Door::Frames, speaker, headers);
-        check(&self.node, &visitor, "session", Right::Read)?;
+        check(&self.node, &visitor, &Intent::new("session", Kind::Look, "").needing(Right::Read))?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
         Ok((Session { open: self.closing.admit()?, visitor }, ours.into_iter().collect()))
@@ -148,16 +148,10 @@ fn begin(
         Some(session_request::Request::Delete(delete)) => ClientRequest::Delete(delete),
         Some(session_request::Request::Update(update)) => ClientRequest::Update(update),
         Some(session_request::Request::Write(write)) => {
-            return admit_then(
-                node,
-                visitor,
-                write,
-                |write| intent_to_write(&write.bucket),
-                |node, write, admitted| match admitted {
-                    Ok(ticket) => requests::begin_write(node, ticket, write, |answer| place.fill_write(answer)),
-                    Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
-                },
-            );
+            return admit_then(node, visitor, write, intent_of_write, |node, write, admitted| match admitted {
+                Ok(ticket) => requests::begin_write(node, ticket, write, |answer| place.fill_write(answer)),
+                Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
+            });
         }
         None => {
             let why = "a session request without get, put or delete: nothing was done; is the client newer than the \

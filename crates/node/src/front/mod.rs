@@ -11,46 +11,96 @@
 //! [`Ticket`]. The functions that begin requests, move records or change the cluster take a ticket, so no door can go
 //! around this. [`dynamo_admission`] makes the decisions.
 //!
+//! | module | what it is for |
+//! | --- | --- |
+//! | `queue` | holds the calls that wait for their turn, and measures the node's delay |
+//! | `reports` | exchanges delays and used units with the other nodes |
+//! | `ticket` | tells `queue`, `usage`, `slow_log` and `audit` when a call has ended |
+//!
 //! Only calls are admitted. The requests that a call makes are not, so nothing here holds up the release of a lock.
 
+mod audit;
 mod cluster_check;
 pub mod dynamodb;
 mod frames;
 pub mod grpc;
 mod http;
 pub mod port;
+mod queue;
+pub mod reports;
 mod slow_log;
 mod ticket;
+mod usage;
 mod visitor;
 
 use std::sync::Arc;
 
-use dynamo_admission::{Caller, Denial, Intent, Kind, Right, Rights};
+use dynamo_admission::{Caller, Denial, Intent, Kind, Limits, Right, Rights};
+use dynamo_dynamodb::TableLimits;
 use dynamo_request::{Answer, ClientRequest, Refused};
-use dynamo_wire::v1::ErrorCode;
+use dynamo_wire::{
+    DEFAULT_BUCKET,
+    v1::{ErrorCode, WriteRequest, write_request::Change},
+};
 use metrics::{counter, describe_counter};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
 
-use self::slow_log::SlowLog;
+use self::{
+    audit::Audit,
+    queue::{Next, Queue},
+    slow_log::SlowLog,
+    usage::UsageMetrics,
+};
 pub use self::{
+    queue::run_queue,
     slow_log::{RequestIds, SlowPart},
     ticket::Ticket,
     visitor::{Door, Visitor},
 };
-use crate::{local_node::LocalNode, requests, tls::NodeTls};
+use crate::{
+    config::Config,
+    local_node::LocalNode,
+    memory::NodeMemory,
+    requests,
+    tls::{Acceptor, NodeTls},
+};
 
 /// What the doors share.
 pub struct Front {
     /// Identifies the callers of the clients' port. Without it, each of them may do everything.
     tls: Option<Arc<NodeTls>>,
     anonymous: Caller,
+    queue: Queue,
+    limits: Mutex<Limits>,
+    table_limits: TableLimits,
+    /// Wakes the task that reports to the peers.
+    has_news: Notify,
+    usage: UsageMetrics,
     slow_log: SlowLog,
+    audit: Audit,
 }
 
 impl Front {
     /// Registers the metrics.
-    pub fn new(tls: Option<Arc<NodeTls>>) -> Self {
+    pub fn new(config: &Config, tls: Option<Arc<NodeTls>>, memory: &NodeMemory) -> Self {
         describe_counter!("dynamo_calls_not_allowed_total", "Calls refused as unauthenticated or unauthorized");
-        Self { tls, anonymous: Caller::new(Caller::ANONYMOUS, Arc::new(Rights::all())), slow_log: SlowLog::new() }
+        Self {
+            tls,
+            anonymous: Caller::new(Caller::ANONYMOUS, Arc::new(Rights::all())),
+            queue: Queue::new(config, memory),
+            limits: Mutex::new(Limits::new(config.dynamodb.burst_ms * 1000)),
+            table_limits: config.dynamodb.table_limits,
+            has_news: Notify::new(),
+            usage: UsageMetrics::new(),
+            slow_log: SlowLog::new(),
+            audit: Audit::new(config),
+        }
+    }
+
+    /// The number of calls that wait for their turn.
+    pub fn waiting(&self) -> usize {
+        self.queue.turns.lock().waiting()
     }
 }
 
@@ -59,6 +109,10 @@ impl Front {
 pub enum Refusal {
     /// The caller lacks a right.
     Denied(Denial),
+    /// The call has not got its turn in time.
+    Overloaded,
+    /// The node stops.
+    Stopping,
 }
 
 impl Refusal {
@@ -71,22 +125,57 @@ impl From<Refusal> for Refused {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::Denied(denial) => Refused::new(ErrorCode::NotAllowed, denial.message),
+            Refusal::Overloaded => Refused::new(
+                ErrorCode::Overloaded,
+                "the cluster is overloaded, and this caller has used its share: nothing was read or written; try again \
+                 after a pause, with fewer calls at once",
+            ),
+            Refusal::Stopping => {
+                Refused::new(ErrorCode::NotReady, "the node is stopping: nothing was read or written; ask another node")
+            }
         }
     }
+}
+
+/// Puts the handshakes that fail on a port into the audit log.
+pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
+    let node = node.clone();
+    let refused = ("handshake", "Unauthenticated");
+    acceptor.on_refusal(move |from| {
+        node.front.note_stranger(node.clock.now_us(), Caller::UNKNOWN, from, Door::Tls, refused)
+    })
 }
 
 /// Checks the caller's right alone. A door does this before it reads a message or a body.
 ///
 /// # Errors
 /// The caller may not make this call.
-pub fn check(_: &LocalNode, visitor: &Visitor, _operation: &'static str, needed: Right) -> Result<(), Refusal> {
-    visitor.caller.check(needed).map_err(|denial| {
+pub fn check(node: &LocalNode, visitor: &Visitor, intent: &Intent<'_>) -> Result<(), Refusal> {
+    intent.needs.map_or(Ok(()), |needed| visitor.caller.check(needed)).map_err(|denial| {
         counter!("dynamo_calls_not_allowed_total").increment(1);
+        let result = if denial.is_known { "PermissionDenied" } else { "Unauthenticated" };
+        node.front.audit.denied(node.clock.now_us(), visitor, intent, result);
         Refusal::Denied(denial)
     })
 }
 
-/// Decides whether a call may begin. `then` gets the call back with the decision, and must not block.
+/// Decides whether a call may begin, and waits for its turn.
+///
+/// # Errors
+/// The call may not begin.
+pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent<'_>) -> Result<Ticket, Refusal> {
+    check(node, visitor, &intent)?;
+    let turn = {
+        let ticket = Ticket::new(node, visitor, &intent);
+        let Some(place) = node.front.queue.arrive(&ticket, &intent) else { return Ok(ticket) };
+        let (next, turn) = oneshot::channel();
+        place.wait(ticket, Next::Wake(next));
+        turn
+    };
+    turn.await.unwrap_or(Err(Refusal::Stopping))
+}
+
+/// The same for a door that does not wait. `then` gets the call back with the decision, and must not block.
 fn admit_then<T: Send + 'static>(
     node: &Arc<LocalNode>,
     visitor: &Arc<Visitor>,
@@ -95,21 +184,17 @@ fn admit_then<T: Send + 'static>(
     then: impl FnOnce(&Arc<LocalNode>, T, Result<Ticket, Refusal>) + Send + 'static,
 ) {
     let intent = intent_of(&call);
-    let checked = intent.needs.map_or(Ok(()), |needed| check(node, visitor, intent.operation, needed));
-    let admitted = checked.map(|()| Ticket::new(node, visitor, &intent));
-    then(node, call, admitted);
+    if let Err(refusal) = check(node, visitor, &intent) {
+        return then(node, call, Err(refusal));
+    }
+    let ticket = Ticket::new(node, visitor, &intent);
+    match node.front.queue.arrive(&ticket, &intent) {
+        None => then(node, call, Ok(ticket)),
+        Some(place) => place.wait(ticket, Next::Run(Box::new(move |node, decision| then(node, call, decision)))),
+    }
 }
 
-/// The same for a door that waits.
-///
-/// # Errors
-/// The call may not begin.
-pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent<'_>) -> Result<Ticket, Refusal> {
-    intent.needs.map_or(Ok(()), |needed| check(node, visitor, intent.operation, needed))?;
-    Ok(Ticket::new(node, visitor, &intent))
-}
-
-/// The same for a request to a bucket.
+/// As [`admit`], for a request to a bucket.
 ///
 /// # Errors
 /// The request may not begin.
@@ -128,14 +213,20 @@ async fn call(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, request: ClientRequ
 }
 
 fn intent_of(request: &ClientRequest) -> Intent<'_> {
-    match request {
-        ClientRequest::Get(_) | ClientRequest::Fetch(_) => {
-            Intent { operation: "get", kind: Kind::Read, needs: Some(Right::Read), dataset: request.bucket() }
-        }
-        _ => intent_to_write(request.bucket()),
+    match request.written_bytes() {
+        None => Intent::new("get", Kind::Read, named(request.bucket())).needing(Right::Read).with_turn(0),
+        Some(bytes) => intent_to_put(request.bucket(), bytes),
     }
 }
 
-fn intent_to_write(bucket: &str) -> Intent<'_> {
-    Intent { operation: "put", kind: Kind::Write, needs: Some(Right::Write), dataset: bucket }
+fn intent_of_write(write: &WriteRequest) -> Intent<'_> {
+    intent_to_put(&write.bucket, if let Some(Change::Put(value)) = &write.change { value.len() } else { 0 })
+}
+
+fn intent_to_put(bucket: &str, bytes: usize) -> Intent<'_> {
+    Intent::new("put", Kind::Write, named(bucket)).needing(Right::Write).with_turn(bytes)
+}
+
+fn named(bucket: &str) -> &str {
+    if bucket.is_empty() { DEFAULT_BUCKET } else { bucket }
 }

@@ -31,7 +31,6 @@ use crate::{
     net::{connections::incoming, graceful_close::GracefulClose, grpc::server, link::PEER_MESSAGE_BYTES},
     records::{self, NodeRecords},
     system::files_open::FilesOpen,
-    tls::NodeTls,
 };
 
 /// The parts of the node that serve clients.
@@ -108,7 +107,7 @@ pub async fn serve_clients(
         .add_service(DynamoDbAdminServer::new(dynamodb))
         .add_service(RingAdminServer::new(ring));
     let routes = memory::grpc::for_clients(routes, node.memory.clone(), http_transfer);
-    let acceptor = node.front.tls.as_ref().map(NodeTls::for_clients);
+    let acceptor = node.front.tls.as_ref().map(|tls| super::audited(&node, tls.for_clients()));
     let routes = gated(routes, node.clone(), acceptor.is_some().then_some(metrics));
     let http = HttpApi::new(node.clone(), records, sessions.clone(), http_transfer);
     let frames = SessionService::new(node, sessions, limits.message_bytes);

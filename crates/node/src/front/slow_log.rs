@@ -20,6 +20,8 @@ pub(super) struct SlowCall<'a> {
     pub dataset: &'a str,
     /// From its arrival to its answer.
     pub took_us: u64,
+    /// The part of that in which it has waited for its turn.
+    pub waited_us: u64,
     pub part: Option<&'a SlowPart>,
     /// For a request over HTTP.
     pub ids: Option<&'a RequestIds>,
@@ -76,16 +78,17 @@ impl SlowLog {
     #[cold]
     pub fn note(&self, node: &LocalNode, call: &SlowCall<'_>) {
         let Some(skipped) = self.admit(node.clock.now_us()) else { return };
-        let &SlowCall { operation, caller, dataset, took_us, part, ids } = call;
+        let &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids } = call;
         let request_id = ids.and_then(|ids| ids.request.to_str().ok());
         let trace_id = ids.and_then(|ids| ids.trace.as_deref());
         let late = part.iter().filter(|part| part.took_us >= took_us / 4).flat_map(|part| &part.late);
         let mut late = Vec::from_iter(late.map(|id| maintenance::name(&node.cluster.view().config, *id)));
         late.sort();
         let (partition, took_ms, late) = (part.map(|part| part.partition), took_us / 1000, late.join(","));
+        let waited_ms = waited_us / 1000;
         tracing::info!(
             target: "dynamo_node::slow",
-            operation, dataset, partition, took_ms, late, request_id, trace_id, skipped, caller,
+            operation, dataset, partition, took_ms, late, request_id, trace_id, skipped, caller, waited_ms,
             "a request was slow"
         );
     }

@@ -1,12 +1,17 @@
 //! The proof that a call was admitted. It collects what becomes of the call, and reports that when the call has ended.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
-use dynamo_admission::{Caller, Intent, Kind, Rights};
-use dynamo_wire::DEFAULT_BUCKET;
+use dynamo_admission::{Caller, Cost, Demand, Direction, Intent, Kind, Limit, LimitId, Rights, Seat, Tab};
+use dynamo_dynamodb::{LimitKind, Meter, Outcome, TableLimits};
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 
-use super::{Door, RequestIds, SlowPart, Visitor, slow_log::SlowCall};
+use super::{
+    Door, Refusal, RequestIds, SlowPart, Visitor,
+    audit::{Entry, Event},
+    slow_log::SlowCall,
+};
 use crate::local_node::LocalNode;
 
 /// The call has ended when the last clone is dropped. Each of its requests holds one until it is answered, so a client
@@ -17,43 +22,148 @@ pub struct Ticket(Arc<Admitted>);
 struct Admitted {
     node: Arc<LocalNode>,
     visitor: Arc<Visitor>,
+    operation: &'static str,
+    kind: Kind,
+    admitted_us: u64,
     notes: Mutex<Notes>,
 }
 
+#[derive(Default)]
 struct Notes {
-    operation: &'static str,
-    kind: Kind,
-    /// Its bucket or its tables.
-    dataset: Box<str>,
+    /// Its bucket or its tables. Most names need no allocation.
+    dataset: SmallVec<[u8; 32]>,
     began_us: u64,
+    /// Its part of the window, and how long it has waited for that.
+    seat: Option<(Seat, u64)>,
+    cost: Cost,
+    tab: Tab,
     ids: Option<RequestIds>,
     slow: Option<Box<SlowPart>>,
+    /// What the audit log takes it for. `None` gives no line.
+    event: Option<Event>,
+    detail: String,
+    result: Option<Cow<'static, str>>,
+}
+
+impl Notes {
+    fn dataset(&self) -> &str {
+        std::str::from_utf8(&self.dataset).unwrap_or_default()
+    }
 }
 
 impl Ticket {
     pub(super) fn new(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: &Intent<'_>) -> Self {
-        let &Intent { operation, kind, dataset, .. } = intent;
-        let notes =
-            Notes { operation, kind, dataset: dataset.into(), began_us: node.clock.now_us(), ids: None, slow: None };
-        Self(Arc::new(Admitted { node: node.clone(), visitor: visitor.clone(), notes: Mutex::new(notes) }))
+        let (&Intent { operation, kind, cost, .. }, admitted_us) = (intent, node.clock.now_us());
+        let (dataset, event) = (intent.dataset.as_bytes().into(), (kind == Kind::Change).then_some(Event::Change));
+        let notes = Mutex::new(Notes { dataset, began_us: admitted_us, cost, event, ..Notes::default() });
+        Self(Arc::new(Admitted { node: node.clone(), visitor: visitor.clone(), operation, kind, admitted_us, notes }))
     }
 
     /// For work that a door has admitted earlier, or on another node: a forwarded write, or the rest of a deletion.
     pub fn of_node(node: &Arc<LocalNode>, operation: &'static str, kind: Kind, dataset: &str) -> Self {
         let visitor = Visitor::new(Caller::new("node", Arc::new(Rights::all())), None, Door::Inside);
-        Self::new(node, &visitor, &Intent { operation, kind, needs: None, dataset })
+        Self::new(node, &visitor, &Intent::new(operation, kind, dataset))
     }
 
     pub fn visitor(&self) -> &Arc<Visitor> {
         &self.0.visitor
     }
 
+    pub(super) fn node(&self) -> &LocalNode {
+        &self.0.node
+    }
+
+    pub(super) fn admitted_us(&self) -> u64 {
+        self.0.admitted_us
+    }
+
+    pub(super) fn take_seat(&self, seat: Seat, now_us: u64) {
+        self.0.notes.lock().seat = Some((seat, now_us.saturating_sub(self.0.admitted_us)));
+    }
+
+    /// What keeps the limits of a DynamoDB call, if it can meet any.
+    pub fn meter(&self) -> Option<&dyn Meter> {
+        let is_limited = self.0.visitor.caller.units != [None; 2] || self.table_limits() != TableLimits::Ignore;
+        is_limited.then_some(self)
+    }
+
     /// Names the call's bucket or tables, if the door has not known them.
     pub fn note_dataset(&self, dataset: &str) {
-        let mut notes = self.0.notes.lock();
-        if *notes.dataset != *dataset {
-            notes.dataset = dataset.into();
+        self.0.notes.lock().dataset = dataset.as_bytes().into();
+    }
+
+    /// The call reads or writes many records of this dataset.
+    pub fn note_bulk(&self, dataset: &str) {
+        if self.0.kind == Kind::Bulk {
+            self.note_dataset(dataset);
+            self.0.notes.lock().event = Some(Event::Bulk);
         }
+    }
+
+    /// Says what a change is about, for the audit log. It must have no value of an item, and no secret.
+    pub fn note_change(&self, detail: String) {
+        let mut notes = self.0.notes.lock();
+        (notes.event, notes.detail) = (Some(Event::Change), detail);
+    }
+
+    /// The call has found nothing to change, so the audit log leaves it out.
+    pub fn note_unchanged(&self) {
+        self.0.notes.lock().event = None;
+    }
+
+    /// `ok`, or the name of the error. Without this, the audit log calls the result unknown.
+    pub fn note_result(&self, result: impl Into<Cow<'static, str>>) {
+        self.0.notes.lock().result = Some(result.into());
+    }
+
+    /// A get has found so many bytes.
+    pub fn note_read(&self, bytes: usize) {
+        self.0.notes.lock().cost = Cost::of(1, bytes, 0);
+    }
+
+    /// A call of the DynamoDB API has run, with so many requests to partitions.
+    pub fn note_outcome(&self, Outcome { result, tables, report }: &Outcome, requests: usize) {
+        let (front, caller, mut notes) = (&self.0.node.front, &self.0.visitor.caller, self.0.notes.lock());
+        // The door's preview of the name could be misled.
+        match (&report.denied, &report.managed[..], &tables[..]) {
+            (Some(table), ..) => notes.dataset = table.as_bytes().into(),
+            (None, [], [table]) => notes.dataset = table.as_bytes().into(),
+            (None, [], []) => {}
+            (None, [], tables) => notes.dataset = tables.join(",").as_bytes().into(),
+            (None, managed, _) => notes.dataset = managed.join(",").as_bytes().into(),
+        }
+        let bytes = |direction, bytes_of_half| {
+            let usage = report.usage.iter().filter(|usage| usage.direction == direction);
+            usage.map(|usage| usage.halves as usize * bytes_of_half).sum()
+        };
+        notes.cost = Cost::of(requests, bytes(Direction::Read, 4 << 10), bytes(Direction::Write, 512));
+        notes.result = Some(result.as_ref().map_or_else(|error| error.name(), |_| "ok").into());
+        match (report.denied.is_some(), report.is_audited) {
+            (true, false) => notes.event = Some(Event::Denied),
+            (_, true) => notes.event = Some(Event::Data),
+            (false, false) => {}
+        }
+        let tab = std::mem::take(&mut notes.tab);
+        drop(notes);
+        if !tab.is_empty() {
+            self.with_limits(|limits, now_us| limits.settle(now_us, tab, caller, &report.usage));
+        }
+        report.usage.iter().for_each(|usage| front.usage.used(caller, usage));
+        if let Some((table, kind)) = &report.exceeded {
+            front.usage.throttled(caller, table, if *kind == LimitKind::Key { "key" } else { "table" });
+        }
+    }
+
+    pub(super) fn note_refusal(&self, refusal: &Refusal) {
+        let (node, mut notes) = (&self.0.node, self.0.notes.lock());
+        if matches!(refusal, Refusal::Overloaded) {
+            // Only a name that exists gets a label.
+            let (name, now_ms) = (notes.dataset(), node.clock.now_us() / 1000);
+            let exists = node.buckets.get(name).is_ok() || node.tables.database.catalog.cached(name, now_ms).is_some();
+            node.front.usage.throttled(&self.0.visitor.caller, if exists { name } else { "(none)" }, "overload");
+        }
+        // The metric counts it, so the slow log need not.
+        notes.began_us = u64::MAX;
     }
 
     /// For a call over HTTP: when its headers arrived, and what its client knows it by.
@@ -65,7 +175,7 @@ impl Ticket {
     /// Whether the call has taken long so far.
     pub fn is_slow(&self) -> bool {
         let node = &self.0.node;
-        node.clock.now_us() - self.0.notes.lock().began_us >= node.requests.settings.slow_us
+        node.clock.now_us().saturating_sub(self.0.notes.lock().began_us) >= node.requests.settings.slow_us
     }
 
     /// Notes a request of the call that took long. The slowest one stays.
@@ -76,20 +186,53 @@ impl Ticket {
             *slow = Some(Box::new(part));
         }
     }
+
+    fn with_limits<T>(&self, change: impl FnOnce(&mut dynamo_admission::Limits, u64) -> T) -> T {
+        let (front, now_us) = (&self.0.node.front, self.0.node.clock.now_us());
+        let mut limits = front.limits.lock();
+        let (was_urgent, result) = (limits.is_urgent(), change(&mut limits, now_us));
+        if limits.is_urgent() && !was_urgent {
+            front.has_news.notify_one();
+        }
+        result
+    }
+}
+
+impl Meter for Ticket {
+    fn table_limits(&self) -> TableLimits {
+        self.0.node.front.table_limits
+    }
+
+    fn key_limit(&self, direction: Direction) -> Option<Limit> {
+        let caller = &self.0.visitor.caller;
+        caller.units[direction as usize].map(|units| Limit { id: LimitId::of_caller(caller, direction), units })
+    }
+
+    fn take(&self, demands: &[(Limit, Demand)]) -> Result<(), usize> {
+        let tab = &mut self.0.notes.lock().tab;
+        self.with_limits(|limits, now_us| limits.take(now_us, demands, tab))
+    }
 }
 
 impl Drop for Admitted {
     fn drop(&mut self) {
-        let (node, notes) = (&self.node, self.notes.get_mut());
-        let (is_api, part) = (self.visitor.door == Door::DynamoDb, notes.slow.as_deref());
+        let (node, visitor, operation, notes) = (&self.node, &*self.visitor, self.operation, self.notes.get_mut());
+        let (now_us, (seat, waited_us)) = (node.clock.now_us(), notes.seat.take().unzip());
+        seat.into_iter().for_each(|seat| node.front.queue.finish(now_us, seat, notes.cost));
         // Other calls wait by design, so only their requests can be slow.
-        let is_timed = is_api || notes.kind.is_data();
-        let took_us = if is_timed { node.clock.now_us() - notes.began_us } else { 0 };
+        let is_timed = visitor.door == Door::DynamoDb || self.kind.is_data();
+        let (part, ids) = (notes.slow.as_deref(), notes.ids.as_ref());
+        let took_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
         let took_us = took_us.max(part.map_or(0, |part| part.took_us));
         if took_us >= node.requests.settings.slow_us {
-            let dataset = if notes.dataset.is_empty() && !is_api { DEFAULT_BUCKET } else { &notes.dataset };
-            let (operation, caller, ids) = (notes.operation, self.visitor.caller.name(), notes.ids.as_ref());
-            node.front.slow_log.note(node, &SlowCall { operation, caller, dataset, took_us, part, ids });
+            let (caller, dataset, waited_us) = (visitor.caller.name(), notes.dataset(), waited_us.unwrap_or(0));
+            node.front.slow_log.note(node, &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids });
+        }
+        if let Some(event) = notes.event {
+            let (dataset, detail, result) =
+                (notes.dataset(), &notes.detail, notes.result.as_deref().unwrap_or("unknown"));
+            let request_id = ids.and_then(|ids| ids.request.to_str().ok());
+            node.front.audit.note(now_us, &Entry { event, visitor, operation, dataset, detail, result, request_id });
         }
     }
 }

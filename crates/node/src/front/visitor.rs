@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use dynamo_admission::Caller;
+use dynamo_admission::{Caller, Intent, Kind};
 use dynamo_tls::{Name, Token, bearer};
 use http::{HeaderMap, header::AUTHORIZATION};
 
@@ -10,12 +10,15 @@ use super::Front;
 use crate::tls::Speaker;
 
 /// How a call has reached the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Door {
     Grpc,
     Frames,
     Http,
     DynamoDb,
+    /// It has got no further than the TLS handshake.
+    Tls,
     /// Through none: the node works for itself, or for a peer.
     Inside,
 }
@@ -44,6 +47,19 @@ impl Visitor {
 }
 
 impl Front {
+    /// Notes a caller whom the DynamoDB API or a TLS handshake has turned away. `name` is what it claims to be.
+    pub fn note_stranger(
+        &self,
+        now_us: u64,
+        name: &str,
+        from: Option<SocketAddr>,
+        door: Door,
+        (operation, result): (&'static str, &str),
+    ) {
+        let visitor = Visitor { caller: Caller::new(name, Arc::default()), from, door, shown: None };
+        self.audit.denied(now_us, &visitor, &Intent::new(operation, Kind::Look, ""), result);
+    }
+
     /// Identifies a caller on the clients' port, by its certificate and its token.
     pub fn identify(&self, door: Door, speaker: &Speaker, headers: &HeaderMap) -> Arc<Visitor> {
         let token = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes())).map(Token::of);

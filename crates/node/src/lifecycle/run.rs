@@ -31,7 +31,7 @@ use crate::{
     config::{Config, EngineKind, MemberConfig},
     dynamodb::NodeApi,
     front::{
-        Front,
+        self, Front,
         dynamodb::{self, DynamoDbAdminService},
         grpc::{ring::RingService, tasks::TasksService},
         port::{Clients, serve_clients},
@@ -247,10 +247,10 @@ impl Assembly {
             maintenance: maintenance_events.clone(),
             losses: NodeLosses::new(&config.node.data_dir),
             limits: config.limits.clone(),
+            front: Front::new(config, tls.clone(), &memory),
             memory,
             scans: Throttle::new(&config.background),
             sampler: Sampler::default(),
-            front: Front::new(tls.clone()),
             requests: Requests::new(request_settings(config)),
             tables: NodeTables::new(
                 Tables::new(table_settings(config, id, &start), store.table_states(), clock.now_us()),
@@ -316,6 +316,12 @@ impl Assembly {
         let (mut verdict, status) = (maintenance.verdict(), maintenance.status());
         tasks.spawn(maintenance.run(end.clone()));
         tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
+        tasks.spawn(front::run_queue(node.clone(), end.clone()));
+        tasks.spawn(front::reports::run(
+            node.clone(),
+            PeerCalls::new(network.identity(), membership.clone()),
+            end.clone(),
+        ));
         tasks.spawn(tables::run_ticker(node.clone(), end.clone()));
         tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
         let interval = Duration::from_millis(config.gossip.interval_ms);
@@ -372,7 +378,7 @@ impl Assembly {
             records,
             insight,
             links.clone(),
-            tls.as_ref().map(NodeTls::for_peers),
+            tls.as_ref().map(|tls| front::audited(&node, tls.for_peers())),
         ));
         // Served from the first moment, because kubelet checks at once whether the process answers.
         let metrics = tls.is_none().then_some(metrics);

@@ -144,7 +144,8 @@ pub struct LossesService(pub Arc<LocalNode>);
 impl Losses for LossesService {
     /// Waits a moment until the other nodes know. The user's next call may go to one of them.
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
-        let ((_ticket, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
+        let ((ticket, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
+        ticket.note_change(format!("loss {id}"));
         self.0.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
         match done.await {
             Ok(Ok(_)) => {}

@@ -56,6 +56,11 @@ impl NodeMemory {
         Self { sessions, calls, records, replies, from_peers, small, link_bytes, known }
     }
 
+    /// The memory for the messages of gRPC calls.
+    pub fn for_calls_bytes(&self) -> usize {
+        self.calls.bytes()
+    }
+
     pub fn reserved_bytes(&self) -> usize {
         let Self { sessions, calls, records, replies, from_peers, small, .. } = self;
         [sessions, calls, records, replies, from_peers, small].into_iter().map(Pool::reserved_bytes).sum()

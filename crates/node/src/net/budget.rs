@@ -47,6 +47,11 @@ impl Budget {
         Self { bodies: Pool::new(bytes / 4), calls: Pool::new(bytes - bytes / 4) }
     }
 
+    /// The bytes for bodies in a budget of so many MiB.
+    pub fn for_bodies(mib: u64) -> usize {
+        Self::new((mib as usize) << 20).bodies.bytes()
+    }
+
     pub fn reserved_bytes(&self) -> usize {
         self.bodies.reserved_bytes() + self.calls.reserved_bytes()
     }
@@ -61,6 +66,10 @@ pub struct Pool {
 impl Pool {
     pub fn new(bytes: usize) -> Self {
         Self { free: Arc::new(Semaphore::new(bytes / UNIT)), units: bytes / UNIT }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.units * UNIT
     }
 
     pub fn reserved_bytes(&self) -> usize {

@@ -75,10 +75,16 @@ impl PeerCalls {
 }
 
 /// Checks the caller as for a replica stream.
-pub fn admit_peer<T>(node: &Arc<LocalNode>, request: Request<T>) -> Result<T, Status> {
+pub fn identify_peer<T>(node: &LocalNode, request: Request<T>) -> Result<(NodeId, T), Status> {
     let (headers, extensions, message) = request.into_parts();
     let (from, _) = check_peer(&node.cluster, &headers.into_headers())?;
     extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(&node.cluster.name, from))?;
+    Ok((from, message))
+}
+
+/// The same for a call that only a serving node takes.
+pub fn admit_peer<T>(node: &Arc<LocalNode>, request: Request<T>) -> Result<T, Status> {
+    let (_, message) = identify_peer(node, request)?;
     match NodeHost::new(node).phase() {
         Phase::Serving => Ok(message),
         Phase::Starting | Phase::Stopping => Err(Status::unavailable("the node is starting or stopping")),

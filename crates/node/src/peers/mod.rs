@@ -8,8 +8,8 @@ pub mod replica;
 use std::sync::Arc;
 
 use dynamo_wire::v1::{
-    bucket_sync_server::BucketSyncServer, compaction_turns_server::CompactionTurnsServer, gossip_server::GossipServer,
-    insight_peer_server::InsightPeerServer,
+    bucket_sync_server::BucketSyncServer, compaction_turns_server::CompactionTurnsServer,
+    door_peer_server::DoorPeerServer, gossip_server::GossipServer, insight_peer_server::InsightPeerServer,
 };
 use tokio::net::TcpListener;
 use tonic::service::Routes;
@@ -17,6 +17,7 @@ use tonic::service::Routes;
 use self::{compaction::CompactionService, gossip::GossipService, replica::ReplicaService};
 use crate::{
     cluster::membership::Membership,
+    front::reports::DoorService,
     insight::InsightService,
     local_node::LocalNode,
     memory,
@@ -42,7 +43,8 @@ pub async fn serve_peers(
         .add_routes(memory::grpc::for_peers(scans, node.memory.clone(), records::ANSWER_TIME))
         .add_service(BucketSyncServer::new(GossipService::new(node.cluster.name.clone(), membership.clone())))
         .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
-        .add_service(CompactionTurnsServer::new(CompactionService(node)))
+        .add_service(CompactionTurnsServer::new(CompactionService(node.clone())))
+        .add_service(DoorPeerServer::new(DoorService(node)))
         .add_service(InsightPeerServer::from_arc(insight))
         .serve_with_incoming(incoming(listener, PEER_PORT, FilesOpen::here().from_peers, tls, frames, None))
         .await

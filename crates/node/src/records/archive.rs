@@ -12,7 +12,7 @@ use crate::front::Ticket;
 
 impl NodeRecords {
     /// The archiver does not yield to clients, because their writes make its work. Nor does it count as one.
-    pub(super) async fn archive(&self, _: &Ticket, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
+    pub(super) async fn archive(&self, ticket: &Ticket, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
         self.check_serving()?;
         let (database, backend) = (self.dynamodb.database(), &self.dynamodb.background());
         let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
@@ -32,7 +32,10 @@ impl NodeRecords {
                     recovery::report(database, backend, serde_json::from_slice(&body).map_err(|_| unknown())?).await;
                 orders.map(|orders| serde_json::to_vec(&orders).expect("orders are JSON").into())
             }
-            Call::Release(location) => recovery::release(database, backend, &location).await.map(|()| Bytes::new()),
+            Call::Release(location) => {
+                ticket.note_change("release the archive".to_owned());
+                recovery::release(database, backend, &location).await.map(|()| Bytes::new())
+            }
         };
         Ok(ArchiveResponse { answer: answer.map_err(api_refusal)?, clock })
     }

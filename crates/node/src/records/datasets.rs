@@ -54,7 +54,7 @@ impl NodeRecords {
     }
 
     pub(super) async fn create(&self, ticket: &Ticket, dataset: Dataset) -> Result<CreateDatasetResponse, Refused> {
-        ticket.note_dataset(name_of(&dataset));
+        ticket.note_dataset(dataset.name());
         self.admit()?;
         let (dataset, created) = match dataset.kind.ok_or_else(unknown_kind)? {
             Kind::Bucket(bucket) => self.create_bucket(ticket, bucket).await?,
@@ -63,6 +63,9 @@ impl NodeRecords {
                 created.map(|(table, created)| (dataset_of(table), created)).map_err(api_refusal)?
             }
         };
+        if !created {
+            ticket.note_unchanged();
+        }
         Ok(CreateDatasetResponse { dataset: Some(dataset), created })
     }
 
@@ -145,13 +148,6 @@ fn settings_of(bucket: Bucket, n: u8) -> Result<BucketSettings, Refused> {
 
 fn dataset_of(PortableTable { name, id, definition }: PortableTable) -> Dataset {
     DynamoDbTable { name, id, definition }.into()
-}
-
-pub(super) fn name_of(dataset: &Dataset) -> &str {
-    match &dataset.kind {
-        Some(Kind::Bucket(Bucket { name, .. }) | Kind::DynamodbTable(DynamoDbTable { name, .. })) => name,
-        None => "",
-    }
 }
 
 pub(super) fn unknown_kind() -> Refused {

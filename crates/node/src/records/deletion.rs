@@ -73,6 +73,7 @@ impl NodeRecords {
     async fn finish(&self, bucket: &BucketSettings) {
         let ticket = Ticket::of_node(&self.node, "Buckets/FinishDeletion", Kind::Change, &bucket.name);
         let mut partitions_done = 0;
+        ticket.note_unchanged();
         while self.to_finish().iter().any(|its| is_same(its, bucket)) {
             let Err(problem) = self.delete(&ticket, bucket, &mut partitions_done).await else { break };
             self.show(bucket, partitions_done, Some(problem));
@@ -102,6 +103,8 @@ impl NodeRecords {
             }
         }
         self.membership.advance_deletion(ticket, |table| table.finish_deletion(name, generation)).await?;
+        ticket.note_change(String::new());
+        ticket.note_result("ok");
         tracing::info!(target: "dynamo_node::membership", bucket = name, generation, "a bucket is deleted");
         Ok(())
     }

@@ -6,7 +6,7 @@ use dynamo_item::TableId;
 use dynamo_request::{Refused, memory::when_sent};
 use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, BucketScan, Limits, Question, Step, TableScan};
-use dynamo_wire::v1::{Coverage, ErrorCode, ScanRequest, ScanResponse, dataset::Kind};
+use dynamo_wire::v1::{Coverage, Dataset, ErrorCode, ScanRequest, ScanResponse, dataset::Kind};
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
@@ -27,7 +27,8 @@ struct Outgrown(usize);
 
 impl NodeRecords {
     /// Reads one page, once the background rate allows it.
-    pub async fn page(&self, _: &Ticket, request: ScanRequest) -> Result<ScanResponse, Refused> {
+    pub async fn page(&self, ticket: &Ticket, request: ScanRequest) -> Result<ScanResponse, Refused> {
+        ticket.note_bulk(&Vec::from_iter(request.datasets.iter().map(Dataset::name)).join(","));
         let page = self.page_in_turn(request).await;
         let count = if page.is_ok() { &self.metrics.pages } else { &self.metrics.pages_failed };
         count.increment(1);

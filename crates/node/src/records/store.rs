@@ -5,6 +5,7 @@
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
+use dynamo_admission::{Cost, Intent, Kind as Work};
 use dynamo_database::transactions::request_past_locks;
 use dynamo_dynamodb::portable::ItemFormat;
 use dynamo_gossip::NodeInfo;
@@ -14,7 +15,7 @@ use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_storage::RecordKey;
 use dynamo_wire::PEER_PROTOCOL_LOGS;
 use dynamo_wire::v1::{
-    DeleteRequest, ErrorCode, GetRequest, Record, StoreRequest, StoreResponse, WriteRequest,
+    Dataset, DeleteRequest, ErrorCode, GetRequest, Record, StoreRequest, StoreResponse, WriteRequest,
     dataset::Kind,
     store_response,
     write_request::{self, Change},
@@ -27,13 +28,13 @@ use tokio::{
 
 use super::{
     NodeRecords,
-    datasets::{api_refusal, name_of, unknown_kind},
+    datasets::{api_refusal, unknown_kind},
     invalid, overloaded,
 };
 use crate::{
     cluster::protocol_version::known_by_all,
     config::LimitsConfig,
-    front::Ticket,
+    front::{self, Ticket},
     requests::{self, NodeHost, reply::failure, table_refusal},
 };
 
@@ -113,7 +114,8 @@ impl NodeRecords {
     /// Writes records. Each has a result of its own.
     pub async fn store(&self, ticket: &Ticket, request: StoreRequest) -> Result<StoreResponse, Refused> {
         let StoreRequest { dataset, records, keep_existing } = request;
-        ticket.note_dataset(dataset.as_ref().map_or("", name_of));
+        let name = dataset.as_ref().map_or("", Dataset::name).to_owned();
+        ticket.note_bulk(&name);
         self.admit()?;
         check_batch(&records)?;
         let target = match dataset.and_then(|dataset| dataset.kind).ok_or_else(unknown_kind)? {
@@ -125,7 +127,9 @@ impl NodeRecords {
         };
         let until = Instant::now() + CALL_TIME;
         let groups = self.window.groups(self.in_order(&target, records)?);
-        let stored = join_all(groups.into_iter().map(|group| self.store_group(&target, group, keep_existing, until)));
+        let stored = join_all(
+            groups.into_iter().map(|group| self.store_group((ticket, &name), &target, group, keep_existing, until)),
+        );
         let mut results: Vec<_> = stored.await.into_iter().flatten().collect();
         results.sort_unstable_by_key(|(number, _)| *number);
         let written = results.iter().filter(|(_, result)| *result == Ok(Stored::Written));
@@ -145,10 +149,22 @@ impl NodeRecords {
         Ok(placed)
     }
 
-    async fn store_group(&self, to: &Target, group: Group, keep: bool, until: Instant) -> Vec<(usize, StoreResult)> {
+    /// Each group takes a turn, as a batch of the same caller would.
+    async fn store_group(
+        &self,
+        (ticket, name): (&Ticket, &str),
+        to: &Target,
+        group: Group,
+        keep: bool,
+        until: Instant,
+    ) -> Vec<(usize, StoreResult)> {
         let _places = self.window.places.acquire_many(group.places as u32).await;
         let numbers: Vec<_> = group.records.iter().map(|placed| placed.number).collect();
-        let shared = match (self.check_serving(), to) {
+        let cost = Cost::of(group.records.len(), 0, group.records.iter().map(|placed| placed.record.bytes()).sum());
+        let turn =
+            front::admit(&self.node, ticket.visitor(), Intent { cost, ..Intent::new("store", Work::Bulk, name) });
+        let turn = turn.await.map_err(Refused::from);
+        let shared = match (turn.as_ref().map_err(Refused::clone).and(self.check_serving()), to) {
             (Err(refused), _) => Err(refused),
             _ if Instant::now() > until => Err(overloaded()),
             (_, Target::Bucket(..)) => Ok(self.find_vacant(&group).await),

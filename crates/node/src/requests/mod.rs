@@ -95,7 +95,11 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
         }
         Ok(bucket) => {
             if node.sampler.is_on() && node.requests.settings.check_key(request.key()).is_ok() {
-                node.sampler.count_in_bucket(&bucket, request.key(), usage(&request));
+                node.sampler.count_in_bucket(
+                    &bucket,
+                    request.key(),
+                    request.written_bytes().map_or(Usage::Read, Usage::Write),
+                );
             }
             coordinator::begin(request, reply, &mut NodeHost::with_bucket(node, Some(bucket)));
         }
@@ -122,17 +126,6 @@ pub async fn write(node: &Arc<LocalNode>, ticket: Ticket, write: WriteRequest) -
     let (caller, answer) = oneshot::channel();
     begin_write(node, ticket, write, |answer| drop(caller.send(answer)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
-}
-
-fn usage(request: &ClientRequest) -> Usage {
-    match request {
-        ClientRequest::Get(_) | ClientRequest::Fetch(_) => Usage::Read,
-        ClientRequest::Update(update) | ClientRequest::Restore(update) => Usage::Write(update.written_bytes()),
-        ClientRequest::Put(put) => Usage::Write(put.value.len()),
-        ClientRequest::Delete(_) | ClientRequest::Forwarded(_) | ClientRequest::ForwardedUpdate { .. } => {
-            Usage::Write(0)
-        }
-    }
 }
 
 /// Counts the error of a request that was not begun.

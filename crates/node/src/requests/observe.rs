@@ -22,7 +22,14 @@ pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, ticket: Opti
             }
         }
         Observation::Slow { operation, bucket, partition, took_us, late } => {
-            let forwarded = || Ticket::of_node(node, operation, Kind::Write, bucket);
+            let forwarded = || {
+                Ticket::of_node(
+                    node,
+                    operation,
+                    Kind::Write,
+                    if bucket.is_empty() { dynamo_wire::DEFAULT_BUCKET } else { bucket },
+                )
+            };
             ticket.cloned().unwrap_or_else(forwarded).note_slow(SlowPart { partition, took_us, late: late.to_vec() });
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {

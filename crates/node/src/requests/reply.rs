@@ -117,6 +117,9 @@ impl ReplyTo {
                 return None;
             }
         };
+        if let Ok(ClientResponse::Get(found)) = &answer {
+            ticket.note_read(found.values.iter().map(|value| value.len()).sum());
+        }
         match destination {
             Destination::Explained(caller) => drop(caller.send((answer, timeline()))),
             Destination::Call(caller) | Destination::InBatch(caller) => drop(caller.send(answer)),

@@ -13,7 +13,7 @@ use crate::{
 };
 
 tokio::task_local! {
-    static SLOWEST: Cell<Option<Trip>>;
+    static TRIPS: Cell<(usize, Option<Trip>)>;
 }
 
 /// A finished request.
@@ -27,15 +27,17 @@ pub struct Trip {
 }
 
 impl Trip {
-    /// Runs a call of the API. Also returns the slowest of its requests.
-    pub async fn slowest_of<T>(call: impl Future<Output = T>) -> (T, Option<Trip>) {
-        SLOWEST.scope(Cell::new(None), async { (call.await, SLOWEST.with(Cell::get)) }).await
+    /// Runs a call of the API. Also returns the number of its requests, and the slowest one.
+    pub async fn count<T>(call: impl Future<Output = T>) -> (T, (usize, Option<Trip>)) {
+        TRIPS.scope(Cell::default(), async { (call.await, TRIPS.with(Cell::get)) }).await
     }
 
-    /// Tells [`Trip::slowest_of`], if that runs the present task.
+    /// Tells [`Trip::count`], if that runs the present task.
     pub(super) fn report(self) {
-        let _ = SLOWEST
-            .try_with(|slowest| slowest.set(slowest.get().filter(|its| its.took_us > self.took_us).or(Some(self))));
+        let add = |(number, slowest): (usize, Option<Trip>)| {
+            (number + 1, slowest.filter(|its| its.took_us > self.took_us).or(Some(self)))
+        };
+        let _ = TRIPS.try_with(|trips| trips.update(add));
     }
 
     /// Tells the ticket, if the request may be the reason why its call is slow.

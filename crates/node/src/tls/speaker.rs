@@ -58,6 +58,7 @@ pub struct Acceptor {
     config: Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>,
     /// If set, only the nodes of this cluster are accepted.
     nodes_of: Option<String>,
+    on_refusal: Option<Arc<dyn Fn(Option<SocketAddr>) + Send + Sync>>,
 }
 
 impl NodeTls {
@@ -83,7 +84,12 @@ impl NodeTls {
 impl Acceptor {
     /// `config` is asked for each connection, so the certificate can change.
     pub fn new(config: impl Fn() -> Arc<ServerConfig> + Send + Sync + 'static) -> Self {
-        Self { config: Arc::new(config), nodes_of: None }
+        Self { config: Arc::new(config), nodes_of: None, on_refusal: None }
+    }
+
+    /// `note` gets the address of each caller with which the credentials did not fit.
+    pub fn on_refusal(self, note: impl Fn(Option<SocketAddr>) + Send + Sync + 'static) -> Self {
+        Self { on_refusal: Some(Arc::new(note)), ..self }
     }
 
     /// Does the handshake. Returns the connection inside TLS, and its caller.
@@ -92,6 +98,14 @@ impl Acceptor {
     /// Why the connection was not accepted.
     pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, Speaker), NotIn> {
         let address = stream.peer_addr().ok();
+        let accepted = self.shake(stream, address).await;
+        if let (Err(NotIn::Refused(_)), Some(note)) = (&accepted, &self.on_refusal) {
+            note(address);
+        }
+        accepted
+    }
+
+    async fn shake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, Speaker), NotIn> {
         let shaking = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
         let shaken = tokio::time::timeout(PATIENCE, shaking).await;
         let shaken = shaken.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;

@@ -10,10 +10,19 @@ use proptest::{collection::btree_map, option, prelude::*};
 
 fn definitions() -> impl Strategy<Value = Definition> {
     let index = any::<bool>().prop_map(|all| Index { keys: vec![], projected: (!all).then(Default::default) });
-    let settings = (option::of("[ab]"), option::of("[ab]"), option::of(1..3_u64), any::<bool>());
+    let settings = (option::of("[ab]"), option::of("[ab]"), option::of(1..3_u64), any::<bool>(), option::of(1..3_u64));
     (btree_map("[abc]", index, 0..3), btree_map("[abc]", "[xy]", 0..3), settings).prop_map(|(global, tags, rest)| {
-        let (ttl, stream, recovery_days, protected) = rest;
-        Definition { global, tags, ttl, stream, recovery_days, protected, ..Definition::default() }
+        let (ttl, stream, recovery_days, protected, units) = rest;
+        Definition {
+            global,
+            tags,
+            ttl,
+            stream,
+            recovery_days,
+            protected,
+            limits: [None, units],
+            ..Definition::default()
+        }
     })
 }
 
@@ -41,6 +50,7 @@ fn make(change: Change, wanted: &Definition, has: &mut Definition) {
         Change::Protect(is_on) => has.protected = is_on,
         Change::Untag(keys) => has.tags.retain(|key, _| !keys.contains(key)),
         Change::Tag(tags) => has.tags.extend(tags),
+        Change::Limit(limits) => has.limits = limits,
         Change::EndTtl(attribute) => assert_eq!(has.ttl.take(), Some(attribute)),
         Change::StartTtl(attribute) => assert_eq!(has.ttl.replace(attribute), None),
         Change::EndStream => assert!(has.stream.take().is_some()),
@@ -56,7 +66,7 @@ proptest! {
     #[test]
     fn any_table_becomes_any_other_in_calls_that_the_api_accepts(wanted in definitions(), has in definitions()) {
         let (declared, mut table) = (declared(wanted.clone()), found(has, Some("one")));
-        for _ in 0..12 {
+        for _ in 0..14 {
             let Next::Make(change) = next(&declared, Some(&table)) else { break };
             make(change, &wanted, &mut table.definition);
         }

@@ -1,10 +1,12 @@
 //! The keys of one DynamoAccessKey, as an entry of the Secret that the nodes mount.
 //!
 //! The entry is a key file. Its first line is a comment with the operator's record, so one write changes both what
-//! the nodes accept and what the operator knows.
+//! the nodes accept and what the operator knows. Nodes of release 0.3 refuse a file with a setting that they do not
+//! know, so newer settings stand behind `#!`, which is a comment to them.
 
-use dynamo_crd::declared::DynamoAccessKeySpec;
+use dynamo_crd::DynamoAccessKey;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 
 use crate::{authority::random_hex, dependent::trouble, status::Trouble};
@@ -47,12 +49,15 @@ impl KeyRecord {
         serde_json::from_str(entry.lines().next()?.strip_prefix("# ")?).ok()
     }
 
-    pub fn entry(&self, spec: &DynamoAccessKeySpec) -> String {
-        let mut text = format!("# {}\n", serde_json::json!(self));
+    pub fn entry(&self, key: &DynamoAccessKey) -> String {
+        let (mut text, spec) = (format!("# {}\n", serde_json::json!(self)), &key.spec);
         let [read, write, manage] = [&spec.read, &spec.write, &spec.manage].map(|tables| tables.join(", "));
         for KeyPair { id, secret } in [&self.previous, &self.current, &self.next].into_iter().flatten() {
             text += &format!("[{id}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
-            text += &format!("read = {read}\nwrite = {write}\nmanage = {manage}\n");
+            text += &format!("read = {read}\nwrite = {write}\nmanage = {manage}\n#! name = {}\n", key.name_any());
+            for (name, units) in [("read_units", spec.read_units), ("write_units", spec.write_units)] {
+                text.extend(units.map(|units| format!("#! {name} = {units}\n")));
+            }
         }
         text
     }

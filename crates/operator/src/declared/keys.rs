@@ -104,7 +104,7 @@ async fn look(
         let mut look = KeyLook { context, key, record, told: Vec::new(), rotation: None };
         let outcome = patiently(look.advance(secret.is_some(), &loaded)).await;
         if look.record != KeyRecord::default() {
-            after.insert(entry, look.record.entry(&key.spec));
+            after.insert(entry, look.record.entry(key));
         }
         looks.push((look, outcome));
     }
@@ -250,16 +250,19 @@ impl KeyLook<'_> {
         self.record.published_s + u64::from(self.key.spec.overlap_seconds)
     }
 
-    /// Checks that all ready nodes give a key the rights of the spec.
+    /// Checks that all ready nodes give a key the rights and limits of the spec.
     fn check_loaded(&self, pair: &KeyPair, loaded: &Loaded) -> Result<(), Trouble> {
         let spec = self.key.spec.clone();
-        let wanted = AccessKeyRights { id: pair.id.clone(), read: spec.read, write: spec.write, manage: spec.manage };
+        let [read_units, write_units] = [spec.read_units, spec.write_units].map(|units| units.unwrap_or(0).into());
+        let (id, read, write, manage) = (pair.id.clone(), spec.read, spec.write, spec.manage);
+        let wanted = AccessKeyRights { id, read, write, manage, read_units, write_units };
         let nodes = loaded.as_ref().map_err(Trouble::clone)?.iter();
         let behind: Vec<&PodId> = nodes.filter(|(_, keys)| !keys.contains(&wanted)).map(|(pod, _)| pod).collect();
         if behind.is_empty() {
             return Ok(());
         }
-        Err(trouble("Loading", format!("waiting for {} to load the key {}", listed(behind), pair.id)))
+        let limits = if read_units + write_units > 0 { " with its limits, which need release 0.4" } else { "" };
+        Err(trouble("Loading", format!("waiting for {} to load the key {}{limits}", listed(behind), pair.id)))
     }
 
     fn explain(&self, step: KeyStep, loaded: &Loaded) -> Option<Trouble> {

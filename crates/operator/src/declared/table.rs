@@ -1,7 +1,7 @@
 //! Reconciles one DynamoTable: makes the calls that the planner decides on, and reports the table in the status.
 
 use dynamo_crd::{
-    DynamoCluster, DynamoTable, ReclaimPolicy,
+    DynamoCluster, DynamoDb, DynamoTable, ReclaimPolicy,
     declared::{ANNOTATION_RESUME_TTL, DynamoTableStatus, FINALIZER, IndexStatus, READY},
 };
 use dynamo_operator_planner::tables::{self, Change, Declared, Finalizer, Hold, Next};
@@ -39,7 +39,7 @@ pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &Cla
     let (generation, now_s) = (table.metadata.generation, context.clock.now_s());
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     let ready = match advance(context, table, (claimants, unchanged_s), &mut status).await {
-        Ok(Outcome::Ready) => conditions.make(READY, Some(true), "Active", "the table is as its spec says"),
+        Ok(Outcome::Ready(message)) => conditions.make(READY, Some(true), "Active", message),
         Ok(Outcome::Outdated) => return SOON_S,
         Err(why) => condition_of(&conditions, READY, &why),
     };
@@ -56,7 +56,7 @@ pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &Cla
 }
 
 enum Outcome {
-    Ready,
+    Ready(&'static str),
     /// The resource has changed or is going, so it gets no status now.
     Outdated,
 }
@@ -99,7 +99,7 @@ async fn advance(
             report(&description, status);
         }
         match tables::next(&declared, found.as_ref()) {
-            Next::Ready => return Ok(Outcome::Ready),
+            Next::Ready => return Ok(Outcome::Ready(ready_message(&cluster, &declared))),
             Next::Release => return set_finalizer(context, table, false).await,
             Next::Wait(hold) => {
                 if let Hold::Backfilling { indexes } = &hold {
@@ -127,6 +127,16 @@ async fn advance(
         }
     }
     Err(trouble("Updating", "the operator is changing the table"))
+}
+
+fn ready_message(cluster: &DynamoCluster, declared: &Declared) -> &'static str {
+    match cluster.spec.dynamodb.as_ref().and_then(DynamoDb::limits) {
+        None if declared.wanted.limits != [None; 2] => {
+            "the table is as its spec says, but onDemandThroughput limits nothing: set the cluster's \
+             spec.dynamodb.tableLimits to OnDemand"
+        }
+        _ => "the table is as its spec says",
+    }
 }
 
 /// The value of the annotation that the table's TTL waits for. `None`: it does not wait.

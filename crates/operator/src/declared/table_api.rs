@@ -76,6 +76,7 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) ->
                 "LocalSecondaryIndexes",
                 "GlobalSecondaryIndexes",
                 "StreamSpecification",
+                "OnDemandThroughput",
                 "DeletionProtectionEnabled",
             ] {
                 create[key] = spec[key].clone();
@@ -87,6 +88,11 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) ->
         Change::Tag(_) => ("TagResource", json!({"ResourceArn": arn, "Tags": spec["Tags"]})),
         Change::Untag(keys) => ("UntagResource", json!({"ResourceArn": arn, "TagKeys": keys})),
         Change::Protect(is_on) => update(json!({"DeletionProtectionEnabled": is_on})),
+        Change::Limit(limits) => {
+            let [read, write] = limits.map(|units| units.map_or(json!(-1), Value::from));
+            let units = json!({"MaxReadRequestUnits": read, "MaxWriteRequestUnits": write});
+            update(json!({"BillingMode": "PAY_PER_REQUEST", "OnDemandThroughput": units}))
+        }
         Change::EndTtl(attribute) => expiry(false, attribute),
         Change::StartTtl(attribute) => expiry(true, attribute),
         Change::EndStream => update(json!({"StreamSpecification": {"StreamEnabled": false}})),
@@ -95,7 +101,7 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) ->
         Change::AddIndex(name) => {
             let index = list(&spec["GlobalSecondaryIndexes"]).find(|index| index["IndexName"] == **name);
             let mut index = index.cloned().unwrap_or_default();
-            // An adopted table may be provisioned, and then its indexes have to be. The figures limit nothing.
+            // An adopted table may be provisioned, and then its indexes have to be.
             if description["BillingModeSummary"].is_null() {
                 index["ProvisionedThroughput"] = description["ProvisionedThroughput"].clone();
             }
@@ -147,6 +153,9 @@ fn definition(table: &Value) -> Definition {
     let indexes = |kind: &str| -> BTreeMap<String, Index> { list(&table[kind]).map(index).collect() };
     let if_on = |part: &str, switch: &str, value: &str| (table[part][switch] == true).then(|| &table[part][value]);
     let recovery = if_on("PointInTimeRecoverySpecification", "PointInTimeRecoveryEnabled", "RecoveryPeriodInDays");
+    // A provisioned table may still have these figures, but they do not count.
+    let is_on_demand = table["ProvisionedThroughput"]["ReadCapacityUnits"].as_u64().unwrap_or(0) == 0;
+    let limit = |name| table["OnDemandThroughput"][name].as_u64().filter(|units| *units > 0 && is_on_demand);
     Definition {
         keys: keys(table),
         local: indexes("LocalSecondaryIndexes"),
@@ -154,6 +163,7 @@ fn definition(table: &Value) -> Definition {
         ttl: if_on("TimeToLiveSpecification", "Enabled", "AttributeName").map(text),
         stream: if_on("StreamSpecification", "StreamEnabled", "StreamViewType").map(text),
         recovery_days: recovery.and_then(Value::as_u64),
+        limits: ["MaxReadRequestUnits", "MaxWriteRequestUnits"].map(limit),
         tags: list(&table["Tags"]).map(|tag| (text(&tag["Key"]), text(&tag["Value"]))).collect(),
         protected: table["DeletionProtectionEnabled"] == true,
     }

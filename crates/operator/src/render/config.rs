@@ -108,6 +108,9 @@ struct DynamoDb {
     allowed_origins: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     volumes_encrypted: Option<bool>,
+    /// Nodes before release 0.4 refuse it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    table_limits: Option<&'static str>,
 }
 
 fn node(basis: &Basis<'_>) -> Node {
@@ -182,6 +185,9 @@ fn dynamodb(wanted: &dynamo_crd::DynamoDb) -> DynamoDb {
         key_file: folder.map(|folder| format!("{folder}/tls.key")),
         allowed_origins: wanted.origins().map(<[_]>::to_vec),
         volumes_encrypted: wanted.encryption(),
+        table_limits: wanted
+            .limits()
+            .map(|limits| if limits == dynamo_crd::TableLimits::All { "all" } else { "on-demand" }),
     }
 }
 

@@ -320,6 +320,12 @@ fn the_dynamodb_api_is_not_written_into_the_configuration_of_older_pods() {
     let newer = node_yaml(&Sample::of(json!({"dynamodb": {"allowedOrigins": ["*"], "volumesEncrypted": true}})));
     assert_eq!(newer["dynamodb"]["allowed_origins"], json!(["*"]));
     assert_eq!(newer["dynamodb"]["volumes_encrypted"], true);
+    let limits = |which| Sample::of(json!({"dynamodb": {"tableLimits": which}}));
+    assert_eq!(limits("Ignore").all(), on.all());
+    assert_eq!(
+        ["OnDemand", "All"].map(|which| node_yaml(&limits(which))["dynamodb"]["table_limits"].take()),
+        ["on-demand", "all"]
+    );
 }
 
 #[test]

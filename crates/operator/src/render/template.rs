@@ -97,6 +97,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
             // These are parts of their own, so that a template without them keeps its name.
             allowed_origins: _,
             volumes_encrypted: _,
+            table_limits: _,
         } = dynamodb;
         [keys_secret_name, certificate_secret_name]
     });
@@ -115,6 +116,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         ("dynamodb", value(secrets)),
         ("dynamodb.allowedOrigins", value(dynamodb.as_ref().and_then(DynamoDb::origins))),
         ("dynamodb.volumesEncrypted", value(dynamodb.as_ref().and_then(DynamoDb::encryption))),
+        ("dynamodb.tableLimits", value(dynamodb.as_ref().and_then(DynamoDb::limits))),
         ("podTemplate", value(pod_template)),
         ("config", value(config)),
     ])
@@ -236,6 +238,7 @@ mod tests {
             json!({"dynamodb": {"certificateSecretName": "theirs"}}),
             json!({"dynamodb": {"allowedOrigins": ["*"]}}),
             json!({"dynamodb": {"volumesEncrypted": true}}),
+            json!({"dynamodb": {"tableLimits": "OnDemand"}}),
             json!({"clients": {"advertise": "{pod}.example:7400"}}),
             json!({"podTemplate": {"labels": {"team": "shop"}}}),
             json!({"podTemplate": {"annotations": {"team": "shop"}}}),

@@ -2,14 +2,19 @@
 
 use std::sync::Arc;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use crate::{Right, Rights};
 
 /// An application or a person, as the credentials of a call show it.
 #[derive(Debug, Clone)]
 pub struct Caller {
     name: Arc<str>,
+    id: u64,
     /// What it may do.
     pub rights: Arc<Rights>,
+    /// The read units and the write units that it may use in a second.
+    pub units: [Option<u64>; 2],
 }
 
 impl Caller {
@@ -20,7 +25,12 @@ impl Caller {
 
     /// The name says what kind of credentials it has, and whose: `key:shop`, `token:admin.ops`. It holds no secret.
     pub fn new(name: impl Into<Arc<str>>, rights: Arc<Rights>) -> Self {
-        Self { name: name.into(), rights }
+        let name = name.into();
+        Self { id: xxh3_64(name.as_bytes()), name, rights, units: [None; 2] }
+    }
+
+    pub(crate) fn id(&self) -> u64 {
+        self.id
     }
 
     /// See [`Caller::new`].

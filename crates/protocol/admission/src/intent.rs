@@ -13,6 +13,29 @@ pub struct Intent<'a> {
     pub needs: Option<Right>,
     /// Its bucket, or its first table. It is the caller's text, and may name nothing.
     pub dataset: &'a str,
+    /// The least that it will cost.
+    pub cost: Cost,
+    /// The memory that it holds while it waits.
+    pub bytes: usize,
+}
+
+impl<'a> Intent<'a> {
+    /// Of a call that takes no turn, and needs no right to the whole cluster.
+    pub fn new(operation: &'static str, kind: Kind, dataset: &'a str) -> Self {
+        Self { operation, kind, needs: None, dataset, cost: Cost::NONE, bytes: 0 }
+    }
+
+    /// The same for a call that brings so many bytes, and takes a turn.
+    #[must_use]
+    pub fn with_turn(self, bytes: usize) -> Self {
+        Self { cost: Cost::of(1, 0, if self.kind == Kind::Write { bytes } else { 0 }), bytes, ..self }
+    }
+
+    /// The same for a call that needs this right.
+    #[must_use]
+    pub fn needing(self, right: Right) -> Self {
+        Self { needs: Some(right), ..self }
+    }
 }
 
 /// The sorts of work.
@@ -24,7 +47,7 @@ pub enum Kind {
     Write,
     /// Reads a range: a query, a scan, or a stream's records.
     Range,
-    /// Is one of the many calls of a listing, a backup or a restore. These yield to other calls by themselves.
+    /// Is one of the many calls of a listing, a backup or a restore. Only its writes take turns.
     Bulk,
     /// Reads the state of the cluster, or definitions.
     Look,
@@ -36,5 +59,20 @@ impl Kind {
     /// Whether it is an application's work on its data.
     pub fn is_data(self) -> bool {
         matches!(self, Self::Read | Self::Write | Self::Range)
+    }
+}
+
+/// An amount of work. One unit is about the work for a get or a put of a small item.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Cost(pub u32);
+
+impl Cost {
+    /// Of a call that takes no turn: it never waits, and is never refused for the load.
+    pub const NONE: Self = Self(0);
+
+    /// Of so many requests to partitions, which together read and write so many bytes. Written bytes count more,
+    /// because each replica stores them, and merges them several times.
+    pub fn of(requests: usize, read_bytes: usize, written_bytes: usize) -> Self {
+        Self((requests.max(1) + read_bytes / (16 << 10) + written_bytes / (2 << 10)).min(1 << 20) as u32)
     }
 }

@@ -1,22 +1,36 @@
-//! What a node's front door decides about a call, whichever protocol has brought it.
+//! What a node's front door decides about a call, whichever protocol has brought it. docs/internals/ADMISSION.md has
+//! the reasons.
 //!
 //! | module | subject |
 //! | --- | --- |
 //! | `rights` | what a caller may do |
 //! | `caller` | who calls, and why a caller is turned away |
-//! | `intent` | what a call wants |
+//! | `intent` | what a call wants, and what that costs |
+//! | `turns` | which call begins next, and which one is refused |
+//! | `window` | how much work may run at once |
 //! | `units` | the capacity units that a call has used |
+//! | `limits` | how many units a key or a table may use in a second, in the whole cluster |
+//! | `repeats` | which lines of the audit log are left out |
 //!
-//! This crate does not know how a caller proves who it is, or what a call means.
+//! This crate does not know how a caller proves who it is, or what a call means. Times are microseconds of the node's
+//! monotonic clock.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
 mod caller;
 mod intent;
+mod limits;
+mod repeats;
 mod rights;
+mod turns;
 mod units;
+mod window;
 
 pub use caller::{Caller, Denial};
-pub use intent::{Intent, Kind};
+pub use intent::{Cost, Intent, Kind};
+pub use limits::{Demand, Limit, LimitId, Limits, Spending, Tab};
+pub use repeats::Repeats;
 pub use rights::{Access, Right, Rights};
+pub use turns::{Claim, FlowId, Seat, Turns};
 pub use units::{Direction, Usage};
+pub use window::{Pressure, TICK_US};

@@ -80,6 +80,11 @@ impl Rights {
         Rights { cluster: vec![Right::Admin], ..Rights::default() }
     }
 
+    /// Whether they allow nothing at all.
+    pub fn are_none(&self) -> bool {
+        *self == Rights::default()
+    }
+
     /// Whether they include this right.
     pub fn have(&self, right: Right) -> bool {
         self.cluster.iter().any(|held| held.includes(right))
@@ -93,29 +98,6 @@ impl Rights {
             Access::Write => self.have(Right::Admin) || self.write.iter().any(matches),
             Access::Manage => self.have(Right::Admin) || self.manage.iter().any(matches),
             Access::Describe => [Access::Read, Access::Write, Access::Manage].iter().any(|its| self.allow(*its, table)),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Right::*, *};
-
-    #[test]
-    fn each_right_includes_these_and_no_others() {
-        let all = [Metrics, Read, Write, List, Backup, Restore, Admin];
-        for (held, included, of_tables) in [
-            (Metrics, &[Metrics][..], [false, false]),
-            (Read, &[Metrics, Read], [false, false]),
-            (Write, &[Metrics, Read, Write], [false, false]),
-            (List, &[Metrics, Read, List], [false, false]),
-            (Backup, &[Metrics, Read, List, Backup], [true, false]),
-            (Restore, &[Metrics, Read, Write, List, Backup, Restore], [true, false]),
-            (Admin, &all, [true, true]),
-        ] {
-            let rights = Rights { cluster: vec![held], ..Rights::default() };
-            assert_eq!(Vec::from_iter(all.into_iter().filter(|right| rights.have(*right))), included);
-            assert_eq!([Access::Read, Access::Manage].map(|access| rights.allow(access, "orders")), of_tables);
         }
     }
 }

@@ -59,6 +59,16 @@ impl ClientRequest {
             Self::Update(update) | Self::Restore(update) | Self::ForwardedUpdate { update, .. } => &update.key,
         }
     }
+
+    /// The bytes that it writes, or `None` for a read.
+    pub fn written_bytes(&self) -> Option<usize> {
+        match self {
+            Self::Get(_) | Self::Fetch(_) => None,
+            Self::Put(put) => Some(put.value.len()),
+            Self::Update(update) | Self::Restore(update) => Some(update.written_bytes()),
+            Self::Delete(_) | Self::Forwarded(_) | Self::ForwardedUpdate { .. } => Some(0),
+        }
+    }
 }
 
 /// The answer to a request.

@@ -115,6 +115,7 @@ struct Shared {
 #[expect(clippy::large_enum_variant, reason = "almost every command is an operation")]
 enum Command<C> {
     Op(Op, C),
+    Probe(Probe),
     Close,
 }
 
@@ -122,8 +123,12 @@ enum Question<C> {
     Read(Read, C),
     /// Brings a record into memory, for an operation that waits.
     Prefetch(Bytes),
+    Probe(Probe),
     Close,
 }
+
+/// Anything that does something when it is dropped.
+type Probe = Arc<dyn Send + Sync>;
 
 /// A node's store. All methods take `&self`; share it in an `Arc`.
 pub struct Store<C: Completion> {
@@ -162,7 +167,7 @@ impl<C: Completion> Store<C> {
         }
         self.send(&self.ops, Command::Op(op, completion), bytes).map_err(|(command, busy)| match command {
             Command::Op(_, completion) => (completion, busy),
-            Command::Close => unreachable!("only operations are sent here"),
+            Command::Probe(_) | Command::Close => unreachable!("only operations are sent here"),
         })
     }
 
@@ -173,8 +178,19 @@ impl<C: Completion> Store<C> {
     pub fn read(&self, read: Read, completion: C) -> Result<(), (C, Busy)> {
         self.send(&self.reads, Question::Read(read, completion), 0).map_err(|(question, busy)| match question {
             Question::Read(_, completion) => (completion, busy),
-            Question::Prefetch(_) | Question::Close => unreachable!("only questions are sent here"),
+            Question::Prefetch(_) | Question::Probe(_) | Question::Close => {
+                unreachable!("only questions are sent here")
+            }
         })
+    }
+
+    /// Measures the delay in the queues: the store drops `probe` when it has begun all that waits in them now.
+    ///
+    /// # Errors
+    /// A queue is full, or the store is closed.
+    pub fn probe(&self, probe: Probe) -> Result<(), Busy> {
+        self.send(&self.ops, Command::Probe(probe.clone()), 0).map_err(|(_, busy)| busy)?;
+        self.send(&self.reads, Question::Probe(probe), 0).map_err(|(_, busy)| busy)
     }
 
     /// Answers a question at once if the record is in memory. Returns None otherwise: then use [`Store::read`]. Never

@@ -88,6 +88,7 @@ impl<C: Completion> Reader<C> {
             },
             // The operation reads the record again, and reports an error.
             Question::Prefetch(slot) => drop(shared.live.engine.get(Space::Data, &slot)),
+            Question::Probe(probe) => drop(probe),
             Question::Close => return false,
         }
         true

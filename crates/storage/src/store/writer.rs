@@ -101,6 +101,7 @@ impl<C: Completion> Writer<C> {
                                 completions.push((completion, op.waits_for_sync(settings.durability)));
                                 ops.push(op);
                             }
+                            Command::Probe(probe) => drop(probe),
                             Command::Close => closing = true,
                         }
                         let full = ops.len() >= settings.batch_ops_max || bytes >= settings.batch_bytes_max;

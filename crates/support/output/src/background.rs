@@ -73,6 +73,11 @@ impl Queue {
         self.0.changed.notify_all();
     }
 
+    /// Whether at least half of the room is free.
+    pub fn is_roomy(&self) -> bool {
+        self.0.lock().text.len() <= ROOM_BYTES / 2
+    }
+
     /// Lines that were dropped or could not be written.
     pub fn dropped(&self) -> u64 {
         self.0.dropped.load(Ordering::Relaxed)

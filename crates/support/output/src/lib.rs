@@ -115,6 +115,12 @@ impl Write for Log {
     }
 }
 
+/// Whether the reader of standard error keeps up. If not, leave out the lines that matter less than others.
+#[must_use]
+pub fn has_room() -> bool {
+    ERRORS.get().is_none_or(Queue::is_roomy)
+}
+
 /// How many lines of standard error were dropped since the start: nothing read them, or they could not be written.
 #[must_use]
 pub fn lines_dropped() -> u64 {

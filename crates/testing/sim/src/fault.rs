@@ -140,6 +140,13 @@ pub enum Fault {
         /// By how many milliseconds.
         by_ms: i64,
     },
+    /// One caller floods the cluster with calls. A plan has one flood at a time.
+    Overload {
+        /// Its calls, in percent of what the cluster can do.
+        percent: u32,
+        /// The nodes that get them in turn.
+        doors: Vec<u8>,
+    },
 }
 
 impl Fault {
@@ -163,6 +170,7 @@ impl Fault {
                 let again = |at: usize| places[..at].contains(&places[at]);
                 places.len() == usize::from(nodes) && !(0..places.len()).any(again)
             }
+            Self::Overload { percent, doors } => *percent > 0 && doors.iter().max().is_some_and(|node| *node < nodes),
             Self::Reset { one, other } => one.max(other) < &nodes && one != other,
             Self::Cut { from, to, .. } | Self::Bad { from, to, .. } => {
                 from.iter().chain(to).all(|endpoint| *endpoint < endpoints)

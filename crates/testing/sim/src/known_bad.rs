@@ -43,6 +43,8 @@ pub enum KnownBad {
     LossUnreported,
     /// The first disks of a new cluster count as replaced ones.
     FirstDisksCounted,
+    /// Each call begins at once, however long the queues are.
+    NoTurns,
     /// A rule of tables is missing.
     Table(BadTable),
     /// A rule of backups or restores is missing.
@@ -210,7 +212,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 87] = [
+    pub const ALL: [(Self, &'static str); 88] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -278,6 +280,7 @@ impl KnownBad {
         (Self::Table(BadTable::ForgottenWhileLocked), "transaction-forgotten-while-locked"),
         (Self::Table(BadTable::NoHorizon), "transaction-no-horizon"),
         (Self::Table(BadTable::NotSetAside), "loss-not-set-aside"),
+        (Self::NoTurns, "no-turns"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),
         (Self::Backup(BadBackup::OneHome), "backup-one-home"),

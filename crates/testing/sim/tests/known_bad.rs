@@ -16,6 +16,7 @@ const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
     ("sources-not-whole", "ring-refilled", 32, &["strict", "acknowledged"]),
     ("trees-miss-keys", "bit-flips", 24, &["convergence", "settle"]),
     ("two-registers", "ring-split", 8, &["ring"]),
+    ("no-turns", "overload", 4, &["overload"]),
     ("no-receipt", "operator-scale", 8, &["departure"]),
     ("pods-before-the-ring", "operator-scale", 48, &["departure"]),
     ("restarts-without-quorum", "operator-rollout", 8, &["disruption"]),

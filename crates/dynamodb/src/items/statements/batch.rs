@@ -16,6 +16,7 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure},
     items::capacity::{Consumed, ConsumedByTable, Detail},
+    limits::Need,
     parameters::{Clipped, all, parse},
     partiql::Statement,
     value::{Document, JsonWriter},
@@ -58,7 +59,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
         }
     }
     check_distinct(&plans)?;
-    let runs = plans.into_iter().zip(&inputs).map(|(plan, input)| run(context, plan, input, detail));
+    let runs = plans.into_iter().zip(&inputs).map(|(plan, input)| run(context, plan, input));
     let mut results = join_all(Vec::from_iter(runs)).await;
 
     // SDKs repeat a call that fails, with all its writes. So it fails only if none of them has happened.
@@ -74,7 +75,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
             match (&is_outdated, result.as_ref().err().filter(|error| error.may_be_outdated())) {
                 (Ok(true), Some(_)) => {
                     let plan = plan(context, input.parse_alone()).await;
-                    *result = run(context, plan, input, detail).await;
+                    *result = run(context, plan, input).await;
                 }
                 (Err(unread), Some(error)) if error.kind == ErrorKind::NotFound => *result = Err(unread.clone()),
                 _ => {}
@@ -85,7 +86,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
 }
 
 fn is_passing(error: &ApiError) -> bool {
-    matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Throttling)
+    matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Throttling | ErrorKind::Exceeded(_))
 }
 
 async fn plan(context: &mut Context<'_>, statement: Result<Statement>) -> Result<(Arc<Table>, Single)> {
@@ -103,19 +104,15 @@ fn check_distinct(plans: &[Result<(Arc<Table>, Single)>]) -> Result<()> {
     Ok(())
 }
 
-async fn run(
-    context: &Context<'_>,
-    plan: Result<(Arc<Table>, Single)>,
-    input: &StatementInput,
-    detail: Detail,
-) -> Result<Done> {
+async fn run(context: &Context<'_>, plan: Result<(Arc<Table>, Single)>, input: &StatementInput) -> Result<Done> {
     let ((table, single), mut consumed) = (plan?, Consumed::default());
     if !single.statement.is_read() {
-        let written = single.write(context, &table, input, detail).await?;
+        let written = single.write(context, &table, input).await?;
         consumed.add_write(&written.units);
         return Ok(Done { table, item: written.attributes.map(Document::open).transpose()?, consumed });
     }
     let request = get_request(context.backend, table.id, table.schema.key(&single.subject)?, input.is_consistent());
+    context.take(&[Need::to_read(&table, input.is_consistent())])?;
     let item = request_past_locks(context.backend, request).await.item()?;
     let item = item.map(|item| Document::open(item.value)).transpose()?;
     consumed.add_read(None, item.as_ref().map_or(0, Document::size), input.is_consistent());

@@ -105,7 +105,7 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     ensure!(input.next_token.is_none(), "NextToken is only valid on a SELECT statement");
     let single = Single::find(statement, &table.schema, context.call.operation)?;
     single.check_types(&table.schema)?;
-    let written = single.write(context, &table, &input, detail).await?;
+    let written = single.write(context, &table, &input).await?;
 
     let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
     consumed.add_write(&written.units);

@@ -52,6 +52,7 @@ pub(super) async fn select(
     let mut page = Page::new(table, index.as_deref(), &selection)?;
     let plan = Plan::new(&selection.filter, &order, &page)?;
     let start = input.next_token.as_deref().map(|token| read_token(token, input)).transpose()?;
+    page.take_units(context)?;
     match plan {
         Some(plan) => plan.read(context, start.as_ref(), &mut page).await?,
         None => read_partitions(context, 0..context.backend.partitions().get(), start.as_ref(), &mut page).await?,

@@ -7,10 +7,7 @@ use crate::{
     definition::Table,
     error::{Result, ensure, refuse},
     expression::{Condition, Operand, Operator, Path, Step},
-    items::{
-        capacity::Detail,
-        single::{Write, WriteKind},
-    },
+    items::single::{Write, WriteKind},
     partiql::{Statement, Verb, keys},
     program::{Wanted, Written},
     schema::Schema,
@@ -71,15 +68,9 @@ impl Single {
         }
     }
 
-    pub async fn write(
-        self,
-        context: &Context<'_>,
-        table: &Table,
-        input: &StatementInput,
-        detail: Detail,
-    ) -> Result<Written> {
+    pub async fn write(self, context: &Context<'_>, table: &Table, input: &StatementInput) -> Result<Written> {
         let (is_insert, Single { subject, statement }) = (self.is_insert(), self);
-        let written = to_write(&subject, statement, &table.schema, input, detail).run(context, table).await;
+        let written = to_write(&subject, statement, &table.schema, input).run(context, table).await;
         written.map_err(|error| if is_insert { error.of_insert() } else { error })
     }
 }
@@ -90,7 +81,6 @@ pub(super) fn to_write<'a>(
     statement: Statement,
     schema: &Schema,
     input: &StatementInput,
-    detail: Detail,
 ) -> Write<'a> {
     let Statement { verb, condition: Condition(mut steps), returning, .. } = statement;
     let key = Operand::Path(Path::of_attribute(&schema.partition.name));
@@ -109,6 +99,6 @@ pub(super) fn to_write<'a>(
         Verb::Update(update) => WriteKind::Update(update),
         Verb::Exists | Verb::Select { .. } => WriteKind::Check,
     };
-    let wanted = Wanted { values: returning, item_on_failure, units: detail != Detail::None };
+    let wanted = Wanted { values: returning, item_on_failure, units: true };
     Write { subject, kind, condition: Condition(steps), wanted }
 }

@@ -65,7 +65,7 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
             transaction.add_unfit(ApiError::not_found());
             continue;
         };
-        let write = to_write(&subject, statement, &table.schema, input, detail);
+        let write = to_write(&subject, statement, &table.schema, input);
         transaction.add_write(context, table, write)?;
     }
     let (consumed, kind) =

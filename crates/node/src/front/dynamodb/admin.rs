@@ -52,7 +52,7 @@ impl DynamoDbAdminService {
             ));
         }
         let (kind, dataset) = operation.preview(json.as_bytes());
-        let intent = Intent { operation: operation.name(), kind, needs: None, dataset };
+        let intent = Intent::new(operation.name(), kind, dataset);
         let ticket = front::admit(&self.api.node, visitor, intent).await?;
         let outcome = self.api.call(&ticket, operation, json.into(), &Setting::of_region("us-east-1")).await;
         outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())
@@ -85,14 +85,17 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         let loaded = self.port.iter().flat_map(|port| port.credentials.keys());
         let keys = loaded.map(|key| {
             let Rights { read, write, manage, .. } = Rights::clone(&key.caller.rights);
-            AccessKeyRights { id: key.id, read, write, manage }
+            let [read_units, write_units] = key.caller.units.map(Option::unwrap_or_default);
+            AccessKeyRights { id: key.id, read, write, manage, read_units, write_units }
         });
         Ok(Response::new(ListAccessKeysResponse { keys: keys.collect() }))
     }
 
     async fn suspend(&self, request: Request<SuspendRequest>) -> Result<Response<SuspendResponse>, Status> {
+        let (ticket, SuspendRequest { seconds }) = admitted(request);
+        ticket.note_change(format!("{seconds} s"));
         if let Some(port) = &self.port {
-            port.suspend(request.into_inner().seconds.min(SUSPENDED_S_MAX));
+            port.suspend(seconds.min(SUSPENDED_S_MAX));
         }
         Ok(Response::new(SuspendResponse {}))
     }

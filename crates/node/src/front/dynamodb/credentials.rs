@@ -85,6 +85,15 @@ impl Credentials {
         }
     }
 
+    /// The name of a caller that was turned away. An unknown id is cut, because it may be a secret in the wrong place.
+    pub fn name_for_audit(&self, key_id: &str) -> String {
+        match self.claim(key_id) {
+            Ok(Claim::Open(caller)) => caller.name().to_string(),
+            Ok(Claim::Keys(keys)) => keys[0].caller.name().to_string(),
+            Err(_) => format!("key:{key_id:.4}..."),
+        }
+    }
+
     /// The access keys that are loaded.
     pub fn keys(&self) -> Vec<AccessKey> {
         match &self.access {

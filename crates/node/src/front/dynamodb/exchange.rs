@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
-use dynamo_admission::{Caller, Intent};
+use dynamo_admission::Caller;
 use dynamo_dynamodb::{ApiError, Operation, Outcome, Setting, is_whole_json, signature::Signed};
 use http::{
     HeaderName, HeaderValue, Method, Request, Response, StatusCode,
@@ -19,7 +19,7 @@ use crate::{
     front::{self, Door, RequestIds, Ticket, Visitor},
     net::{
         body::{Body, SMALL_BYTES},
-        budget::Reservation,
+        budget::{Overrun, Reservation},
     },
     system::clock::Clock,
 };
@@ -52,7 +52,10 @@ impl Port {
         let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
         let (origin, id) = (self.origins.check(&head), request_id());
         let mut answer = match (&origin, &head.method, head.uri.path()) {
-            (Err(error), ..) => self.refuse(error),
+            (Err(error), ..) => {
+                self.note_denial(&head, from, None, error);
+                self.refuse(error)
+            }
             (_, &Method::POST, _) => self.post(&head, &mut body, from, &id).await,
             (_, &Method::GET | &Method::HEAD, "/") => self.health(),
             (Ok(Some(_)), &Method::OPTIONS, _) => answer(200, TEXT, Bytes::new()),
@@ -93,14 +96,19 @@ impl Port {
         self.note_call(began);
         let operation = Operation::from_target(header(head, "x-amz-target"));
         let name = operation.as_ref().ok().map(|operation| operation.name());
-        let served = async {
-            let received = self.receive(head, operation, body).await?;
-            let ticket = self.admit(&received, from).await?;
-            ticket.note_arrival(began_us, RequestIds::new(id.clone(), &head.headers));
-            Ok(self.run(&ticket, received, header(head, "host")).await)
+        let (outcome, reservation) = match self.receive(head, operation, body).await {
+            Ok(received) => match self.admit(&received, from).await {
+                Ok(ticket) => {
+                    ticket.note_arrival(began_us, RequestIds::new(id.clone(), &head.headers));
+                    self.run(&ticket, received, header(head, "host")).await
+                }
+                Err(error) => (self.not_begun(received.operation, &received.body, error), Reservation::default()),
+            },
+            Err(error) => {
+                self.note_denial(head, from, name, &error);
+                (Outcome::refused(error), Reservation::default())
+            }
         };
-        let (outcome, reservation) =
-            served.await.unwrap_or_else(|error| (Outcome::refused(error), Reservation::default()));
         self.api.metrics.answered(name, &outcome, began.elapsed());
         match outcome.result {
             Ok(json) => self.counted(200, json, reservation),
@@ -142,28 +150,51 @@ impl Port {
 
     async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Ticket, ApiError> {
         let Received { operation, caller, body, .. } = received;
-        let (kind, dataset) = operation.preview(body);
-        let intent = Intent { operation: operation.name(), kind, needs: None, dataset };
+        let intent = operation.intent(body);
         Ok(front::admit(&self.api.node, &Visitor::new(caller.clone(), from, Door::DynamoDb), intent).await?)
     }
 
     async fn run(&self, ticket: &Ticket, received: Received, host: &str) -> (Outcome, Reservation) {
         let Received { operation, region, body, reservation: for_body, .. } = received;
-        match self.budget.calls.reserve(operation.memory_bytes(&body)).await {
-            // Only here, because the upload and the wait for memory may take long.
-            Ok(reservation) if self.is_suspended() => {
-                let error = ApiError::unavailable("the cluster is about to hibernate: nothing was changed");
-                (Outcome::refused(error), reservation)
+        let (node, bytes) = (&self.api.node, operation.memory_bytes(&body));
+        let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
+        if reserved.is_err() {
+            let began_us = node.clock.now_us();
+            reserved = self.budget.calls.reserve(bytes).await;
+            node.front.queue.note_memory_wait(node.clock.now_us() - began_us);
+        }
+        let error = match reserved {
+            // Only here, because the upload and the waits for a turn and for memory may take long.
+            Ok(_) if self.is_suspended() => {
+                ApiError::unavailable("the cluster is about to hibernate: nothing was changed")
             }
             Ok(reservation) => {
                 drop(for_body);
                 let setting = Setting { region: &region, host, volumes_encrypted: self.volumes_encrypted };
-                (self.api.call(ticket, operation, body, &setting).await, reservation)
+                return (self.api.call(ticket, operation, body, &setting).await, reservation);
             }
-            Err(error) => {
-                let tables = self.api.metrics.known(operation.preview(&body).1);
-                (Outcome { tables, ..Outcome::refused(error.into()) }, Reservation::default())
-            }
+            Err(overrun) => overrun.into(),
+        };
+        ticket.note_result(error.name());
+        (self.not_begun(operation, &body, error), Reservation::default())
+    }
+
+    fn not_begun(&self, operation: Operation, body: &[u8], error: ApiError) -> Outcome {
+        Outcome { tables: self.api.metrics.known(operation.preview(body).1), ..Outcome::refused(error) }
+    }
+
+    fn note_denial(&self, head: &Parts, from: Option<SocketAddr>, operation: Option<&'static str>, error: &ApiError) {
+        if error.is_denial() {
+            let (node, signed) = (&self.api.node, Signed::parse(head).ok());
+            let name =
+                signed.map_or(Caller::ANONYMOUS.to_owned(), |signed| self.credentials.name_for_audit(signed.key_id()));
+            node.front.note_stranger(
+                node.clock.now_us(),
+                &name,
+                from,
+                Door::DynamoDb,
+                (operation.unwrap_or_default(), error.name()),
+            );
         }
     }
 }

@@ -6,7 +6,10 @@
 //! aws_secret_access_key = at-least-16-characters
 //! read = orders, catalog-*
 //! write = orders
+//! read_units = 2000
 //! ```
+//!
+//! `name`, `read_units` and `write_units` may stand behind `#! `. Releases that do not know them see a comment then.
 //!
 //! An error names the line and never repeats any of it, because a secret may be in the wrong place.
 
@@ -20,6 +23,8 @@ use dynamo_tls::TOKEN_BYTES_MIN;
 const ID: &str = "aws_access_key_id";
 const SECRET: &str = "aws_secret_access_key";
 const ID_BYTES_MAX: usize = 128;
+/// That of a Kubernetes resource.
+const NAME_BYTES_MAX: usize = 253;
 
 /// One access key. It has no `Debug`, so its secret can't get into a log.
 #[derive(Clone)]
@@ -37,7 +42,9 @@ pub(super) fn caller_of(id: &str, rights: Arc<Rights>) -> Caller {
 /// The keys of a file. It may have none.
 pub(super) fn parse(text: &str) -> Result<Vec<AccessKey>, String> {
     let mut sections: Vec<Section> = Vec::new();
-    for (number, line) in ini::lines(text, LeadingSign::Comment) {
+    let uncover = |text: String, name| text.replace(&format!("\n#! {name} = "), &format!("\n{name} = "));
+    let text = ["name", "read_units", "write_units"].into_iter().fold(text.to_owned(), uncover);
+    for (number, line) in ini::lines(&text, LeadingSign::Comment) {
         let is_heading = matches!(line, Line::Section(_));
         if is_heading || sections.is_empty() {
             sections.push(Section { line: number, ..Section::default() });
@@ -54,9 +61,12 @@ struct Section {
     line: usize,
     id: Option<String>,
     secret: Option<String>,
+    /// What metrics, limits and the audit log know the key by, instead of its id.
+    name: Option<String>,
     read: Vec<String>,
     write: Vec<String>,
     manage: Vec<String>,
+    units: [Option<u64>; 2],
 }
 
 impl Section {
@@ -66,19 +76,28 @@ impl Section {
             ID if self.id.is_none() => self.id = Some(id(unquoted(value))?),
             SECRET if self.secret.is_none() => self.secret = Some(secret(unquoted(value))?),
             ID | SECRET => return Err("a section has one key: begin another `[section]` for the next one".into()),
+            "name" => self.name = Some(caller_name(unquoted(value))?),
             "read" => self.read.extend(tables(value)?),
             "write" => self.write.extend(tables(value)?),
             "manage" => self.manage.extend(tables(value)?),
-            _ => return Err(format!("unknown setting: expected {ID}, {SECRET}, read, write or manage")),
+            "read_units" => self.units[0] = Some(units(unquoted(value))?),
+            "write_units" => self.units[1] = Some(units(unquoted(value))?),
+            _ => {
+                return Err(format!(
+                    "unknown setting: expected {ID}, {SECRET}, name, read, write, manage, read_units or write_units"
+                ));
+            }
         }
         Ok(())
     }
 
     fn into_key(self) -> Result<AccessKey, String> {
-        let Self { line, id, secret, read, write, manage } = self;
+        let Self { line, id, secret, name, read, write, manage, units } = self;
         let lacks = |name| format!("line {line}: the section that begins here has no {name}");
         let (id, secret) = (id.ok_or_else(|| lacks(ID))?, secret.ok_or_else(|| lacks(SECRET))?);
-        let caller = caller_of(&id, Arc::new(Rights { read, write, manage, ..Rights::default() }));
+        let rights = Arc::new(Rights { read, write, manage, ..Rights::default() });
+        let mut caller = Caller::new(["key:", name.as_ref().unwrap_or(&id)].concat(), rights);
+        caller.units = units;
         Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), caller })
     }
 }
@@ -94,6 +113,13 @@ fn id(value: &str) -> Result<String, String> {
     }
 }
 
+fn caller_name(value: &str) -> Result<String, String> {
+    match (1..=NAME_BYTES_MAX).contains(&value.len()) && is_name(value) {
+        true => Ok(value.to_owned()),
+        false => Err("a key's name has 1 to 253 ASCII letters, digits, `_`, `.` and `-`".into()),
+    }
+}
+
 fn secret(value: &str) -> Result<String, String> {
     match value.len() >= TOKEN_BYTES_MIN && value.bytes().all(|byte| byte.is_ascii_graphic()) {
         true => Ok(value.to_owned()),
@@ -102,6 +128,11 @@ fn secret(value: &str) -> Result<String, String> {
              -base64 30`"
         )),
     }
+}
+
+fn units(value: &str) -> Result<u64, String> {
+    let why = "a limit is a whole number of units a second, from 1 to 1000000000. Leave the line out for no limit";
+    value.parse().ok().filter(|units| (1..=1_000_000_000).contains(units)).ok_or_else(|| why.into())
 }
 
 /// Blanks do not separate names: the slip `catalog- *` would give a right to all tables.
@@ -118,7 +149,8 @@ fn tables(value: &str) -> Result<Vec<String>, String> {
 mod tests {
     use super::*;
 
-    const FILE: &str = "[shop]\naws_access_key_id = one\naws_secret_access_key = hunter2#hunter2/+:=\nread = a, b*\n";
+    const FILE: &str = "[shop]\naws_access_key_id = one\naws_secret_access_key = hunter2#hunter2/+:=\nread = a, b*\n\
+        write_units = 70\n";
 
     #[test]
     fn a_file_is_read_as_people_type_it() {
@@ -133,8 +165,12 @@ mod tests {
             let [key] = &parse(&text).unwrap()[..] else { panic!("{text}") };
             assert_eq!((key.id.as_str(), key.secret.expose()), ("one", "hunter2#hunter2/+:="), "{text}");
             assert!(key.caller.rights.read == ["a", "b*"] && key.caller.rights.write.is_empty(), "{text}");
+            assert_eq!(key.caller.units, [None, Some(70)], "{text}");
         }
         assert_eq!(parse(&format!("{FILE}\u{feff}{FILE}")).unwrap().len(), 2);
+        let named =
+            parse(&format!("{FILE}#! name = shop\n#! read_units = 5\n#! write = a\n")).unwrap().remove(0).caller;
+        assert_eq!((&**named.name(), named.units, named.rights.write.len()), ("key:shop", [Some(5), Some(70)], 0));
         assert!(parse("# revoked\n").unwrap().is_empty());
     }
 
@@ -148,6 +184,8 @@ mod tests {
             ("read", "aws_access_key_id", 4),
             ("b*", "b *", 4),
             ("b*", "*b", 4),
+            ("70", "0", 5),
+            ("70", "7,000", 5),
         ] {
             let error = parse(&FILE.replace(right, wrong)).err().unwrap();
             assert!(error.starts_with(&format!("line {line}: ")) && !error.contains("hunter2"), "{error}");

@@ -1,6 +1,7 @@
 //! The size of a request, and the errors of a request that meets a limit.
 
 use dynamo_dynamodb::ApiError;
+use dynamo_request::Refused;
 
 use crate::{front::Refusal, net::budget::Overrun};
 
@@ -28,8 +29,11 @@ impl From<Overrun> for ApiError {
 
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::Denied(denial) => Self::forbidden(denial.message),
-        }
+        let kind = match refusal {
+            Refusal::Denied(_) => Self::forbidden,
+            Refusal::Overloaded => Self::throttling,
+            Refusal::Stopping => Self::unavailable,
+        };
+        kind(Refused::from(refusal).message)
     }
 }

@@ -63,7 +63,7 @@ pub(super) fn intent_of(path: &str) -> Intent<'static> {
         None if path.starts_with("/grpc.reflection.") => ("reflection", Right::Read, Kind::Look),
         None => (UNKNOWN, Right::Admin, Kind::Look),
     };
-    Intent { operation, kind, needs: Some(right), dataset: "" }
+    Intent::new(operation, kind, "").needing(right)
 }
 
 #[cfg(test)]
@@ -143,7 +143,8 @@ mod tests {
         let is_served = |path: &&str| served.iter().any(|served| served == path);
         assert!(served.len() > 10 && changing.iter().chain(&writing).all(is_served));
         for path in &served {
-            let services = [".Gossip/", ".BucketSync/", ".ScanPeer/", ".CompactionTurns/", ".InsightPeer/"];
+            let services =
+                [".Gossip/", ".BucketSync/", ".ScanPeer/", ".CompactionTurns/", ".InsightPeer/", ".DoorPeer/"];
             let of_peers = services.iter().any(|service| path.contains(service));
             let expected = match path.as_str() {
                 path if of_peers || changing.contains(&path) => Right::Admin,

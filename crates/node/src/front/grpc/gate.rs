@@ -36,9 +36,9 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
     let speaker = request.extensions_mut().remove::<Speaker>().unwrap_or_default();
     let visitor = node.front.identify(Door::Grpc, &speaker, request.headers());
     let intent = intent_of(request.uri().path());
-    let admitted = match (intent.kind.is_data(), intent.needs) {
-        (true, Some(needed)) => front::check(&node, &visitor, intent.operation, needed).map(|()| None),
-        _ => front::admit(&node, &visitor, intent).await.map(Some),
+    let admitted = match intent.kind.is_data() {
+        true => front::check(&node, &visitor, &intent).map(|()| None),
+        false => front::admit(&node, &visitor, intent).await.map(Some),
     };
     match admitted.map_err(Status::from) {
         Ok(None) => {
@@ -46,8 +46,12 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
             next.run(request).await
         }
         Ok(Some(ticket)) => {
-            request.extensions_mut().insert(ticket);
-            next.run(request).await
+            request.extensions_mut().insert(ticket.clone());
+            let response = next.run(request).await;
+            // A call that fails has its status in the headers, and any other behind its answer.
+            let failure = Status::from_header_map(response.headers()).filter(|status| status.code() != Code::Ok);
+            ticket.note_result(failure.map_or("ok".to_owned(), |status| format!("{:?}", status.code())));
+            response
         }
         Err(why) if request.uri().path() == METRICS => {
             let status = match why.code() {

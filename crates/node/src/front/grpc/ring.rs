@@ -183,6 +183,18 @@ fn status_of(error: EditError) -> Status {
     }
 }
 
+/// The edits in words, for the audit log.
+fn summary(edits: &[RingEdit], accepts_loss: bool) -> String {
+    let words = edits.iter().filter_map(|edit| edit.edit.as_ref()).map(|edit| match edit {
+        ring_edit::Edit::Join(join) => format!("join {}", join.node),
+        ring_edit::Edit::Leave(leave) => format!("leave {}", leave.node),
+        ring_edit::Edit::Remove(remove) => format!("remove {}", remove.node),
+        ring_edit::Edit::Replace(replace) => format!("replace {} with {}", replace.node, replace.with),
+        ring_edit::Edit::Update(update) => format!("update {}", update.node),
+    });
+    Vec::from_iter(accepts_loss.then(|| "accept a loss".to_owned()).into_iter().chain(words)).join(", ")
+}
+
 fn edits_of(asked: Vec<RingEdit>) -> Result<Vec<Edit>, Status> {
     let edit = |edit: RingEdit| match edit.edit {
         Some(ring_edit::Edit::Join(join)) => Ok(Edit::Join { node: join.node, weight: join.weight }),
@@ -302,13 +314,17 @@ impl RingAdmin for RingService {
 
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
         let (ticket, ApplyRequest { edits, version, allow_fewer_than_n, accept_loss }) = admitted(request);
+        ticket.note_change(summary(&edits, accept_loss));
         let (status, known) = (self.status.load_full(), self.known());
         if version != 0 && version != status.version {
             return Err(Status::failed_precondition(ChangeError::Outdated { version: status.version }.to_string()));
         }
         let held = self.held(&status.ring_config, &known, (allow_fewer_than_n, accept_loss));
         let (ring_config, steps) = match held.next(status.version, &edits_of(edits)?).map_err(status_of)? {
-            Next::Nothing => return Ok(Response::new(ApplyResponse { change: 0, steps: 0 })),
+            Next::Nothing => {
+                ticket.note_unchanged();
+                return Ok(Response::new(ApplyResponse { change: 0, steps: 0 }));
+            }
             Next::Released(ring_config) => {
                 let change = self.change(&ticket, status.version, ring_config).await?;
                 return Ok(Response::new(ApplyResponse { change, steps: 0 }));
@@ -325,6 +341,7 @@ impl RingAdmin for RingService {
 
     async fn cancel(&self, request: Request<CancelRequest>) -> Result<Response<CancelResponse>, Status> {
         let (ticket, CancelRequest { change: asked }) = admitted(request);
+        ticket.note_change(format!("change {asked}"));
         // An epoch switch may happen at the same moment. Then this tries again with the newer ring.
         for _ in 0..20 {
             let status = self.status.load_full();

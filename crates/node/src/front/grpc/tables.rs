@@ -37,7 +37,7 @@ impl Tables for TablesService {
 
     async fn write(&self, request: Request<WriteRequest>) -> Result<Response<WriteResponse>, Status> {
         let (visitor, write) = visit(request);
-        let ticket = front::admit(&self.node, &visitor, front::intent_to_write(&write.bucket)).await;
+        let ticket = front::admit(&self.node, &visitor, front::intent_of_write(&write)).await;
         let ticket = ticket.map_err(|refusal| status(requests::counted(&self.node, refusal.into())))?;
         requests::write(&self.node, ticket, write).await.map(Response::new).map_err(status)
     }

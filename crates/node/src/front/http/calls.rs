@@ -59,7 +59,7 @@ pub(super) enum Content {
 impl HttpApi {
     pub(super) async fn call(&self, head: &Parts, line: &Line, body: &mut Upload, ids: &RequestIds) -> Served {
         let (operation, named) = route::parse(&head.method, &head.uri)?;
-        let asker = Asker { visitor: &self.check(head, line, operation)?, ids };
+        let asker = Asker { visitor: &self.check(head, line, operation, &named.bucket)?, ids };
         let context = if operation.right() == Right::Write { context_of(&head.headers)? } else { Bytes::new() };
         let document = match operation {
             Operation::DescribeApi => serde_yaml::from_str(OPENAPI).expect("a test reads it"),
@@ -171,10 +171,11 @@ impl HttpApi {
         Named { bucket, prefix, cursor, .. }: Named,
         visitor: &Arc<Visitor>,
     ) -> Result<Value, Problem> {
-        let intent = Intent { operation: "list", kind: Kind::Bulk, needs: Some(Right::List), dataset: &bucket };
+        let intent = Intent::new("list", Kind::Bulk, &bucket).needing(Right::List);
         let ticket = front::admit(&self.node, visitor, intent).await?;
         let busy = |_| Problem::new(ErrorCode::Overloaded, "the node is busy with other listings", "try again later");
         let _place = self.listings.try_acquire().map_err(busy)?;
+        ticket.note_result("ok");
         let listing = Listing::new(self.records.clone(), ticket, ListKeysRequest { bucket, prefix, cursor })?;
         let (mut pages, mut keys, until) = (pin!(listing.into_stream()), Vec::new(), Instant::now() + LISTING_TIME);
         loop {

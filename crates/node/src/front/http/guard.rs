@@ -5,6 +5,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use dynamo_admission::{Intent, Kind};
 use dynamo_wire::v1::ErrorCode;
 use http::{
     header::{HOST, ORIGIN},
@@ -27,7 +28,13 @@ pub(super) struct Line {
 
 impl HttpApi {
     /// Checks a request before its body is read.
-    pub(super) fn check(&self, head: &Parts, line: &Line, operation: Operation) -> Result<Arc<Visitor>, Problem> {
+    pub(super) fn check(
+        &self,
+        head: &Parts,
+        line: &Line,
+        operation: Operation,
+        bucket: &str,
+    ) -> Result<Arc<Visitor>, Problem> {
         if head.headers.contains_key(ORIGIN) {
             let what = "the request has an Origin, and web pages may not call a node";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "call it from your server"));
@@ -37,7 +44,11 @@ impl HttpApi {
             return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
         }
         let visitor = self.node.front.identify(Door::Http, &line.speaker, &head.headers);
-        front::check(&self.node, &visitor, operation.name(), operation.right())?;
+        front::check(
+            &self.node,
+            &visitor,
+            &Intent::new(operation.name(), Kind::Look, bucket).needing(operation.right()),
+        )?;
         cluster_check::check(&self.node.cluster.name, &head.headers)?;
         Ok(visitor)
     }

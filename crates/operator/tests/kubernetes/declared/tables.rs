@@ -103,6 +103,13 @@ async fn a_table_follows_its_spec_and_outlives_its_resource() {
     let tags = engine.call("ListTagsOfResource", json!({"ResourceArn": first["TableArn"]})).await.unwrap();
     assert_eq!(tags["Tags"], json!([{"Key": "dynamo-k8s.io/resource", "Value": "users"}]));
 
+    let limits = |units| json!({"onDemandThroughput": {"maxReadRequestUnits": 9, "maxWriteRequestUnits": units}});
+    assert!(world.edit_table("users", limits(json!(7)), "Active").await.contains("limits nothing"));
+    assert_eq!(engine.described().await["OnDemandThroughput"]["MaxWriteRequestUnits"], 7);
+    world.edit_table("users", limits(Value::Null), "Active").await;
+    let left = json!({"MaxReadRequestUnits": 9, "MaxWriteRequestUnits": -1});
+    assert_eq!(engine.described().await["OnDemandThroughput"], left);
+
     engine.users("UpdateTable", json!({"DeletionProtectionEnabled": false})).await.unwrap();
     patient("the drift is mended", async || engine.described().await["DeletionProtectionEnabled"] == true).await;
 

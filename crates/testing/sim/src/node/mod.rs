@@ -2,6 +2,7 @@
 //!
 //! | module | what it drives |
 //! | --- | --- |
+//! | `door` | the turns of clients' calls |
 //! | `requests` | the request path and hinted handoff |
 //! | `tables` | the replication of tables |
 //! | `api` | the DynamoDB API, and the background tasks of leaders |
@@ -14,6 +15,7 @@
 
 mod administered;
 mod api;
+mod door;
 mod edits;
 mod link;
 mod losses;
@@ -40,13 +42,19 @@ use dynamo_version::ContextCodec;
 
 use self::{
     api::ApiTask,
+    door::{Door, Guest},
     link::Link,
     maintenance::MaintenanceTask,
     requests::Requests,
     store::{Store, StoreNews},
     tables::TableTask,
 };
-pub use self::{api::Owner, membership::stored_table, requests::SimHost};
+pub use self::{
+    api::Owner,
+    door::{DoorEvent, Visit},
+    membership::stored_table,
+    requests::SimHost,
+};
 use crate::{
     chance::{Chance, For},
     coverage::cover,
@@ -126,6 +134,7 @@ pub struct Node {
     shape: Rc<Shape>,
     store: Store,
     contexts: ContextCodec,
+    door: Door,
     requests: Requests,
     peers: Vec<PeerStatus>,
     /// By peer and class.
@@ -191,6 +200,7 @@ impl Node {
             me,
             life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
+            door: Door::new(),
             requests: Requests::new(plan.cluster.durability),
             tables: TableTask::new(me, &started, &store, kernel),
             api: ApiTask::new(&shape, stream),
@@ -241,6 +251,7 @@ impl Node {
             }
             NodeEvent::GossipReceipt { peer } => self.gossip_heard(peer, kernel),
             NodeEvent::GossipFailed { peer, lost } => self.gossip_failed(peer, lost, kernel),
+            NodeEvent::Door(event) => self.on_door(*event, kernel),
             NodeEvent::Look => self.look(kernel),
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),
@@ -275,7 +286,7 @@ impl Node {
     fn submit(&mut self, mut op: Op, done: Done, kernel: &mut Kernel) {
         self.tamper_with_op(&mut op, &done, kernel);
         if self.store.submit(op, done) {
-            let after = APPLY_US * self.slow_disk;
+            let after = APPLY_US * self.slow_disk + kernel.backlog_us(self.me);
             kernel.node_after(after, self.me, self.life, NodeEvent::Apply);
         }
     }
@@ -286,7 +297,7 @@ impl Node {
         if matches!((read, &*result), (Read::State { hints, .. }, Ok(Outcome::State(Some(_)))) if !hints.is_empty()) {
             cover!("get.from_hints");
         }
-        let after = self.read_time();
+        let after = self.read_time(kernel);
         kernel.node_after(after, self.me, self.life, NodeEvent::Read { done, result });
     }
 
@@ -294,8 +305,8 @@ impl Node {
         self.store.read(read)
     }
 
-    pub fn read_time(&mut self) -> u64 {
-        self.disk_chance.between(READ_US.0, READ_US.1) * self.slow_disk
+    pub fn read_time(&mut self, kernel: &Kernel) -> u64 {
+        self.disk_chance.between(READ_US.0, READ_US.1) * self.slow_disk + kernel.backlog_us(self.me)
     }
 
     fn apply(&mut self, kernel: &mut Kernel) {
@@ -370,10 +381,11 @@ impl Node {
     }
 
     /// Sends an answer to a client.
-    fn answer_client(&self, client: u8, attempt: u32, answer: crate::message::Answer, kernel: &mut Kernel) {
+    fn answer_client(&mut self, client: u8, attempt: u32, answer: crate::message::Answer, kernel: &mut Kernel) {
         if client == RESTORE_CLIENT {
             return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(answer));
         }
+        self.leave(Guest::Client { client, attempt }, kernel);
         let endpoint = self.shape.nodes() + client;
         if let crate::network::Fate::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
             kernel.after(after_us, Event::Answer { client, attempt, answer: Box::new(answer) });

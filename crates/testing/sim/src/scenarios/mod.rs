@@ -8,6 +8,7 @@ mod losses;
 mod network;
 mod nodes;
 mod operator;
+mod overload;
 mod ring;
 mod tables;
 mod types;
@@ -358,5 +359,20 @@ pub const ALL: &[Scenario] = &[
         name: "types-ring",
         about: "sets, maps and counters while nodes join, leave and are removed",
         plan: types::ring_changes,
+    },
+    Scenario {
+        name: "overload",
+        about: "one caller floods the cluster for a while; the others are served, and it ends without a trace",
+        plan: overload::buckets,
+    },
+    Scenario {
+        name: "overload-failover",
+        about: "a table's leader fails during a flood, and the other nodes must soon serve again",
+        plan: overload::failover,
+    },
+    Scenario {
+        name: "overload-transactions",
+        about: "transactions among faults and a flood, which gets some of them refused",
+        plan: overload::transactions,
     },
 ];

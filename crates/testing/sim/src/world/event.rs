@@ -9,7 +9,7 @@ use super::backups::{BackupEvent, Process};
 use crate::{
     api_plan::ApiCall,
     message::{Answer, ClientRequest, PeerRequest},
-    node::{Done, Owner},
+    node::{Done, DoorEvent, Owner},
     table_plan::TableRequest,
 };
 
@@ -65,6 +65,10 @@ pub enum Event {
     KubernetesTick,
     /// An event of the plan happens to the cluster in Kubernetes.
     Deed { number: u16 },
+    /// A flood makes its next call.
+    Flood { fault: u16 },
+    /// A flood has ended so long ago that no call may wait.
+    FloodIsOver,
     /// A flapping cut opens or closes.
     FaultTurns { fault: u16, cut: bool },
 }
@@ -77,6 +81,8 @@ pub enum NodeEvent {
     GossipReceipt { peer: u8 },
     /// There will be no receipt.
     GossipFailed { peer: u8, lost: Lost },
+    /// Something happens at the door.
+    Door(Box<DoorEvent>),
     /// Check links and disk. Every tenth check also makes a round of gossip.
     Look,
     /// The store applies the operations that wait.

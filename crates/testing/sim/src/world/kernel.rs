@@ -14,6 +14,7 @@ use dynamo_wire::DataType;
 
 use super::{
     event::{Event, NodeEvent},
+    load::Load,
     queue::Queue,
     view::View,
 };
@@ -192,6 +193,7 @@ pub struct Kernel {
     disturbances: u32,
     /// Every version of the ring configuration that a node has used.
     views: BTreeMap<u64, Rc<View>>,
+    pub load: Load,
     pub seals: Seals,
     pub losses: Losses,
     /// Open questions whether a node's ring is the newest. Each has the newest version at the time when it was asked.
@@ -228,6 +230,7 @@ impl Kernel {
             places: (0..nodes as u8).collect(),
             disturbances: 0,
             views: BTreeMap::from([(1, Rc::new(first))]),
+            load: Load::new(nodes),
             seals: Seals::default(),
             losses: Losses::default(),
             looks: BTreeMap::new(),

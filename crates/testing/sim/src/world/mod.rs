@@ -8,6 +8,7 @@ mod faults;
 mod hosts;
 mod kernel;
 mod kubernetes;
+mod load;
 mod queue;
 mod settle;
 mod streams;
@@ -30,6 +31,7 @@ use crate::{
     chance::{Chance, For},
     client::Client,
     known_bad::KnownBad,
+    node::Visit,
     plan::Plan,
     trace::Trace,
 };
@@ -111,7 +113,7 @@ impl World {
             Event::Node { node, life, what } => self.node_event(node, life, what),
             Event::Request { node, request } => {
                 if let Some((host, kernel)) = self.awake(node, |request| Event::Request { node, request }, request) {
-                    host.0.on_client(*host.1, kernel);
+                    host.0.knock(Visit::Request(*host.1), kernel);
                 }
             }
             Event::Gossip { from, to, from_life, message } => self.gossip(from, to, from_life, message),
@@ -126,6 +128,8 @@ impl World {
             Event::ApiCall(call) => self.api_call(call),
             Event::FaultBegins { fault } => self.fault_begins(fault),
             Event::FaultEnds { fault } => self.fault_ends(fault),
+            Event::Flood { fault } => self.flood(fault),
+            Event::FloodIsOver => self.check_calm(),
             Event::AdminActs { edit, tries } => self.admin_acts(edit, tries),
             Event::OperatorLooks { number } => self.operator_looks(number),
             Event::KubernetesTick => self.kubernetes_tick(),

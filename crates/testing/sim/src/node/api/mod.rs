@@ -12,11 +12,12 @@ use std::{
     task::{Context, Poll, Wake, Waker},
 };
 
+use bytes::Bytes;
 use dynamo_database::{
     DatabaseError,
     tasks::{TaskKind, Worked},
 };
-use dynamo_dynamodb::{Api, BoxFuture, Call, Outcome, Rights, Setting};
+use dynamo_dynamodb::{Api, BoxFuture, Call, Operation, Outcome, Rights, Setting};
 use dynamo_item::{
     Action, Error, Response, WallClock,
     log::{LogAction, Logged},
@@ -26,7 +27,7 @@ use dynamo_item::{
 use parking_lot::Mutex;
 
 use self::{backend::SimBackend, tamper::Tamper};
-use super::Node;
+use super::{Guest, Node, Visit};
 use crate::{
     api_plan::{ApiCall, CallKind, TAGGED},
     archive_client::Answer,
@@ -98,10 +99,18 @@ impl Node {
             return self.ask_for_archiver(kernel);
         }
         let Some((number, operation, body)) = kernel.api_call(planned) else { return };
+        // The calls with which a run is checked come in crowds, and have no time in the plan.
+        match planned.at_ms {
+            0 => self.run_call(number, operation, body, kernel),
+            _ => self.knock(Visit::Api { number, operation, body }, kernel),
+        }
+    }
+
+    pub(super) fn run_call(&mut self, number: usize, operation: Operation, body: Bytes, kernel: &mut Kernel) {
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
         let future = async move {
             let rights = &Rights::all();
-            let call = Call { operation, body, rights, setting: &Setting::of_region("sim") };
+            let call = Call { operation, body, rights, meter: None, setting: &Setting::of_region("sim") };
             Output::Call(number, api.call(&backend, call).await)
         };
         self.api.futures.insert(Owner::Call(number), Box::pin(future));
@@ -213,7 +222,10 @@ impl Node {
         let Poll::Ready(output) = polled else { return };
         self.api.futures.remove(&owner);
         match output {
-            Output::Call(number, outcome) => kernel.api_answer(number, &outcome.result),
+            Output::Call(number, outcome) => {
+                self.leave(Guest::Api(number), kernel);
+                kernel.api_answer(number, &outcome.result);
+            }
             Output::Archiver(number, answer) => kernel.api_clients.archive.answer(number, answer, kernel.known_bad),
             Output::Tasks(worked) => {
                 self.observe_tasks(&worked, kernel);

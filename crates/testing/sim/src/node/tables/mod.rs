@@ -149,7 +149,7 @@ impl Node {
     /// A read has waited for its thread. Writes may overtake it before this, and before its result arrives.
     pub(super) fn tables_read(&mut self, ticket: u64, read: &Read, kernel: &mut Kernel) {
         let (done, result) = (Done::Table { ticket }, Box::new(self.read_table(read)));
-        kernel.node_after(self.read_time(), self.me, self.life, NodeEvent::Read { done, result });
+        kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::Read { done, result });
     }
 
     fn read_table(&self, read: &Read) -> Result<Outcome, StoreError> {
@@ -215,7 +215,7 @@ impl Node {
                     let result = self.read_table(&read).map(table_outcome);
                     return self.tables.machine.on_stored(ticket, result, kernel.clock_us());
                 }
-                kernel.node_after(self.read_time(), self.me, self.life, NodeEvent::TableRead { ticket, read });
+                kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::TableRead { ticket, read });
             }
             Effect::Reply { caller, result, .. } if caller & BACKUP_CALLER != 0 => {
                 kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));

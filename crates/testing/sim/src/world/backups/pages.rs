@@ -101,7 +101,7 @@ impl World {
         };
         match next {
             BackupEvent::Answered(..) => self.carry(job, (at, job.coordinator.0), 0, next),
-            _ => kernel.backup_after(node.read_time(), job.call, Some(at), next),
+            _ => kernel.backup_after(node.read_time(kernel), job.call, Some(at), next),
         }
     }
 

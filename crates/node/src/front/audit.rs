@@ -1,0 +1,162 @@
+//! The audit log: one line of JSON on standard error for each change and each refused caller (docs/operating/AUDIT.md).
+//!
+//! A line has the shape of the node's JSON log, whatever `log.format` and `log.level` are. It has only printable ASCII,
+//! so a caller's text can neither end the line nor steer a terminal.
+
+use std::fmt::Write;
+
+use dynamo_admission::{Intent, Repeats};
+use jiff::Timestamp;
+use metrics::{Counter, counter, describe_counter};
+use parking_lot::Mutex;
+use serde::Serialize;
+
+use super::Visitor;
+use crate::config::Config;
+
+const TARGET: &str = "dynamo_node::audit";
+/// Longer texts are cut.
+const NAME_CHARS: usize = 300;
+const DETAIL_CHARS: usize = 1000;
+/// These results leave open whether a change has happened, so each gets its line.
+const OPEN: [&str; 7] =
+    ["ok", "unknown", "InternalServerError", "Internal", "Unavailable", "Aborted", "ServiceUnavailable"];
+
+/// The kinds of lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Event {
+    /// A call to change the ring, a bucket, a table or a backup.
+    Change,
+    /// A caller was turned away for its credentials.
+    Denied,
+    /// A listing, an export, a backup, an import or a restore.
+    Bulk,
+    /// A call about the items of a table that asks for this.
+    Data,
+}
+
+pub(super) struct Entry<'a> {
+    pub event: Event,
+    pub visitor: &'a Visitor,
+    pub operation: &'a str,
+    pub dataset: &'a str,
+    pub detail: &'a str,
+    pub result: &'a str,
+    pub request_id: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct Line<'a> {
+    timestamp: Timestamp,
+    level: &'static str,
+    fields: Fields<'a>,
+    target: &'static str,
+}
+
+#[derive(Serialize)]
+struct Fields<'a> {
+    message: &'static str,
+    event: Event,
+    node: &'a str,
+    caller: &'a str,
+    from: Option<String>,
+    door: super::Door,
+    operation: &'a str,
+    dataset: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    detail: &'a str,
+    result: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    request_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<u64>,
+}
+
+pub(super) struct Audit {
+    /// `None` if the log is off.
+    node: Option<String>,
+    /// For strangers, for the refused calls of known callers, and for bulk calls. So no flood hides another kind.
+    repeats: [Mutex<Repeats>; 3],
+    skipped: Counter,
+    lost: Counter,
+}
+
+impl Audit {
+    pub fn new(config: &Config) -> Self {
+        const SKIPPED: &str = "dynamo_audit_lines_skipped_total";
+        describe_counter!(
+            SKIPPED,
+            "Lines left out of the audit log: repeated refusals, or for a slow reader of the log"
+        );
+        Self {
+            node: config.log.audit.then(|| config.node.name.clone()),
+            repeats: [20, 60, 1000].map(|lines| Mutex::new(Repeats::new(lines))),
+            skipped: counter!(SKIPPED, "reason" => "repeated"),
+            lost: counter!(SKIPPED, "reason" => "slow-reader"),
+        }
+    }
+
+    /// A caller was turned away before it had a ticket.
+    pub fn denied(&self, now_us: u64, visitor: &Visitor, intent: &Intent<'_>, result: &str) {
+        let &Intent { operation, dataset, .. } = intent;
+        self.note(
+            now_us,
+            &Entry { event: Event::Denied, visitor, operation, dataset, detail: "", result, request_id: None },
+        );
+    }
+
+    #[cold]
+    pub fn note(&self, now_us: u64, entry: &Entry<'_>) {
+        let Some(node) = &self.node else { return };
+        let &Entry { event, visitor, operation, dataset, result, .. } = entry;
+        let (caller, host) =
+            (&**visitor.caller.name(), visitor.from.map(|from| from.ip().to_string()).unwrap_or_default());
+        let admit = |at: usize, words: &[&str]| self.repeats[at].lock().admit(now_us, words);
+        let skipped = match event {
+            Event::Data => Some(0),
+            Event::Change if OPEN.contains(&result) => Some(0),
+            Event::Denied if visitor.caller.rights.are_none() => admit(0, &[&host, caller]),
+            Event::Denied | Event::Change => admit(1, &[&host, caller, operation, dataset, result]),
+            Event::Bulk if admit(2, &[&host, caller, operation, dataset]).is_some() => Some(0),
+            Event::Bulk => return,
+        };
+        match skipped {
+            None => self.skipped.increment(1),
+            // A flood of other lines must not push out that of a change.
+            Some(_) if event != Event::Change && !dynamo_output::has_room() => self.lost.increment(1),
+            Some(skipped) => dynamo_output::errln!("{}", line(node, entry, skipped)),
+        }
+    }
+}
+
+fn line(node: &str, entry: &Entry<'_>, skipped: u64) -> String {
+    let &Entry { event, visitor, operation, dataset, detail, result, request_id } = entry;
+    let fields = Fields {
+        message: "audit",
+        event,
+        node,
+        caller: cut(visitor.caller.name(), NAME_CHARS),
+        from: visitor.from.map(|from| std::net::SocketAddr::new(from.ip().to_canonical(), from.port()).to_string()),
+        door: visitor.door,
+        operation,
+        dataset: cut(dataset, NAME_CHARS),
+        detail: cut(detail, DETAIL_CHARS),
+        result,
+        request_id,
+        skipped: (skipped > 0).then_some(skipped),
+    };
+    let json = serde_json::to_string(&Line { timestamp: Timestamp::now(), level: "INFO", fields, target: TARGET });
+    let mut line = String::new();
+    for unit in json.expect("it has only texts and numbers").encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ b' '..=b'~') => line.push(byte.into()),
+            _ => _ = write!(line, "\\u{unit:04x}"),
+        }
+    }
+    line
+}
+
+fn cut(text: &str, chars: usize) -> &str {
+    text.char_indices().nth(chars).map_or(text, |(at, _)| &text[..at])
+}

@@ -1,0 +1,125 @@
+//! Exchanges reports with the doors of the other nodes: the delay in the queues, and the units that calls have used.
+//!
+//! Nothing is sent while this node's window and limits are not in use. A peer that does not answer, or runs a release
+//! without reports, holds up no other.
+
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+use dynamo_admission::{FlowId, Limit, LimitId, Pressure, Spending};
+use dynamo_request::Standing;
+use dynamo_ring::NodeId;
+use dynamo_wire::v1::{
+    DoorFlow, DoorReport, DoorSpending, door_peer_client::DoorPeerClient, door_peer_server::DoorPeer,
+};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until},
+};
+use tonic::{Request, Response, Status};
+
+use crate::{
+    local_node::LocalNode,
+    net::calls::{PeerCalls, identify_peer},
+};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The least time between two rounds.
+const URGENT: Duration = Duration::from_millis(10);
+/// A larger cluster takes several rounds to reach all peers.
+const PEERS_IN_A_ROUND: usize = 12;
+/// The time for an answer, and the pause after a failure.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Serves `dynamo.v1.DoorPeer`.
+pub struct DoorService(pub Arc<LocalNode>);
+
+#[tonic::async_trait]
+impl DoorPeer for DoorService {
+    async fn exchange(&self, request: Request<DoorReport>) -> Result<Response<DoorReport>, Status> {
+        let (from, report) = identify_peer(&self.0, request)?;
+        take(&self.0, from, report);
+        // A node with used units makes calls of its own, which reach all peers.
+        Ok(Response::new(own_report(&self.0, Vec::new())))
+    }
+}
+
+/// Sends reports until `stop` turns true.
+pub async fn run(node: Arc<LocalNode>, peers: PeerCalls, mut stop: watch::Receiver<bool>) {
+    let peers = Arc::new(peers);
+    tokio::select! {
+        () = send_rounds(&node, &peers) => {}
+        _ = stop.wait_for(|stop| *stop) => {}
+    }
+}
+
+async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
+    let (front, mut calls, mut busy, mut first) = (&node.front, JoinSet::new(), HashSet::new(), 0);
+    loop {
+        let (began, spent) = (Instant::now(), front.limits.lock().report(node.clock.now_us()));
+        let report = own_report(node, spent);
+        if !report.is_pressed && report.limits.is_empty() {
+            front.has_news.notified().await;
+            continue;
+        }
+        while let Some(Ok(peer)) = calls.try_join_next() {
+            busy.remove(&peer);
+        }
+        let view = Arc::clone(&node.cluster.view());
+        let up = view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.standing() != Standing::Down);
+        let up = Vec::from_iter(up.map(|peer| peer.id));
+        first = (first + PEERS_IN_A_ROUND) % up.len().max(1);
+        for peer in up.iter().cycle().skip(first).take(up.len().min(PEERS_IN_A_ROUND)).filter(|id| busy.insert(**id)) {
+            calls.spawn(exchange(node.clone(), peers.clone(), *peer, report.clone()));
+        }
+        sleep(URGENT).await;
+        while Instant::now() < began + INTERVAL && !front.limits.lock().is_urgent() {
+            tokio::select! {
+                () = sleep_until(began + INTERVAL) => {}
+                () = front.has_news.notified() => {}
+            }
+        }
+    }
+}
+
+async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, report: DoorReport) -> NodeId {
+    let call = async { DoorPeerClient::new(peers.channel(peer)?).exchange(peers.request(peer, report)?).await };
+    match peers.wait(peer, PATIENCE, call).await {
+        Ok(answer) => take(&node, peer, answer),
+        Err(_) => sleep(PATIENCE).await,
+    }
+    peer
+}
+
+fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
+    let (now_us, turns) = (node.clock.now_us(), node.front.queue.turns.lock());
+    let (is_pressed, Pressure { delay_us, light }) = (turns.is_pressed(now_us), turns.report(now_us));
+    drop(turns);
+    let spending = |Spending { limit, since_us, is_new, spent, balance }| DoorSpending {
+        limit: limit.id.0,
+        units_per_s: limit.units,
+        since_us,
+        is_new,
+        spent,
+        balance,
+    };
+    let light = light.into_iter().map(|FlowId { caller, dataset }| DoorFlow { caller, dataset }).collect();
+    DoorReport { is_pressed, delay_us, light, limits: spent.into_iter().map(spending).collect() }
+}
+
+fn take(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, light, limits }: DoorReport) {
+    let (front, now_us) = (&node.front, node.clock.now_us());
+    if is_pressed {
+        front.queue.note_asked(now_us);
+    }
+    let light = light.into_iter().map(|DoorFlow { caller, dataset }| FlowId { caller, dataset }).collect();
+    front.queue.turns.lock().on_report(now_us, from.0, Pressure { delay_us, light });
+    let spending = |DoorSpending { limit, units_per_s: units, since_us, is_new, spent, balance }| Spending {
+        limit: Limit { id: LimitId(limit), units },
+        since_us,
+        is_new,
+        spent,
+        balance,
+    };
+    front.limits.lock().on_report(now_us, from.0, &Vec::from_iter(limits.into_iter().map(spending)));
+}

@@ -1,0 +1,93 @@
+//! The metrics of the front door: used units and throttled calls by caller and table, and the state of the queue.
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use dynamo_admission::{Caller, Direction, Usage};
+use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
+use parking_lot::RwLock;
+
+const UNITS: &str = "dynamo_consumed_units_total";
+const THROTTLED: &str = "dynamo_throttled_calls_total";
+const REASONS: [&str; 3] = ["overload", "key", "table"];
+/// The most pairs of a caller and a table that have labels of their own.
+const PAIRS_MAX: usize = 500;
+const OTHER: &str = "(other)";
+
+pub(super) struct UsageMetrics {
+    /// By caller, and then by table.
+    pairs: RwLock<(HashMap<Arc<str>, HashMap<Box<str>, Series>>, usize)>,
+    other: Series,
+    waiting: Gauge,
+    delay: Gauge,
+}
+
+struct Series {
+    /// The halves so far, and the whole units: read, and written.
+    units: [(AtomicU64, Counter); 2],
+    throttled: [Counter; 3],
+}
+
+impl Series {
+    fn new(caller: &str, dataset: &str) -> Self {
+        let labels = |name, value| {
+            [("caller", caller), ("dataset", dataset), (name, value)].map(|(name, value)| (name, value.to_owned()))
+        };
+        let units =
+            ["read", "write"].map(|direction| (AtomicU64::new(0), counter!(UNITS, &labels("direction", direction))));
+        Self { units, throttled: REASONS.map(|reason| counter!(THROTTLED, &labels("reason", reason))) }
+    }
+}
+
+impl UsageMetrics {
+    pub fn new() -> Self {
+        describe_counter!(UNITS, "Capacity units of DynamoDB calls, by caller, table and direction");
+        describe_counter!(
+            THROTTLED,
+            "Calls refused for the load or for a limit, by caller, table or bucket, and reason"
+        );
+        describe_gauge!("dynamo_door_waiting_calls", "Calls that wait for their turn");
+        describe_gauge!("dynamo_door_delay_seconds", "The delay in the node's queues. It is measured only under load");
+        let (waiting, delay) = (gauge!("dynamo_door_waiting_calls"), gauge!("dynamo_door_delay_seconds"));
+        Self { pairs: RwLock::default(), other: Series::new(OTHER, OTHER), waiting, delay }
+    }
+
+    fn with(&self, caller: &Caller, dataset: &str, count: impl FnOnce(&Series)) {
+        let pairs = self.pairs.read();
+        match pairs.0.get(caller.name()).and_then(|datasets| datasets.get(dataset)) {
+            Some(series) => return count(series),
+            None if pairs.1 >= PAIRS_MAX => return count(&self.other),
+            None => drop(pairs),
+        }
+        let (callers, number) = &mut *self.pairs.write();
+        count(callers.entry(caller.name().clone()).or_default().entry(dataset.into()).or_insert_with(|| {
+            *number += 1;
+            Series::new(caller.name(), dataset)
+        }));
+    }
+
+    pub fn used(&self, caller: &Caller, usage: &Usage) {
+        self.with(caller, &usage.table, |series| {
+            let ((halves, units), more) =
+                (&series.units[usize::from(usage.direction == Direction::Write)], usage.halves.into());
+            let before = halves.fetch_add(more, Ordering::Relaxed);
+            units.increment((before % 2 + more) / 2);
+        });
+    }
+
+    /// `reason` is one of [`REASONS`].
+    pub fn throttled(&self, caller: &Caller, dataset: &str, reason: &str) {
+        let at = REASONS.iter().position(|known| *known == reason).expect("the reasons are listed");
+        self.with(caller, dataset, |series| series.throttled[at].increment(1));
+    }
+
+    pub fn sample(&self, waiting: usize, delay_us: u64) {
+        self.waiting.set(waiting as f64);
+        self.delay.set(delay_us as f64 / 1e6);
+    }
+}

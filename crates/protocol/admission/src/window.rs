@@ -1,0 +1,89 @@
+//! The window: how much work a node lets run at once.
+//!
+//! All queues behind the doors are first come, first served. So the window shrinks while they are slow, and calls wait
+//! at the door instead, where they can take turns. It follows the delay in those queues, and not the time that calls
+//! take. A distant zone, an election or a lock makes calls slow too, and fewer calls would not help there.
+
+use std::collections::BTreeMap;
+
+use crate::FlowId;
+
+/// How often a node adapts its window while that matters.
+pub const TICK_US: u64 = 10_000;
+/// The window is never smaller. So a node that is slow for another reason still serves every caller.
+pub(crate) const FLOOR: u64 = 16;
+/// A lone caller has this much before it has shown that the cluster can take more.
+const OPEN: u64 = 2048;
+/// The delay to keep while a light flow shares the cluster with a heavy one. Found with `dynamo-bench neighbours`.
+const SHARED_US: u64 = 1_000;
+/// The delay to keep otherwise. Longer queues would add no throughput.
+const ALONE_US: u64 = 40_000;
+/// A peer's report counts for this long.
+const REPORT_US: u64 = 2_000_000;
+
+/// What a node tells its peers about its load.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Pressure {
+    /// How long work waits in its queues.
+    pub delay_us: u64,
+    /// Some of the light flows at its doors.
+    pub light: Vec<FlowId>,
+}
+
+pub(crate) struct Window {
+    pub size: u64,
+    /// This node's delay, smoothed.
+    pub delay_us: u64,
+    /// It does not shrink again before the last step can have had an effect.
+    held_until_us: u64,
+    peers: BTreeMap<u128, (u64, Pressure)>,
+}
+
+impl Window {
+    pub fn new() -> Self {
+        Self { size: OPEN, delay_us: 0, held_until_us: 0, peers: BTreeMap::new() }
+    }
+
+    /// A load begins. Beside a light flow it has to earn its window.
+    pub fn restart(&mut self, is_shared: bool) {
+        self.size = if is_shared { FLOOR } else { OPEN };
+    }
+
+    pub fn on_report(&mut self, now_us: u64, from: u128, report: Pressure) {
+        self.peers.retain(|_, (at_us, _)| now_us < *at_us + REPORT_US);
+        self.peers.insert(from, (now_us, Pressure { delay_us: report.delay_us.min(REPORT_US), ..report }));
+    }
+
+    pub fn reports(&self, now_us: u64) -> impl Iterator<Item = &Pressure> {
+        self.peers.values().filter(move |(at_us, _)| now_us < at_us + REPORT_US).map(|(_, report)| report)
+    }
+
+    /// This node's delay, or the second longest of all nodes. One slow peer has a fault that quorums hide, and must not
+    /// slow down the whole cluster.
+    fn felt_us(&self, now_us: u64) -> u64 {
+        let longest_two = |[first, second]: [u64; 2], us: u64| [first.max(us), second.max(first.min(us))];
+        let [_, second] = self.reports(now_us).map(|report| report.delay_us).fold([0, 0], longest_two);
+        self.delay_us.max(second)
+    }
+
+    /// Since the last step, at most `used` has run at once, and `done` has ended.
+    ///
+    /// The work that ends in a given time is the work that makes a queue of that delay. The window changes by so much,
+    /// which is a small part of it if calls spend most of their time elsewhere.
+    pub fn adapt(&mut self, now_us: u64, measured_us: u64, (used, done): (u64, u64), is_shared: bool) {
+        self.delay_us = (3 * self.delay_us + measured_us) / 4;
+        let (delay_us, target_us) = (self.felt_us(now_us), if is_shared { SHARED_US } else { ALONE_US });
+        let (size, difference) = (self.size, (done * delay_us.abs_diff(target_us)).div_ceil(TICK_US));
+        let next = match delay_us > target_us {
+            true if now_us < self.held_until_us => size,
+            true => {
+                self.held_until_us = now_us + delay_us.min(10 * TICK_US);
+                size.min(used) - difference.min(size.min(used) / 2)
+            }
+            false if used < size && is_shared => size.min(2 * used).max(size / 8 * 7),
+            false if used < size => size.max(OPEN.min(size + size / 2)),
+            false => size + difference.min(size / if is_shared { 16 } else { 2 }),
+        };
+        self.size = next.max(FLOOR);
+    }
+}

@@ -1,0 +1,212 @@
+//! One door in front of a processor that works through its queue in order.
+
+use std::collections::BTreeMap;
+
+use dynamo_admission::{Claim, Cost, Intent, Kind, Pressure, Seat, TICK_US, Turns};
+use proptest::prelude::*;
+
+use crate::caller;
+
+const PATIENCE_US: u64 = 1_000_000;
+/// The time for one unit of cost.
+const UNIT_US: u64 = 100;
+const SECONDS: u64 = 10;
+
+/// Clients that each repeat one call. The door learns its cost only afterwards.
+#[derive(Clone, Copy)]
+struct App {
+    caller: &'static str,
+    table: &'static str,
+    clients: u64,
+    cost: u32,
+    pause_us: u64,
+}
+
+const BUSY: App = App { caller: "batch", table: "a", clients: 100, cost: 40, pause_us: 0 };
+const QUIET: App = App { caller: "shop", table: "b", clients: 1, cost: 1, pause_us: 10_000 };
+
+/// What an application has got after the first second.
+#[derive(Debug, Default)]
+struct Got {
+    work_us: u64,
+    latencies_us: Vec<u64>,
+    refused: u64,
+}
+
+impl Got {
+    fn percent(&self) -> u64 {
+        self.work_us / (SECONDS - 1) / 10_000
+    }
+
+    fn p99_us(&mut self) -> u64 {
+        self.latencies_us.sort_unstable();
+        self.latencies_us[self.latencies_us.len() * 99 / 100]
+    }
+}
+
+#[derive(Default)]
+struct World {
+    /// The time that each call takes outside of any queue.
+    trip_us: u64,
+    /// Each tenth call waits for a silent node.
+    has_stalls: bool,
+    /// What peers report.
+    peers: Vec<Pressure>,
+}
+
+enum Event {
+    Arrives(usize),
+    Ends((usize, u64), Seat),
+    Tick,
+}
+
+fn claim_of(caller_name: &str, table: &str, kind: Kind, bytes: usize) -> Claim {
+    Claim::new(&caller(caller_name), &Intent::new("call", kind, table).with_turn(bytes), 4000)
+}
+
+fn run(apps: &[App], world: &World) -> Vec<Got> {
+    let (mut turns, mut got) = (Turns::new(PATIENCE_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
+    let (mut events, mut busy_until_us, mut number) = (BTreeMap::from([((0, 0), Event::Tick)]), 0, 0);
+    let first = apps.iter().enumerate().flat_map(|(app, its)| (0..its.clients).map(move |_| Event::Arrives(app)));
+    events.extend((1..).zip(first).map(|(at_us, event)| ((at_us, 0), event)));
+    while let Some(((now_us, _), event)) = events.pop_first().filter(|((at_us, _), _)| *at_us < SECONDS * 1_000_000) {
+        let (mut begun, mut later, counts) = (Vec::new(), Vec::new(), now_us >= 1_000_000);
+        match event {
+            Event::Arrives(app) => {
+                let kind = if apps[app].cost > 1 { Kind::Range } else { Kind::Read };
+                let mut claim = claim_of(apps[app].caller, apps[app].table, kind, 0);
+                match turns.try_begin(now_us, &mut claim) {
+                    Some(seat) => begun.push(((app, now_us), seat)),
+                    None => turns.wait(now_us, claim, (app, now_us)).unwrap(),
+                }
+            }
+            Event::Ends((app, arrived_us), seat) => {
+                turns.finish(now_us, seat, Cost(apps[app].cost));
+                got[app].work_us += u64::from(counts) * u64::from(apps[app].cost) * UNIT_US;
+                got[app].latencies_us.extend(counts.then_some(now_us - arrived_us));
+                later.push((now_us + apps[app].pause_us, Event::Arrives(app)));
+            }
+            Event::Tick => {
+                (0..).zip(&world.peers).for_each(|(peer, report)| turns.on_report(now_us, peer, report.clone()));
+                for (app, arrived_us) in turns.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
+                    assert!((PATIENCE_US..=PATIENCE_US + TICK_US).contains(&(now_us - arrived_us)));
+                    got[app].refused += 1;
+                    later.push((now_us, Event::Arrives(app)));
+                }
+                later.push((now_us + TICK_US, Event::Tick));
+            }
+        }
+        for (call, seat) in begun.into_iter().chain(std::iter::from_fn(|| turns.next())) {
+            busy_until_us = busy_until_us.max(now_us) + u64::from(apps[call.0].cost) * UNIT_US;
+            let stall_us = if world.has_stalls && busy_until_us.is_multiple_of(11) { 2_000_000 } else { 0 };
+            later.push((busy_until_us + world.trip_us + stall_us, Event::Ends(call, seat)));
+        }
+        for (at_us, event) in later {
+            number += 1;
+            events.insert((at_us, number), event);
+        }
+    }
+    got
+}
+
+#[test]
+fn a_lone_caller_gets_everything_however_long_its_calls_travel() {
+    for trip_us in [0, 200_000] {
+        let got = run(&[App { clients: 3000, cost: 1, ..BUSY }], &World { trip_us, ..World::default() });
+        assert!(got[0].percent() >= 97 && got[0].refused == 0, "{} %", got[0].percent());
+    }
+}
+
+#[test]
+fn a_quiet_table_waits_for_one_large_call_at_most() {
+    for quiet in [QUIET, App { caller: BUSY.caller, ..QUIET }] {
+        let mut got = run(&[BUSY, quiet], &World::default());
+        assert!(got[1].p99_us() <= 41 * UNIT_US && got[0].percent() >= 95, "{} µs", got[1].p99_us());
+    }
+}
+
+#[test]
+fn callers_share_by_cost_and_so_do_the_tables_of_a_caller() {
+    let small = App { caller: "other", table: "c", clients: 1500, cost: 2, ..BUSY };
+    let got = run(&[BUSY, small, App { table: "d", clients: 60, cost: 20, ..small }], &World::default());
+    let percents = Vec::from_iter(got.iter().map(Got::percent));
+    assert!(percents.iter().zip([50, 25, 25]).all(|(got, fair)| got.abs_diff(fair) <= 3), "{percents:?}");
+}
+
+#[test]
+fn an_overload_is_refused_in_time_and_costs_no_throughput() {
+    let mut got = run(&[App { clients: 750, ..BUSY }, QUIET], &World::default());
+    assert!(got[0].percent() >= 95 && got[0].refused > 1000 && got[0].p99_us() < PATIENCE_US + 50_000);
+    assert_eq!(got[1].refused, 0);
+}
+
+#[test]
+fn calls_that_wait_for_a_silent_node_or_travel_far_hold_up_no_others() {
+    let busy = App { clients: 4000, cost: 1, ..BUSY };
+    for world in [World { has_stalls: true, ..World::default() }, World { trip_us: 50_000, ..World::default() }] {
+        let got = run(&[busy, QUIET], &world);
+        assert!(got[0].percent() >= 60 && got[0].refused == 0, "{} %", got[0].percent());
+    }
+}
+
+#[test]
+fn two_slow_peers_shrink_the_window_for_a_light_flow_elsewhere_and_one_does_not() {
+    let light_of = |app: App| {
+        let mut turns = Turns::<()>::new(PATIENCE_US, 1);
+        turns.try_begin(0, &mut claim_of(app.caller, app.table, Kind::Read, 0)).unwrap();
+        turns.report(1).light
+    };
+    let busy = App { clients: 400, cost: 1, ..BUSY };
+    let percent = |slow_peers, light: App| {
+        let peers = vec![Pressure { delay_us: 5000, light: light_of(light) }; slow_peers];
+        run(&[busy], &World { trip_us: 10_000, peers, ..World::default() })[0].percent()
+    };
+    assert!(percent(2, QUIET) <= 20 && percent(1, QUIET) >= 80 && percent(2, busy) >= 97);
+}
+
+#[test]
+fn a_flow_that_fills_the_room_for_waiting_leaves_some_to_the_others() {
+    for bytes in [0, 300] {
+        let mut turns = Turns::new(PATIENCE_US, if bytes == 0 { 10 } else { 1000 });
+        let mut arrive = |table| {
+            let mut claim = claim_of("a", table, Kind::Range, bytes);
+            turns.try_begin(0, &mut claim).is_some() || turns.wait(0, claim, ()).is_ok()
+        };
+        assert!(arrive("light"));
+        assert_eq!((0..100).filter(|_| arrive("heavy")).count(), 10);
+        assert!(arrive("other"));
+    }
+}
+
+proptest! {
+    #[test]
+    fn each_call_begins_or_is_refused_exactly_once(
+        steps in prop::collection::vec((0..4_u8, 0..3_usize, 0..3_usize, 0..300_u32, 0..8_u32), 0..400),
+    ) {
+        let (mut turns, mut now_us) = (Turns::new(PATIENCE_US, 20), 0);
+        let (mut seats, mut ended, mut arrived) = (Vec::<Seat>::new(), Vec::new(), 0);
+        for (step, who, table, cost, pause) in steps {
+            now_us += 8_u64.pow(pause);
+            let mut claim = claim_of(["a", "b", "c"][who], ["x", "y", "z"][table], Kind::Read, cost as usize);
+            match step {
+                0 if !seats.is_empty() => turns.finish(now_us, seats.swap_remove(who % seats.len()), Cost(cost)),
+                1 => ended.extend(turns.tick(now_us, u64::from(cost) * 1000)),
+                _ => {
+                    arrived += 1;
+                    match turns.try_begin(now_us, &mut claim) {
+                        Some(seat) => (seats.push(seat), ended.push(arrived)).1,
+                        None => ended.extend(turns.wait(now_us, claim, arrived).err()),
+                    }
+                }
+            }
+            while let Some((call, seat)) = turns.next() {
+                seats.push(seat);
+                ended.push(call);
+            }
+            prop_assert!(turns.waiting() == 0 || turns.is_pressed(now_us));
+        }
+        ended.extend(turns.close());
+        ended.sort_unstable();
+        prop_assert_eq!(ended, Vec::from_iter(1..=arrived));
+    }
+}

@@ -1,0 +1,219 @@
+//! Runs [`Turns`] for the calls of clients, as `node/src/front/queue.rs` does in a real node.
+//!
+//! Only a flood's calls take processor time. Everything else waits behind them, in the order of its arrival.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use dynamo_admission::{Caller, Claim, Cost, Intent, Kind, Pressure, Rights, Seat, TICK_US, Turns};
+use dynamo_dynamodb::{ApiError, Operation};
+use dynamo_request::Refused;
+use dynamo_wire::v1::ErrorCode;
+
+use super::Node;
+use crate::{
+    coverage::cover,
+    known_bad::KnownBad,
+    message::{Answer, ClientRequest},
+    world::{Kernel, NodeEvent, id_of},
+};
+
+/// The defaults of a real node.
+const PATIENCE_US: u64 = 1_000_000;
+const WAITING_MAX: usize = 2048;
+const TICKS_IN_A_ROUND: u64 = 10;
+const ASKED_US: u64 = 1_000_000;
+
+/// A call at the door.
+pub enum Visit {
+    Request(ClientRequest),
+    Api { number: usize, operation: Operation, body: Bytes },
+    Flood(u64),
+}
+
+/// Names a call that has begun.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Guest {
+    Client { client: u8, attempt: u32 },
+    Api(usize),
+    Flood(u64),
+}
+
+/// What happens at a door.
+pub enum DoorEvent {
+    Tick,
+    /// A call has ended, so others may begin.
+    Next,
+    FloodCallEnds(u64),
+    /// A peer's report. It is answered if it `asks`.
+    Report {
+        from: u8,
+        report: Pressure,
+        asks: bool,
+    },
+}
+
+pub struct Door {
+    /// Each call that waits, and whether it shares the flood's flow.
+    turns: Turns<(Visit, bool)>,
+    seats: BTreeMap<Guest, Seat>,
+    /// Counts the ticks while there are any.
+    ticks: Option<u64>,
+    asked_until_us: u64,
+}
+
+impl Door {
+    pub fn new() -> Self {
+        Self { turns: Turns::new(PATIENCE_US, WAITING_MAX), seats: BTreeMap::new(), ticks: None, asked_until_us: 0 }
+    }
+}
+
+impl Visit {
+    fn guest(&self) -> Guest {
+        match *self {
+            Self::Request(ClientRequest { client, attempt, .. }) => Guest::Client { client, attempt },
+            Self::Api { number, .. } => Guest::Api(number),
+            Self::Flood(number) => Guest::Flood(number),
+        }
+    }
+}
+
+impl Node {
+    /// A call arrives. During a flood, some calls of clients share its flow, so the checkers see refused writes.
+    pub fn knock(&mut self, visit: Visit, kernel: &mut Kernel) {
+        let (intent, client) = match &visit {
+            Visit::Request(ClientRequest { client, request, .. }) => {
+                let kind = if request.written_bytes().is_some() { Kind::Write } else { Kind::Read };
+                (Intent::new("request", kind, request.bucket()).with_turn(0), usize::from(*client))
+            }
+            Visit::Api { number, operation, body } => (operation.intent(body), number % 4),
+            Visit::Flood(_) => (Intent::new("flood", Kind::Range, "").with_turn(0), 0),
+        };
+        if intent.cost == Cost::NONE || kernel.known_bad == Some(KnownBad::NoTurns) {
+            return self.enter(visit, None, kernel);
+        }
+        let floods = client == 0 && kernel.load.is_flooded();
+        let intent = if floods { Intent { dataset: "", ..intent } } else { intent };
+        let caller = Caller::new(format!("client-{client}"), Arc::new(Rights::default()));
+        let (now_us, mut claim) = (kernel.clock_us(), Claim::new(&caller, &intent, usize::MAX));
+        match self.door.turns.try_begin(now_us, &mut claim) {
+            Some(seat) => self.enter(visit, Some(seat), kernel),
+            None => {
+                cover!("door.waited");
+                if let Visit::Api { number, .. } = visit {
+                    kernel.api_goes_on(number);
+                }
+                if let Err(waiter) = self.door.turns.wait(now_us, claim, (visit, floods)) {
+                    self.turn_away(waiter, kernel);
+                }
+            }
+        }
+        self.keep_ticking(kernel);
+    }
+
+    fn enter(&mut self, visit: Visit, seat: Option<Seat>, kernel: &mut Kernel) {
+        self.door.seats.extend(seat.map(|seat| (visit.guest(), seat)));
+        match visit {
+            Visit::Request(request) => self.on_client(request, kernel),
+            Visit::Api { number, operation, body } => self.run_call(number, operation, body, kernel),
+            Visit::Flood(number) => {
+                let after_us = kernel.work_for_flood(self.me);
+                self.at_door(after_us, DoorEvent::FloodCallEnds(number), kernel);
+            }
+        }
+    }
+
+    fn turn_away(&mut self, (visit, floods): (Visit, bool), kernel: &mut Kernel) {
+        if !floods {
+            kernel.broken("overload", format!("node-{} refuses {:?}, which floods nothing", self.me, visit.guest()));
+        }
+        match visit {
+            Visit::Request(ClientRequest { client, attempt, .. }) => {
+                cover!("door.request_refused");
+                let answer = Err(Refused::new(ErrorCode::Overloaded, "overloaded"));
+                self.answer_client(client, attempt, Answer { answer, covered: Default::default() }, kernel);
+            }
+            Visit::Api { number, .. } => {
+                cover!("door.call_refused");
+                kernel.api_answer(number, &Err(ApiError::throttling("overloaded")));
+            }
+            Visit::Flood(_) => {}
+        }
+    }
+
+    /// A call has ended. That may be within the step of a request, which must not begin another one.
+    pub(super) fn leave(&mut self, guest: Guest, kernel: &mut Kernel) {
+        let Some(seat) = self.door.seats.remove(&guest) else { return };
+        let cost = if matches!(guest, Guest::Flood(_)) { 16 } else { 1 };
+        self.door.turns.finish(kernel.clock_us(), seat, Cost(cost));
+        if self.door.turns.waiting() > 0 {
+            self.at_door(0, DoorEvent::Next, kernel);
+        }
+    }
+
+    pub(super) fn on_door(&mut self, event: DoorEvent, kernel: &mut Kernel) {
+        let now_us = kernel.clock_us();
+        match event {
+            DoorEvent::Tick => self.door_tick(kernel),
+            DoorEvent::Next => {}
+            DoorEvent::FloodCallEnds(number) => self.leave(Guest::Flood(number), kernel),
+            DoorEvent::Report { from, report, asks } => {
+                self.door.turns.on_report(now_us, id_of(from).0, report);
+                if asks {
+                    self.door.asked_until_us = now_us + ASKED_US;
+                    self.report_to(from, false, kernel);
+                    self.keep_ticking(kernel);
+                }
+            }
+        }
+        while let Some(((visit, _), seat)) = self.door.turns.next() {
+            self.enter(visit, Some(seat), kernel);
+        }
+    }
+
+    fn needs_ticks(&self, now_us: u64) -> bool {
+        self.door.turns.is_pressed(now_us) || now_us < self.door.asked_until_us
+    }
+
+    fn keep_ticking(&mut self, kernel: &mut Kernel) {
+        if self.door.ticks.is_none() && self.needs_ticks(kernel.clock_us()) {
+            self.door.ticks = Some(0);
+            self.at_door(TICK_US, DoorEvent::Tick, kernel);
+        }
+    }
+
+    fn door_tick(&mut self, kernel: &mut Kernel) {
+        let (now_us, ticks) = (kernel.clock_us(), self.door.ticks.take().expect("it ticks"));
+        for late in self.door.turns.tick(now_us, kernel.backlog_us(self.me)) {
+            self.turn_away(late, kernel);
+        }
+        if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.door.turns.is_pressed(now_us) {
+            for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
+                self.report_to(peer, true, kernel);
+            }
+        }
+        if !self.needs_ticks(now_us) {
+            return self.door.turns.rest();
+        }
+        self.door.ticks = Some(ticks + 1);
+        self.at_door(TICK_US, DoorEvent::Tick, kernel);
+    }
+
+    /// It takes no random number, so that a run without a flood does not depend on reports.
+    fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
+        if kernel.network.connected(self.me, peer) {
+            let report = DoorEvent::Report { from: self.me, report: self.door.turns.report(kernel.clock_us()), asks };
+            let (after_us, life) = (self.shape.plan.network.latency_us.into(), kernel.lives[usize::from(peer)]);
+            kernel.node_after(after_us, peer, life, NodeEvent::Door(Box::new(report)));
+        }
+    }
+
+    fn at_door(&self, after_us: u64, event: DoorEvent, kernel: &mut Kernel) {
+        kernel.node_after(after_us, self.me, self.life, NodeEvent::Door(Box::new(event)));
+    }
+
+    /// The number of calls that wait for their turn.
+    pub fn calls_waiting(&self) -> usize {
+        self.door.turns.waiting()
+    }
+}

@@ -1,0 +1,36 @@
+//! Scenarios in which one caller asks for more than the cluster can do.
+
+use super::{
+    api, tables,
+    workload::{Mix, add, fill, five},
+};
+use crate::{chance::Chance, fault::Fault, plan::Plan};
+
+pub fn buckets(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = five(seed, shape, 25_000);
+    if shape.permille(750) {
+        fill(&mut plan, Mix::USUAL);
+    }
+    if shape.permille(400) {
+        super::nodes::crash_some(&mut plan, 2);
+        super::network::cut_some(&mut plan, 1);
+    }
+    flooded(plan, shape)
+}
+
+pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
+    flooded(tables::failover(seed, shape), shape)
+}
+
+pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
+    flooded(api::transactions(seed, shape), shape)
+}
+
+/// The flood comes through one door, or through all.
+fn flooded(mut plan: Plan, shape: &mut Chance) -> Plan {
+    let all = Vec::from_iter(0..plan.cluster.nodes);
+    let doors = if shape.permille(750) { all } else { vec![tables::any_node(&plan, shape)] };
+    let overload = Fault::Overload { percent: *shape.pick(&[120, 300, 300, 600]), doors };
+    add(&mut plan, shape.between(3_000, 6_000), shape.between(6_000, 12_000), overload);
+    plan
+}

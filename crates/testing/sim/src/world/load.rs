@@ -1,0 +1,104 @@
+//! Floods the cluster with calls, keeps the queues of its processors, and is the checker `overload`.
+
+use super::{Event, Kernel, World};
+use crate::{fault::Fault, node::Visit};
+
+/// A flood's call takes this time on each of so many nodes.
+const WORK_US: u64 = 2_000;
+const COPIES: usize = 3;
+/// The doors have this long to find their windows. Afterwards no queue is longer than half the shortest timeout.
+const LEARN_US: u64 = 2_000_000;
+const BACKLOG_MAX_US: u64 = 500_000;
+/// This long after a flood, no call waits.
+const CALM_US: u64 = 5_000_000;
+/// The least that a flood gets of a cluster without other faults: beside other clients, and alone.
+const SHARED_PERCENT: u64 = 60;
+const ALONE_PERCENT: u64 = 85;
+
+/// The work of floods.
+pub struct Load {
+    /// When each node's processor has done all that it was given.
+    busy_until: Vec<u64>,
+    /// When the flood under way began.
+    began: Option<u64>,
+    calls: u64,
+    worked_us: u64,
+}
+
+impl Load {
+    pub fn new(nodes: usize) -> Self {
+        Self { busy_until: vec![0; nodes], began: None, calls: 0, worked_us: 0 }
+    }
+
+    pub fn is_flooded(&self) -> bool {
+        self.began.is_some()
+    }
+}
+
+impl Kernel {
+    /// How long work waits at a node.
+    pub fn backlog_us(&self, node: u8) -> u64 {
+        self.load.busy_until[usize::from(node)].saturating_sub(self.now)
+    }
+
+    /// Gives a call to this node and the next ones that run. Returns the time until it ends.
+    pub fn work_for_flood(&mut self, first: u8) -> u64 {
+        let nodes = self.shape.nodes();
+        let running = (0..nodes).map(|step| (first + step) % nodes).filter(|node| self.is_on(*node));
+        let mut longest_us = 0;
+        for node in Vec::from_iter(running.take(COPIES)) {
+            let backlog_us = self.backlog_us(node) + WORK_US;
+            self.load.busy_until[usize::from(node)] = self.now + backlog_us;
+            self.load.worked_us += WORK_US;
+            longest_us = longest_us.max(backlog_us);
+        }
+        if longest_us > BACKLOG_MAX_US && self.load.began.is_some_and(|began| self.now > began + LEARN_US) {
+            self.broken("overload", format!("work waits for {} ms behind the door of node-{first}", longest_us / 1000));
+        }
+        longest_us
+    }
+}
+
+impl World {
+    /// The next call of a flood. The flood does not wait for answers.
+    pub(super) fn flood(&mut self, fault: u16) {
+        let shape = self.kernel.shape.clone();
+        let Fault::Overload { percent, doors } = &shape.plan.faults[usize::from(fault)].what else { return };
+        if !self.active.contains(&fault) {
+            return;
+        }
+        let (nodes, now, load) = (usize::from(shape.nodes()), self.kernel.now, &mut self.kernel.load);
+        load.began.get_or_insert(now);
+        load.calls += 1;
+        let (number, door) = (load.calls, doors[load.calls as usize % doors.len()]);
+        let pause_us = WORK_US * COPIES.min(nodes) as u64 * 100 / (nodes as u64 * u64::from(*percent));
+        self.kernel.after(pause_us.max(1), Event::Flood { fault });
+        let host = &mut self.hosts[usize::from(door)];
+        if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= now) {
+            node.knock(Visit::Flood(number), &mut self.kernel);
+        }
+    }
+
+    pub(super) fn flood_ends(&mut self, doors: &[u8]) {
+        let (kernel, nodes) = (&mut self.kernel, self.hosts.len() as u64);
+        let Some(began) = kernel.load.began.take() else { return };
+        let percent = std::mem::take(&mut kernel.load.worked_us) * 100 / (nodes * (kernel.now - began).max(1));
+        let plan = &kernel.shape.plan;
+        let is_only_fault = plan.faults.iter().all(|fault| matches!(fault.what, Fault::Overload { .. }));
+        let least = if plan.operations() == 0 { ALONE_PERCENT } else { SHARED_PERCENT };
+        if is_only_fault && doors.len() as u64 == nodes && kernel.now > began + LEARN_US && percent < least {
+            kernel.broken("overload", format!("a flood has got only {percent} % of the processors"));
+        }
+        kernel.after(CALM_US, Event::FloodIsOver);
+    }
+
+    pub(super) fn check_calm(&mut self) {
+        for (node, host) in (0..).zip(&self.hosts).filter(|_| !self.kernel.load.is_flooded()).collect::<Vec<_>>() {
+            let is_awake = host.paused_until + LEARN_US < self.kernel.now;
+            let waiting = host.node.as_ref().filter(|_| is_awake).map_or(0, |node| node.calls_waiting());
+            if waiting > 0 || self.kernel.backlog_us(node) > 0 {
+                self.kernel.broken("overload", format!("calls still wait at node-{node}, long after a flood"));
+            }
+        }
+    }
+}

@@ -247,6 +247,57 @@ fn a_partition_that_is_down_fails_the_call_and_leaves_its_token_unused() {
     node.ok(WRITE, transfer("again"));
 }
 
+/// Adds 1 to two items of the partition key `a`.
+fn within_a_key() -> Json {
+    let mut second = add("a", 1);
+    second["Update"]["Key"] = key("a", 1);
+    json!({"TransactItems": [add("a", 1), second]})
+}
+
+fn steps_of(node: &Node, call: &Json) -> usize {
+    node.state().requests.clear();
+    let _ = node.call(WRITE, call.clone());
+    node.state().requests.iter().filter_map(step_of).count()
+}
+
+#[test]
+fn a_transaction_within_one_partition_takes_one_round_if_its_token_lies_there_too() {
+    let node = Node::with_table("N");
+    assert_eq!(steps_of(&node, &within_a_key()), 1);
+    let calls = (1..).map(|tries| (tries, with(within_a_key(), json!({"ClientRequestToken": tries.to_string()}))));
+    let (tries, call) = calls.take(1000).find(|(_, call)| steps_of(&node, call) == 1).unwrap();
+    assert_eq!((steps_of(&node, &call), balances(&node)), (1, vec![tries + 1, 0]));
+    node.refuses(WRITE, with(call, json!({"TransactItems": [add("a", 5)]})), "IdempotentParameterMismatch");
+
+    let mut refused = within_a_key();
+    refused["TransactItems"][1]["Update"]["ConditionExpression"] = "attribute_not_exists(p)".into();
+    node.refuses(WRITE, refused.clone(), "[None, ConditionalCheckFailed]");
+    assert_eq!((steps_of(&node, &refused), balances(&node)), (2, vec![tries + 1, 0]));
+    node.sweep(21 * MINUTE_MS);
+    assert_eq!(count(&node, |table| table.is_locks() || table == TableId::DECISIONS), 0);
+}
+
+#[test]
+fn one_round_with_an_unknown_outcome_counts_once_and_waits_for_locks() {
+    for is_served in [false, true] {
+        let node = Node::with_table("N");
+        let is_at_once = |request: &Request| matches!(step_of(request), Some(Step::AtOnce { .. }));
+        node.state().sabotage = Some((is_at_once, Error::MayBeWritten, is_served));
+        node.ok(WRITE, within_a_key());
+        let at_once = |request: &Request| {
+            let Some(Step::Lock { attempt, intents }) = step_of(request).cloned() else { return None };
+            Some(Request { action: Action::Transact(Box::new(Step::AtOnce { attempt, intents })), ..request.clone() })
+        };
+        let late = node.state().requests.iter().find_map(at_once).unwrap();
+        node.state().sabotage = None;
+        node.state().serve(late).unwrap();
+        assert_eq!((balances(&node), count(&node, TableId::is_locks)), (vec![1, 0], 0));
+    }
+    let node = abandoned(true);
+    node.ok(WRITE, within_a_key());
+    assert_eq!(balances(&node), [0, 1]);
+}
+
 #[test]
 fn the_locks_in_a_deleted_table_go_without_effect() {
     let node = abandoned(true);

@@ -16,13 +16,14 @@ use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
 use dynamo_request::Refused;
 use dynamo_ring::PartitionCount;
 use dynamo_table::Tables;
+use dynamo_wire::PEER_PROTOCOL_AT_ONCE;
 use dynamo_wire::v1::ErrorCode;
 use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::yield_now, time::sleep};
 
 use super::observe::ApiMetrics;
 use crate::{
-    cluster::{features, membership::Membership},
+    cluster::{features, membership::Membership, protocol_version::known_by_all},
     config::Config,
     front::Ticket,
     local_node::LocalNode,
@@ -154,6 +155,10 @@ impl Backend for NodeApi {
         Box::pin(async { tables::are_active(&self.node).await.map_err(inactive) })
     }
 
+    fn commits_at_once(&self) -> bool {
+        self.membership.with(|gossip| known_by_all(gossip.members().map(|(info, _)| info))) >= PEER_PROTOCOL_AT_ONCE
+    }
+
     fn partitions(&self) -> PartitionCount {
         self.node.cluster.view().ring().partitions()
     }
@@ -194,6 +199,10 @@ impl Backend for Background<'_> {
 
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>> {
         self.0.are_tables_active()
+    }
+
+    fn commits_at_once(&self) -> bool {
+        self.0.commits_at_once()
     }
 
     fn partitions(&self) -> PartitionCount {

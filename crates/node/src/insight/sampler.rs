@@ -149,7 +149,7 @@ impl Sampler {
             self.count(request.table, &key.partition_key, usage(Some(mutation)));
         }
         if let Action::Transact(step) = &request.action
-            && let Step::Lock { intents, .. } = &**step
+            && let Step::Lock { intents, .. } | Step::AtOnce { intents, .. } = &**step
         {
             intents.iter().for_each(|its| self.count(its.table, &its.key.partition_key, usage(its.mutation.as_ref())));
         }

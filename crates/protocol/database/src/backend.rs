@@ -36,6 +36,10 @@ pub trait Backend: Send + Sync {
     fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>>;
     /// Whether tables are switched on.
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>>;
+    /// Whether all nodes know [`Step::AtOnce`](dynamo_item::transaction::Step::AtOnce).
+    fn commits_at_once(&self) -> bool {
+        true
+    }
     /// The ring's number of partitions.
     fn partitions(&self) -> PartitionCount;
     /// A number that grows whenever the cluster may have lost acknowledged writes. All nodes come to the same one.

@@ -295,6 +295,19 @@ impl Action {
         one.into_iter().chain(many.iter().map(|(key, mutation)| (key, mutation)))
     }
 
+    /// Calls `found` with the items that a write to this table will read, as far as the action names them.
+    pub fn reads(&self, table: TableId, mut found: impl FnMut(TableId, &Key)) {
+        match self {
+            Action::Deliver { shipments, .. } => {
+                for shipment in shipments.iter().filter(|shipment| !shipment.index.is_stream()) {
+                    shipment.keys().for_each(|key| found(shipment.index, key));
+                    found(shipment.index.positions(), &shipment.position_key());
+                }
+            }
+            _ => self.mutations().for_each(|(key, _)| found(table, key)),
+        }
+    }
+
     /// The read in [`Action::PastLocks`], or else the action itself.
     pub fn without_wrapper(&self) -> &Action {
         if let Action::PastLocks(read) = self { read.action() } else { self }
@@ -333,7 +346,7 @@ impl Action {
         match self {
             Action::Deliver { shipments, .. } => shipments.iter().map(Shipment::bytes).sum(),
             Action::Transact(step) => match &**step {
-                Step::Lock { intents, .. } => intents.iter().map(Intent::bytes).sum(),
+                Step::Lock { intents, .. } | Step::AtOnce { intents, .. } => intents.iter().map(Intent::bytes).sum(),
                 _ => 0,
             },
             _ => self.mutations().map(|(key, mutation)| key.bytes() + mutation.bytes()).sum(),
@@ -367,7 +380,7 @@ impl Request {
             action if matches!(self.table, TableId::ENDED_STREAMS | TableId::RECOVERY) => action.is_write(),
             // A lock that stays blocks reads, so all that ends one gets through.
             Action::Transact(step) => match &**step {
-                Step::Lock { intents, .. } => {
+                Step::Lock { intents, .. } | Step::AtOnce { intents, .. } => {
                     intents.iter().filter_map(|intent| Some((&intent.key, intent.mutation.as_ref()?))).all(may)
                 }
                 _ => true,
@@ -389,7 +402,10 @@ impl Request {
         let is_key = |key: &Key| fits(&key.partition_key, key.sort_key.len());
         match self.action.without_wrapper() {
             Action::Transact(step) => match &**step {
-                Step::Lock { intents, .. } => intents.iter().all(|its| its.table.is_dynamodb() && is_key(&its.key)),
+                Step::Lock { attempt, intents } | Step::AtOnce { attempt, intents } => {
+                    is_key(&attempt.decision_key())
+                        && intents.iter().all(|its| its.table.is_dynamodb() && is_key(&its.key))
+                }
                 Step::Decide(wish) => is_key(&wish.attempt.decision_key()),
                 Step::Unlock { items, .. } => items.iter().all(|(table, key)| table.is_dynamodb() && is_key(key)),
                 Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),

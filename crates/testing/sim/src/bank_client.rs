@@ -83,8 +83,12 @@ impl BankClients {
                     items.push(json!({ "ConditionCheck": check }));
                     transaction.checks = vec![(checked, *length)];
                 }
-                let body = json!({ "TransactItems": items, "ClientRequestToken": format!("token-{place}") });
-                self.transfers.push((place, body.clone()));
+                let mut body = json!({ "TransactItems": items });
+                // Without a token, a transfer within one partition takes one round.
+                if !place.is_multiple_of(4) {
+                    body["ClientRequestToken"] = format!("token-{place}").into();
+                    self.transfers.push((place, body.clone()));
+                }
                 (Operation::TransactWriteItems, body)
             }
             CallKind::Note => {

@@ -165,6 +165,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("archive.held_by_lock", "a lock keeps a resolved time below its partition's clock"),
     ("archive.doubt", "a leader dates a change while the clocks do not agree"),
     ("archive.span_ended", "an archiver finds that a log has no cursor for it"),
+    ("transaction.at_once", "a transaction within one partition asks for one round"),
     ("transaction.committed", "a coordinator has all its locks, and asks to commit"),
     ("transaction.resolved", "a node takes a lock's coordinator for dead"),
     ("transaction.read_waited", "a consistent read has waited for locks"),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_item::{
     Error, Item, Key, Response, TableId,
     codec::Codec,
-    log,
+    log, partition_of,
     transaction::{Attempt, BYTES_MAX, Decided, Finding, Intent, Reason, Verdict},
 };
 use futures_util::{StreamExt, stream};
@@ -24,6 +24,8 @@ const READS_IN_FLIGHT: usize = 20;
 /// How long a node that has just started waits for the clocks of the others.
 const CLOCK_WAIT_MS: u64 = 2000;
 const CLOCK_PAUSE_MS: u64 = 20;
+/// Finding a name in a certain partition takes about as many hashes as there are partitions.
+const NAMES_MAX: u16 = 4096;
 
 /// The outcome of a transaction that writes.
 #[derive(Debug)]
@@ -70,6 +72,30 @@ async fn begin(backend: &dyn Backend, Identity { token, request_hash, arrived_ms
     Ok(Attempt { name, id, began_ms, request_hash })
 }
 
+/// Whether the decision can lie in the partition of all items. Without a token the attempt gets a name for that.
+fn gather(backend: &dyn Backend, attempt: &mut Attempt, has_token: bool, intents: &[Intent]) -> bool {
+    let partition = |key: &[u8]| partition_of(backend.partitions(), key);
+    let mut of_items = intents.iter().map(|intent| partition(&intent.key.partition_key));
+    let Some(only) = of_items.next().filter(|first| of_items.all(|other| other == *first)) else { return false };
+    if !has_token {
+        let mut name = attempt.name.to_vec();
+        let last = name.len() - 2;
+        (0..NAMES_MAX).any(|number| {
+            name[last..].copy_from_slice(&number.to_be_bytes());
+            partition(&name) == only
+        });
+        attempt.name = name.into();
+    }
+    partition(&attempt.name) == only && backend.commits_at_once()
+}
+
+fn answers(locks: &Locks<'_>) -> Vec<Bytes> {
+    let answer = |finding: Option<&Finding>| {
+        if let Some(Finding::Fine(answer)) = finding { answer.clone() } else { Bytes::new() }
+    };
+    locks.findings().into_iter().map(answer).collect()
+}
+
 /// Answers that exceed `room` together are left empty.
 fn reasons(locks: &Locks<'_>, mut room: usize) -> Vec<Reason> {
     let findings = locks.findings();
@@ -98,7 +124,29 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
         return Err(Error::Invalid.into());
     }
     backend.activate(Feature::Logs).await?;
-    let (items, mut locks) = (intents.len(), Locks::new(backend, begin(backend, identity).await?, intents));
+    let mut attempt = begin(backend, identity).await?;
+    let is_gathered = gather(backend, &mut attempt, identity.token.is_some(), &intents);
+    let (items, mut locks) = (intents.len(), Locks::new(backend, attempt, intents));
+    if !is_gathered {
+        return in_three_rounds(backend, locks, items).await;
+    }
+    match locks.try_at_once().await {
+        Ok(Response::Locked { number: Some(_), findings, .. }) if findings.len() == items => {
+            Ok(Ending::Committed(Some(answers(&locks))))
+        }
+        Ok(Response::Decided(Some(decided))) => Ok(as_decided(*decided, &locks.attempt, items)),
+        Ok(Response::Decided(None)) => Err(DatabaseError::TooOld),
+        Ok(Response::Locked { number: None, .. }) | Err(Error::Invalid) => in_three_rounds(backend, locks, items).await,
+        Ok(_) => Err(DatabaseError::StrangeResponse),
+        // Until there is a decision, the request may still commit.
+        Err(Error::MayBeWritten) => {
+            in_three_rounds(backend, locks, items).await.map_err(|_| Error::MayBeWritten.into())
+        }
+        Err(error) => look_for_earlier(backend, locks, items, error.into()).await,
+    }
+}
+
+async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usize) -> Result<Ending> {
     let verdict = match locks.take().await {
         Ok(Some(numbers)) => Verdict::Commit(numbers),
         Ok(None) => Verdict::Abort(reasons(&locks, KEPT_ANSWER_BYTES)),
@@ -115,15 +163,11 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
         Err(error) => return Err(give_up(locks, error).await),
     };
     locks.end(Some(&decided)).await;
-
-    let answer = |finding: Option<&Finding>| {
-        if let Some(Finding::Fine(answer)) = finding { answer.clone() } else { Bytes::new() }
-    };
     Ok(match decided.verdict {
         _ if decided.attempt.id != wish.attempt.id || decided.verdict != wish.verdict => {
             as_decided(decided, &wish.attempt, items)
         }
-        Verdict::Commit(_) => Ending::Committed(Some(locks.findings().into_iter().map(answer).collect())),
+        Verdict::Commit(_) => Ending::Committed(Some(answers(&locks))),
         Verdict::Abort(_) => Ending::Cancelled(reasons(&locks, SHOWN_ANSWER_BYTES)),
     })
 }

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use dynamo_item::{
-    Response, Stamp, partition_of,
+    Error, Response, Stamp, partition_of,
     transaction::{Attempt, Decided, Finding, Intent, Locked, Step},
 };
 use futures_util::future::join_all;
 
 use super::{
-    steps::{send, unlock},
+    steps::{request, send, unlock},
     waiting::Waiter,
 };
 use crate::{Backend, DatabaseError, error::Result};
@@ -82,11 +82,23 @@ impl<'a> Locks<'a> {
         Locks { backend, attempt, groups: groups.into_values().collect() }
     }
 
+    /// Asks the only partition to do everything. It is asked once, because only a decision ends a doubt.
+    pub async fn try_at_once(&mut self) -> Result<Response, Error> {
+        let [group] = &mut self.groups[..] else { unreachable!("the items lie in one partition") };
+        let step = Step::AtOnce { attempt: self.attempt.clone(), intents: group.intents.clone() };
+        let response = self.backend.request(request(group.partition, step)).await?;
+        if let Response::Locked { findings, .. } = &response {
+            group.findings.clone_from(findings);
+        }
+        Ok(response)
+    }
+
     /// Returns the number of each partition's locks. `None` if a mutation refuses, or if an item stays taken. Also
     /// after an error the attempt may hold some locks.
     pub async fn take(&mut self) -> Result<Option<Vec<(u16, Stamp)>>> {
         let Locks { backend, attempt, groups } = self;
-        let (mut waiter, until_ms, mut asked) = (Waiter::default(), backend.now_ms() + WAIT_MAX_MS, 0..groups.len());
+        let (mut waiter, until_ms) = (Waiter::default(), backend.now_ms() + WAIT_MAX_MS);
+        let mut asked = 0..groups.iter().take_while(|group| group.findings.is_empty()).count();
         loop {
             let locks: Vec<_> = groups[asked].iter_mut().map(|group| group.lock(*backend, attempt)).collect();
             join_all(locks).await.into_iter().collect::<Result<()>>()?;

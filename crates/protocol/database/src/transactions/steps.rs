@@ -1,7 +1,7 @@
 //! Sends the steps of transactions. Each may be repeated, so an unknown outcome is no end.
 
 use dynamo_item::{
-    Action, Error, Key, Response, Stamp, TableId, partition_of,
+    Action, Error, Key, Request, Response, Stamp, TableId, partition_of,
     transaction::{Decided, Step},
 };
 
@@ -10,9 +10,13 @@ use crate::{Backend, DatabaseError, backend::eventual, error::Result};
 /// Each try may take the time of a whole request.
 const TRIES: usize = 3;
 
+pub(super) fn request(partition: u16, step: Step) -> Request {
+    eventual(partition, TableId::DECISIONS, Action::Transact(Box::new(step)))
+}
+
 /// After a failure other than [`Error::MayBeWritten`], no try has written anything.
 pub(super) async fn send(backend: &dyn Backend, partition: u16, step: Step) -> Result<Response, Error> {
-    let request = eventual(partition, TableId::DECISIONS, Action::Transact(Box::new(step)));
+    let request = request(partition, step);
     for tries in 0..TRIES {
         match backend.request(request.clone()).await {
             Err(Error::MayBeWritten) => {}

@@ -3,18 +3,15 @@
 //! It stores the highest position that it has from each log, in the write that changes the index. It skips shipments
 //! up to there. So a late or repeated shipment does no harm, and any node may send one.
 
-use bytes::Bytes;
-
 use super::{Shipment, decode, write::store};
-use crate::{Draft, IfDamaged, Item, Key, codec::Codec};
+use crate::{Draft, IfDamaged, Item};
 
 pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result<(), D::Failure> {
     for run in shipments.chunk_by(|one, next| (one.index, one.from) == (next.index, next.from)) {
-        let Shipment { index, from, .. } = run[0];
+        let (index, source) = (run[0].index, run[0].position_key());
         if draft.count(index.drop_marker()).items > 0 {
             continue;
         }
-        let source = Key { partition_key: from.encode(), sort_key: Bytes::new() };
         let before: u64 = draft.get(index.positions(), &source, IfDamaged::Fail)?.map_or(Ok(0), decode)?;
         let mut reached = before;
         for Shipment { position, delete, put, .. } in run {

@@ -262,6 +262,11 @@ impl Shipment {
         self.delete.iter().chain(self.put.as_ref().map(|(key, _)| key))
     }
 
+    /// The key under which its target stores how far it has come with its log.
+    pub(crate) fn position_key(&self) -> Key {
+        Key { partition_key: self.from.encode(), sort_key: Bytes::new() }
+    }
+
     /// The bytes of its keys and its value.
     pub fn bytes(&self) -> usize {
         self.keys().map(Key::bytes).sum::<usize>() + self.put.as_ref().map_or(0, |(_, value)| value.len())

@@ -152,6 +152,15 @@ pub enum Step {
         /// The partition creates no decision any more for an attempt that began up to this time.
         horizon_ms: u64,
     },
+    /// Locks, commits and unlocks in one write. The partition has all items and the decision. The response is that to
+    /// a lock, and with a number the items have changed. It is that to a decision if the attempt comes too late. After
+    /// [`Error::Invalid`] the changes may only be too large for one write.
+    AtOnce {
+        /// The attempt.
+        attempt: Attempt,
+        /// All its items.
+        intents: Vec<Intent>,
+    },
 }
 
 struct_codec!(Attempt { name, id, began_ms, request_hash });
@@ -168,6 +177,7 @@ enum_codec!(Step {
     2 => Decide(wish),
     3 => Unlock { attempt, number, commit, time_us, items },
     4 => Forget { decisions, horizon_ms },
+    5 => AtOnce { attempt, intents },
 });
 
 impl Attempt {

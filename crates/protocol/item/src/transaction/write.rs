@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending, Step};
+use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending, Step, Verdict};
 use crate::{
     Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Response, Stamp, TableId,
     log::{
@@ -23,6 +23,7 @@ pub(crate) fn act<D: Draft>(draft: &mut D, step: &Step, evaluate: Evaluate) -> R
             unlock(draft, (*attempt, *number), commit.then_some(*time_us), items)
         }
         Step::Forget { decisions, horizon_ms } => forget(draft, decisions, *horizon_ms).map(|()| Response::Forgotten),
+        Step::AtOnce { attempt, intents } => at_once(draft, attempt, intents, evaluate),
     }
 }
 
@@ -155,6 +156,29 @@ fn unlock<D: Draft>(
         }
     }
     Ok(Response::Unlocked { passed, ended })
+}
+
+/// The three steps share one draft, so their locks never reach a disk.
+fn at_once<D: Draft>(
+    draft: &mut D,
+    attempt: &Attempt,
+    intents: &[Intent],
+    evaluate: Evaluate,
+) -> Result<Response, D::Failure> {
+    let wish = |time_us| Decided { attempt: attempt.clone(), verdict: Verdict::Commit(Vec::new()), time_us };
+    let is_decided = draft.get(TableId::DECISIONS, &attempt.decision_key(), IfDamaged::Fail)?.is_some();
+    if is_decided || attempt.began_ms <= horizon(draft)? {
+        return Ok(Response::Decided(decide(draft, &wish(0))?.map(Box::new)));
+    }
+    let locked = lock(draft, attempt, intents, evaluate)?;
+    let Response::Locked { number: Some(number), time_us, .. } = locked else { return Ok(locked) };
+    decide(draft, &wish(time_us))?;
+    let items = Vec::from_iter(intents.iter().map(|intent| (intent.table, intent.key.clone())));
+    // With an older number this request is late, and the attempt has gone on in three rounds.
+    match unlock(draft, (attempt.id, draft.stamp()), Some(time_us), &items)? {
+        Response::Unlocked { ended, .. } if ended as usize == items.len() && number == draft.stamp() => Ok(locked),
+        _ => Err(Error::Invalid.into()),
+    }
 }
 
 fn forget<D: Draft>(draft: &mut D, decisions: &[(Key, Stamp)], horizon_ms: u64) -> Result<(), D::Failure> {

@@ -268,6 +268,7 @@ fn count(action: &Action) {
             Step::Decide(Decided { verdict: Verdict::Abort(reasons), .. }) if reasons.is_empty() => {
                 cover!("transaction.resolved")
             }
+            Step::AtOnce { .. } => cover!("transaction.at_once"),
             Step::Forget { .. } => cover!("transaction.forgotten"),
             _ => {}
         },

@@ -5,6 +5,7 @@
 //! - [`MemoryEngine`] is for tests and simulated nodes. One test suite checks that both keep the same promises
 //!   (`tests/storage/engine_suite.rs`).
 //! - [`Recent`] keeps records in memory, in front of either engine.
+//! - [`Pipeline`] commits on a thread of its own, in front of either engine.
 //!
 //! An engine knows no record format, checks no record checksums, and does not decide what happens on a full disk.
 
@@ -22,6 +23,7 @@ mod journal;
 mod large_values;
 mod memory;
 mod new_journal;
+mod pipeline;
 mod preallocate;
 mod presence;
 mod read_turns;
@@ -39,6 +41,7 @@ pub use compaction::{Allowance, Compacted, Files, Pace};
 pub use effort::Effort;
 pub use fjall::{FjallEngine, FjallSettings};
 pub use memory::MemoryEngine;
+pub use pipeline::Pipeline;
 pub(crate) use presence::clear_unfinished;
 pub use record_cache::{Recent, RecentStats};
 pub use room::Needs;
@@ -83,6 +86,7 @@ pub struct Change {
 pub struct Batch {
     changes: Vec<Change>,
     bytes: usize,
+    needs_sync: bool,
 }
 
 impl Batch {
@@ -93,7 +97,13 @@ impl Batch {
 
     /// An empty batch with room for so many changes.
     pub fn with_capacity(changes: usize) -> Batch {
-        Batch { changes: Vec::with_capacity(changes), bytes: 0 }
+        Batch { changes: Vec::with_capacity(changes), ..Batch::default() }
+    }
+
+    /// Says that nothing relies on the batch before the next [`Engine::sync`]. Its commit may then return before the
+    /// operating system has it.
+    pub fn set_needs_sync(&mut self) {
+        self.needs_sync = true;
     }
 
     /// Sets `key` to `value`.
@@ -242,8 +252,8 @@ pub trait Reading: Send + Sync {
 /// One thread commits. At the same time, one thread may sync, and any number may read.
 pub trait Engine: Reading + 'static {
     /// Applies a batch atomically. When this returns, the operating system has the batch: the end of this process
-    /// loses nothing, but a power failure may. After an error, the batch is found completely or not at all after
-    /// [`Engine::reopen`].
+    /// loses nothing, but a power failure may. See [`Batch::set_needs_sync`] for the exception. After an error, the
+    /// batch is found completely or not at all after [`Engine::reopen`].
     fn commit(&self, batch: Batch) -> Result<(), EngineError>;
 
     /// Makes every batch durable whose `commit` returned before this call. Commits go on meanwhile.
@@ -262,6 +272,9 @@ pub trait Engine: Reading + 'static {
     fn at_hand(&self, _space: Space, _key: &[u8]) -> Option<Bytes> {
         None
     }
+
+    /// Brings a record into memory, or the fact that there is none. A later read reports any error.
+    fn read_ahead(&self, _key: &[u8]) {}
 
     /// True if many of the latest reads have waited for the disk. More of them should then run at once.
     fn is_cold(&self) -> bool {

@@ -3,6 +3,7 @@
 //! A write reads the record before it changes it, and many reads are of keys that were just written. Both find the
 //! record here, and skip the engine's search through memtables, filters, indexes and blocks. The cache keeps only
 //! [`Space::Data`], and its size is bounded. The least used records go first. A scan puts nothing into the cache.
+//! Most writes make a new key, so reading ahead of a write also notes that a record is missing.
 //!
 //! It also times the lookups that it can't answer. That tells the store whether its data is larger than memory.
 //!
@@ -48,7 +49,7 @@ pub struct Recent<E> {
     engine: E,
     /// Whether a value from the engine is undamaged. Only such values are kept.
     is_whole: fn(&[u8], &Bytes) -> bool,
-    records: Cache<Bytes, Bytes, Weight>,
+    records: Cache<Bytes, Option<Bytes>, Weight>,
     slow_share: AtomicU32,
 }
 
@@ -66,9 +67,9 @@ pub struct RecentStats {
 #[derive(Clone)]
 struct Weight;
 
-impl Weighter<Bytes, Bytes> for Weight {
-    fn weight(&self, key: &Bytes, value: &Bytes) -> u64 {
-        (key.len() + value.len()) as u64 + OVERHEAD_BYTES
+impl Weighter<Bytes, Option<Bytes>> for Weight {
+    fn weight(&self, key: &Bytes, value: &Option<Bytes>) -> u64 {
+        (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64 + OVERHEAD_BYTES
     }
 }
 
@@ -98,28 +99,28 @@ impl<E: Engine> Recent<E> {
         self.slow_share.store(share, Ordering::Relaxed);
     }
 
-    fn record(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+    fn record(&self, key: &[u8], is_ahead: bool) -> Result<Option<Bytes>, EngineError> {
         if let Some(found) = self.records.get(key) {
-            return Ok(Some(found));
+            return Ok(found);
         }
         match self.records.get_value_or_guard(&Bytes::copy_from_slice(key), Some(Duration::ZERO)) {
-            GuardResult::Value(found) => Ok(Some(found)),
+            GuardResult::Value(found) => Ok(found),
             GuardResult::Guard(place) => {
                 let began = Instant::now();
                 let found = self.engine.get(Space::Data, key)?;
                 self.note_time(began, 0);
-                if let Some(found) = found.as_ref().filter(|found| (self.is_whole)(key, found)) {
-                    // Stores a copy, because the engine's value may be a slice of a whole block. A huge one fills its
-                    // block. If a commit came in between, the cache refuses it.
-                    let _ = place.insert(if found.len() > HUGE_BYTES {
-                        found.clone()
-                    } else {
-                        Bytes::copy_from_slice(found)
-                    });
+                // Stores a copy, because the engine's value may be a slice of a whole block. A huge one fills its block.
+                // If a commit came in between, the cache refuses it.
+                let kept = |found: &Bytes| {
+                    if found.len() > HUGE_BYTES { found.clone() } else { Bytes::copy_from_slice(found) }
+                };
+                if found.as_ref().map_or(is_ahead, |found| (self.is_whole)(key, found)) {
+                    let _ = place.insert(found.as_ref().map(kept));
                 }
                 Ok(found)
             }
             // Another thread is reading this key now, and may have begun before the last commit.
+            GuardResult::Timeout if is_ahead => Ok(None),
             GuardResult::Timeout => self.engine.get(Space::Data, key),
         }
     }
@@ -127,7 +128,7 @@ impl<E: Engine> Recent<E> {
 
 impl<E: Engine> Reading for Recent<E> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        if space == Space::Data { self.record(key) } else { self.engine.get(space, key) }
+        if space == Space::Data { self.record(key, false) } else { self.engine.get(space, key) }
     }
 
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
@@ -147,7 +148,7 @@ impl<E: Engine> Engine for Recent<E> {
         let committed = self.engine.commit(batch);
         for change in changes {
             match change.value {
-                Some(value) if committed.is_ok() => self.records.insert(change.key, value),
+                Some(value) if committed.is_ok() => self.records.insert(change.key, Some(value)),
                 _ => drop(self.records.remove(&change.key)),
             }
         }
@@ -174,7 +175,11 @@ impl<E: Engine> Engine for Recent<E> {
     }
 
     fn at_hand(&self, space: Space, key: &[u8]) -> Option<Bytes> {
-        if space == Space::Data { self.records.get(key) } else { None }
+        if space == Space::Data { self.records.get(key).flatten() } else { None }
+    }
+
+    fn read_ahead(&self, key: &[u8]) {
+        drop(self.record(key, true));
     }
 
     fn is_cold(&self) -> bool {
@@ -352,6 +357,17 @@ mod tests {
             assert_eq!(recent.get(Space::Data, b"k").unwrap(), Some(b("no record")));
             assert_eq!(at_hand(&recent, "k"), None);
         }
+    }
+
+    #[test]
+    fn a_record_that_was_found_missing_ahead_of_a_write_is_there_after_it() {
+        let memory = MemoryEngine::new();
+        let recent = Recent::new(memory.clone(), 1 << 20);
+        recent.read_ahead(b"k");
+        change(&memory, "k", Some("unseen")).unwrap();
+        assert_eq!((at_hand(&recent, "k"), recent.get(Space::Data, b"k").unwrap()), (None, None));
+        change(&recent, "k", Some("new")).unwrap();
+        assert_eq!(recent.get(Space::Data, b"k").unwrap(), Some(b("new")));
     }
 
     #[test]

@@ -71,6 +71,8 @@ pub struct Planner<'a> {
     /// The operations so far, and the bytes of their results.
     added: usize,
     results_bytes: usize,
+    /// Whether an operation so far is not one on tables.
+    has_others: bool,
 }
 
 /// A batch that is ready to be committed, and the state after the commit.
@@ -99,8 +101,23 @@ impl<'a> Planner<'a> {
         sweeps: &'a mut Sweeps,
         bounds: Bounds<'a>,
     ) -> Planner<'a> {
-        let (totals, (leaves, fences, floor, overlay, added, results_bytes)) = (totals.clone(), Default::default());
-        Planner { live, settings, totals, epochs, sweeps, leaves, fences, floor, overlay, bounds, added, results_bytes }
+        let (totals, (leaves, fences, floor, overlay, added, results_bytes, has_others)) =
+            (totals.clone(), Default::default());
+        Planner {
+            live,
+            settings,
+            totals,
+            epochs,
+            sweeps,
+            leaves,
+            fences,
+            floor,
+            overlay,
+            bounds,
+            added,
+            results_bytes,
+            has_others,
+        }
     }
 
     /// Whether the batch should end.
@@ -110,6 +127,7 @@ impl<'a> Planner<'a> {
 
     /// Adds an operation. After an error, the batch is unchanged.
     pub fn add(&mut self, op: Op) -> Result<Outcome, StoreError> {
+        self.has_others |= !matches!(op, Op::Table(..));
         let result = self.plan(op);
         self.added += 1;
         self.results_bytes += result.as_ref().map_or(0, bounds::bytes_of);
@@ -167,6 +185,10 @@ impl<'a> Planner<'a> {
             }
         }
         notes.store(&self.leaves, &self.live.trees, &mut batch);
+        // The version of a bucket's key may leave the node once the operating system has it.
+        if self.added > 0 && !self.has_others {
+            batch.set_needs_sync();
+        }
         if !batch.is_empty() {
             self.totals.commit += 1;
             self.totals.store(before, &mut batch);

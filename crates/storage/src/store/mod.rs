@@ -4,6 +4,7 @@
 //! The threads:
 //!
 //! - One applies operations: it makes one batch of all that wait, and commits it.
+//! - With many processors, one [commits](crate::engine::Pipeline) the batches of tables meanwhile.
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
 //!   and every operation waits for it, the applying thread syncs by itself.
 //! - A few read, and more while reads wait for the disk. One more takes the reads that meet many deleted keys.
@@ -58,6 +59,7 @@ use crate::{
 
 /// Behind so many questions, a prefetch would come too late.
 const PREFETCHES_MAX: usize = 256;
+const PREFETCHED_TOGETHER: usize = 64;
 
 /// When an operation counts as done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,8 +123,8 @@ enum Command<C> {
 
 enum Question<C> {
     Read(Read, C),
-    /// Brings a record into memory, for an operation that waits.
-    Prefetch(Bytes),
+    /// Brings records into memory, for an operation that waits.
+    Prefetch(Vec<Bytes>),
     Probe(Probe),
     Close,
 }
@@ -157,13 +159,16 @@ impl<C: Completion> Store<C> {
         let (bytes, engine) = (op.bytes(), &self.shared.live.engine);
         // The applying thread would wait for the disk once for each record, or search for it while processors idle.
         if engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
-            op.reads(|slot| {
-                // A slot may come from a peer, and is checked only when the operation is applied.
-                let is_wanted = slot.len() <= ENCODED_BYTES_MAX && engine.at_hand(Space::Data, &slot).is_none();
-                if is_wanted && self.reads.len() < PREFETCHES_MAX {
-                    let _ = self.reads.try_send(Question::Prefetch(slot));
+            let mut slots = Vec::new();
+            // A slot may come from a peer, and is checked only when the operation is applied.
+            op.reads(|slot| slots.extend((slot.len() <= ENCODED_BYTES_MAX).then_some(slot)));
+            slots.retain(|slot| engine.at_hand(Space::Data, slot).is_none());
+            // A disk is faster with many reads at once.
+            for slots in slots.chunks(if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER }) {
+                if self.reads.len() < PREFETCHES_MAX {
+                    let _ = self.reads.try_send(Question::Prefetch(slots.to_vec()));
                 }
-            });
+            }
         }
         self.send(&self.ops, Command::Op(op, completion), bytes).map_err(|(command, busy)| match command {
             Command::Op(_, completion) => (completion, busy),

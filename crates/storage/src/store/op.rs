@@ -165,7 +165,7 @@ pub enum Op {
 }
 
 /// A larger write is a purge or a restore, whose records lie side by side.
-const APPEND_READS_MAX: usize = 100;
+const APPEND_READS_MAX: usize = 200;
 
 impl Op {
     /// Whether it may take a key epoch.
@@ -191,7 +191,7 @@ impl Op {
         payload + 64
     }
 
-    /// Calls `found` with the key of each record that a client's write will read.
+    /// Calls `found` with the key of each record that a write will read, as far as they are known.
     pub(super) fn reads(&self, mut found: impl FnMut(Bytes)) {
         match self {
             Op::Write { key, hint_for: None, .. }
@@ -200,7 +200,7 @@ impl Op {
                 found(key.as_bytes().clone());
             }
             Op::Table(partition, TableOp::Write { table, action, .. }) => {
-                action.mutations().for_each(|(key, _)| found(layout::slot(*partition, *table, key)));
+                action.reads(*table, |table, key| found(layout::slot(*partition, table, key)));
             }
             Op::Table(_, TableOp::Append { changes, .. }) if changes.len() <= APPEND_READS_MAX => {
                 changes.iter().for_each(|change| found(change.slot.clone()));

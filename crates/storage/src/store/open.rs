@@ -27,7 +27,7 @@ use super::{
 use crate::{
     core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
     directory::{COMPRESSED_FORMAT, DataDir},
-    engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Recent, clear_unfinished},
+    engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Pipeline, Recent, clear_unfinished},
     error::StoreError,
     highwater::{HighWater, HighWaterFile},
     space::{SpaceProbe, disk_probe},
@@ -79,7 +79,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Whether the applying thread is what limits the node. Other threads then sync for it, and read ahead of it.
+    /// Whether the applying thread is what limits the node. Other threads then read, commit and sync for it.
     pub(super) fn has_many_processors(&self) -> bool {
         self.processors > 3
     }
@@ -165,8 +165,14 @@ impl<C: Completion> Store<C> {
         })
         .map_err(|error| StoreError::opening(dir.path(), error))?;
         let file = Some((file, high_water));
-        let cached = Recent::of_records(engine.clone(), settings.records_bytes);
-        start(Arc::new(cached), Some((Arc::new(dir), engine)), file, settings, identity, Box::new(probe))
+        let cached: Arc<dyn Engine> = if settings.has_many_processors() {
+            let pipeline =
+                Pipeline::new(engine.clone()).map_err(|error| StoreError::opening(dir.path(), error.into()))?;
+            Arc::new(Recent::of_records(pipeline, settings.records_bytes))
+        } else {
+            Arc::new(Recent::of_records(engine.clone(), settings.records_bytes))
+        };
+        start(cached, Some((Arc::new(dir), engine)), file, settings, identity, Box::new(probe))
     }
 
     /// Opens a store over an engine in memory. All data is lost with the engine.

@@ -18,11 +18,7 @@ use std::{
 use flume::{Receiver, Sender};
 
 use super::{Completion, Outcome, Question, Read, Shared};
-use crate::{
-    answer::answer,
-    engine::{Effort, Space},
-    error::StoreError,
-};
+use crate::{answer::answer, engine::Effort, error::StoreError};
 
 /// The helpers of one reading thread.
 const HELPERS_MAX: usize = 7;
@@ -86,8 +82,7 @@ impl<C: Completion> Reader<C> {
                     }
                 }
             },
-            // The operation reads the record again, and reports an error.
-            Question::Prefetch(slot) => drop(shared.live.engine.get(Space::Data, &slot)),
+            Question::Prefetch(slots) => slots.iter().for_each(|slot| shared.live.engine.read_ahead(slot)),
             Question::Probe(probe) => drop(probe),
             Question::Close => return false,
         }

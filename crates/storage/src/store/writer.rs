@@ -198,7 +198,7 @@ impl<C: Completion> Writer<C> {
         }
     }
 
-    /// The operating system has the batch. Operations that need no sync are completed, and the others wait for one.
+    /// The batch is committed. Operations that need no sync are completed, and the others wait for one.
     fn tell(&mut self, results: impl Iterator<Item = ((C, bool), Result<Outcome, StoreError>)>) {
         let mut unsynced = Vec::new();
         for ((mut completion, sync), result) in results {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use dynamo_storage::engine::{
-    Batch, Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, Page, Reading, Recent, Scan, Space,
+    Batch, Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, Reading, Recent, Scan, Space,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -18,6 +18,7 @@ fn fjall(path: &Path) -> FjallEngine {
 fn on_each(test: impl Fn(&dyn Engine)) {
     test(&MemoryEngine::new());
     test(&Recent::new(MemoryEngine::new(), 1 << 20));
+    test(&Pipeline::new(MemoryEngine::new()).unwrap());
     for cached in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let engine = fjall(dir.path());
@@ -333,4 +334,47 @@ proptest! {
             }
         }
     }
+}
+
+/// A batch that a pipeline commits on its thread. It gives 20 keys the same value.
+fn of_tables(value: &str) -> Batch {
+    let mut batch = Batch::new();
+    (0..20).rev().for_each(|key| batch.put(Space::Data, b(&format!("k{key}")), b(value)));
+    batch.set_needs_sync();
+    batch
+}
+
+#[test]
+fn each_read_and_each_sync_behind_a_pipeline_has_the_last_commit() {
+    let memory = MemoryEngine::new();
+    let pipeline = Pipeline::new(memory.clone()).unwrap();
+    for round in 0..400 {
+        let value = round.to_string();
+        pipeline.commit(of_tables(&value)).unwrap();
+        let found = match round % 4 {
+            0 => pipeline.get(Space::Data, b"k7").unwrap(),
+            1 => pipeline.scan(scan(Space::Data, b"k1", None, 5)).unwrap().entries.pop().map(|(_, value)| value),
+            2 => pipeline.snapshot().unwrap().get(Space::Data, b"k7").unwrap(),
+            _ => pipeline.sync().and_then(|()| memory.get(Space::Data, b"k7")).unwrap(),
+        };
+        assert_eq!(found, Some(b(&value)));
+    }
+}
+
+#[test]
+fn after_a_late_failure_a_pipeline_shows_nothing_older_and_syncs_nothing_until_it_is_reopened() {
+    let memory = MemoryEngine::new();
+    let pipeline = Pipeline::new(memory.clone()).unwrap();
+    pipeline.commit(of_tables("old")).and_then(|()| pipeline.sync()).unwrap();
+    memory.set_capacity(Some(0));
+    pipeline.commit(of_tables("newer")).unwrap();
+    assert!(matches!(pipeline.sync(), Err(EngineError::NoSpace)));
+    memory.set_capacity(None);
+    assert!(pipeline.commit(of_tables("next")).is_err() && pipeline.snapshot().is_err());
+    assert!(pipeline.scan(scan(Space::Data, b"k", None, 5)).is_err());
+    assert!(pipeline.scan(scan(Space::Data, b"other", None, 5)).is_ok());
+    assert_eq!(pipeline.get(Space::Data, b"k7").unwrap(), Some(b("newer")));
+    pipeline.reopen().unwrap();
+    assert_eq!(pipeline.get(Space::Data, b"k7").unwrap(), Some(b("old")));
+    pipeline.commit(of_tables("next")).and_then(|()| pipeline.sync()).unwrap();
 }

@@ -32,6 +32,11 @@ const WRITES_IN_FLIGHT: usize = 128;
 /// After a round the sender pauses this long for each entry. So a single write is sent at once, and many share writes.
 const PAUSE_PER_ENTRY_MS: u64 = 2;
 const PAUSE_MAX_MS: u64 = 30;
+/// A write costs much more than a further shipment in it. So after a round with many writes, the pause may be this many
+/// times as long as the round. Rounds are slow while the nodes are busy, and then get larger and cheaper.
+const PAUSE_FACTOR: u64 = 4;
+const MANY_WRITES: usize = 32;
+const BUSY_PAUSE_MAX_MS: u64 = 1000;
 /// A round goes on without the partitions that stay silent this long. The time doubles with each round that does so,
 /// or a target that is only slow would never get anything. It halves after `CALM_MS` without such a round.
 const PATIENCE_MS: std::ops::RangeInclusive<u64> = 200..=6400;
@@ -105,7 +110,7 @@ impl<S: TableSchema> Work<'_, S> {
         if due.is_empty() {
             return (0, true);
         }
-        let (room, wanted) = (Room::new(due.len()), due.len());
+        let (room, wanted, began_ms) = (Room::new(due.len()), due.len(), self.backend.now_ms());
         let reads = stream::iter(due).take_while(|_| ready(room.is_left()));
         let reads = reads.map(|id| self.read(id, &down, &room)).buffer_unordered(CONCURRENCY).boxed();
         let (turns, all_read) = while_answered(self.backend, patience_ms, reads).await;
@@ -115,6 +120,9 @@ impl<S: TableSchema> Work<'_, S> {
             cargo.entry(target).or_default().push(shipment);
         }
 
+        // The copy for a new index waits while the logs are behind.
+        let is_filling = turns.iter().any(|turn| turn.sending.table.definition.filling().next().is_some());
+        let factor = if cargo.len() >= MANY_WRITES && !is_filling { PAUSE_FACTOR } else { 0 };
         let mut failures: BTreeMap<_, DatabaseError> =
             cargo.keys().map(|target| (*target, Error::TimedOut.into())).collect();
         let send = |(target, all): (Target, _)| async move {
@@ -146,7 +154,8 @@ impl<S: TableSchema> Work<'_, S> {
             self.indexes.has_failure.raise();
         }
         self.indexes.has_news.raise();
-        (if has_more { 0 } else { (entries * PAUSE_PER_ENTRY_MS).min(PAUSE_MAX_MS) }, all_read && all_sent)
+        let longest_ms = (factor * (self.backend.now_ms() - began_ms)).clamp(PAUSE_MAX_MS, BUSY_PAUSE_MAX_MS);
+        (if has_more { 0 } else { (entries * PAUSE_PER_ENTRY_MS).min(longest_ms) }, all_read && all_sent)
     }
 
     /// The feeds of the chosen partitions that have something to do, and the targets that are down for them.

@@ -23,8 +23,8 @@ use tokio::{
 use super::{Door, Refusal, Ticket};
 use crate::{config::Config, local_node::LocalNode, memory::NodeMemory, net::budget::Budget};
 
-/// A call waits for this part of `timeouts.request_ms`.
-const PATIENCE_PARTS: u64 = 5;
+/// A call waits for this share of `timeouts.request_ms`. With the request itself, that is below a client's timeout.
+const PATIENCE_PERCENT: u64 = 80;
 /// The node measures its delay for this long after a peer has needed it.
 const ASKED_US: u64 = 1_000_000;
 
@@ -60,7 +60,7 @@ pub(super) struct Place<'a> {
 
 impl Queue {
     pub fn new(config: &Config, memory: &NodeMemory) -> Self {
-        let patience_us = config.timeouts.request_ms * 1000 / PATIENCE_PARTS;
+        let patience_us = config.timeouts.request_ms * 10 * PATIENCE_PERCENT;
         let [http, dynamodb] = [config.limits.http_memory_mib, config.dynamodb.memory_mib].map(Budget::for_bodies);
         let ((decided, inbox), (wake, asked_until_us, memory_wait_us)) =
             (mpsc::unbounded_channel(), Default::default());

@@ -93,7 +93,7 @@ async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, rep
 
 fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
     let (now_us, turns) = (node.clock.now_us(), node.front.queue.turns.lock());
-    let (is_pressed, Pressure { delay_us, light }) = (turns.is_pressed(now_us), turns.report(now_us));
+    let (is_pressed, Pressure { delay_us, flows }) = (turns.is_pressed(now_us), turns.report());
     drop(turns);
     let spending = |Spending { limit, since_us, is_new, spent, balance }| DoorSpending {
         limit: limit.id.0,
@@ -103,17 +103,19 @@ fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
         spent,
         balance,
     };
-    let light = light.into_iter().map(|FlowId { caller, dataset }| DoorFlow { caller, dataset }).collect();
-    DoorReport { is_pressed, delay_us, light, limits: spent.into_iter().map(spending).collect() }
+    let flows =
+        flows.into_iter().map(|(FlowId { caller, dataset }, work)| DoorFlow { caller, dataset, work }).collect();
+    DoorReport { is_pressed, delay_us, flows, limits: spent.into_iter().map(spending).collect() }
 }
 
-fn take(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, light, limits }: DoorReport) {
+fn take(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, flows, limits }: DoorReport) {
     let (front, now_us) = (&node.front, node.clock.now_us());
     if is_pressed {
         front.queue.note_asked(now_us);
     }
-    let light = light.into_iter().map(|DoorFlow { caller, dataset }| FlowId { caller, dataset }).collect();
-    front.queue.turns.lock().on_report(now_us, from.0, Pressure { delay_us, light });
+    let flows =
+        flows.into_iter().map(|DoorFlow { caller, dataset, work }| (FlowId { caller, dataset }, work)).collect();
+    front.queue.turns.lock().on_report(now_us, from.0, Pressure { delay_us, flows });
     let spending = |DoorSpending { limit, units_per_s: units, since_us, is_new, spent, balance }| Spending {
         limit: Limit { id: LimitId(limit), units },
         since_us,

@@ -4,8 +4,8 @@
 //! flows get equal parts of its share. Within a flow, calls begin in the order of their arrival. A call that has waited
 //! for too long is refused before it has done anything.
 //!
-//! A flow is *heavy* while it has more work under way than the smallest window, and *light* otherwise. The small calls
-//! of a light flow pass a full window, so they wait for no large call.
+//! The small calls of a flow with little work under way pass a full window, so they wait for no large call. A flow is
+//! *light* if it asks for much less than the busiest one. The window keeps the queues short for its sake.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{
     Caller, Cost, Intent, Kind, Pressure,
-    window::{FLOOR, TICK_US, Window},
+    window::{FLOOR, TICK_US, Target, Window},
 };
 
 /// A flow may have this much work under way past a full window.
@@ -22,10 +22,15 @@ const PASSING: u64 = 8;
 const FIRST_RANGE: u32 = 16;
 /// Work leaves the window after so many ticks. It waits for something else then, such as a silent node.
 const PERIODS: usize = 32;
-/// A flow stays light or heavy for this long.
-const MEMORY_US: u64 = 3_000_000;
+/// What flows ask for is counted in spans of this length. The last two count.
+const SPAN_US: u64 = 1_000_000;
+/// The busiest flow asks for more than this many times as much as a light one. That goes by work in a second, and not
+/// by work under way: a quiet flow has much under way as soon as its calls are slow.
+const LIGHT_TIMES: u64 = 4;
 /// The window is adapted for this long after it was last needed.
 const PRESSED_US: u64 = 1_000_000;
+/// A flow that has just had a call refused asks for more than it can get. Its calls wait only this part of the time.
+const HOPELESS_PARTS: u64 = 4;
 /// Further flows share one flow of their caller, and further callers share one caller.
 const FLOWS_MAX: usize = 4096;
 const REPORTED_FLOWS: usize = 4;
@@ -86,7 +91,7 @@ pub struct Turns<W> {
     done: u64,
     waiting: Waiting,
     pressed_until_us: u64,
-    sweep_at_us: u64,
+    span: u64,
 }
 
 #[derive(Default)]
@@ -117,9 +122,12 @@ struct Flow<W> {
     running: u64,
     /// What its reads, writes and ranges have cost lately, in sixteenths.
     usual: [u32; 3],
-    seen_us: u64,
-    heavy_until_us: u64,
-    has_data: bool,
+    /// The work on data that has arrived in this span, and in the last one.
+    asked: [u64; 2],
+    /// Whether its last call was a write.
+    writes: bool,
+    /// Until then its calls get less patience.
+    hopeless_until_us: u64,
 }
 
 /// The work that a caller or a flow has got, on the clock of its [`Rota`].
@@ -162,15 +170,15 @@ fn slot(kind: Kind) -> usize {
 impl<W> Flow<W> {
     fn new() -> Self {
         let (share, queue, usual) = (Share::default(), VecDeque::new(), [0, 0, 16 * FIRST_RANGE]);
-        Self { share, queue, queued_bytes: 0, running: 0, usual, seen_us: 0, heavy_until_us: 0, has_data: false }
+        Self { share, queue, queued_bytes: 0, running: 0, usual, asked: [0; 2], writes: false, hopeless_until_us: 0 }
     }
 
     fn estimate(&self, claim: &Claim) -> u64 {
         claim.cost.0.max(self.usual[slot(claim.kind)] / 16).max(1).into()
     }
 
-    fn is_light(&self, now_us: u64) -> bool {
-        self.has_data && now_us < self.seen_us + MEMORY_US && now_us >= self.heavy_until_us
+    fn asked(&self) -> u64 {
+        self.asked[0] + self.asked[1]
     }
 
     fn take(&mut self, waiting: &mut Waiting) -> Option<(Claim, W)> {
@@ -186,7 +194,7 @@ impl<W> Turns<W> {
     /// A call waits for `patience_us` at most. Beyond `waiting_max` calls, only those of the shorter queues may wait.
     pub fn new(patience_us: u64, waiting_max: usize) -> Self {
         let (callers, flows, rota, running, waiting) = Default::default();
-        let (window, [period, used, done, pressed_until_us, sweep_at_us]) = (Window::new(), [0; 5]);
+        let (window, [period, used, done, pressed_until_us, span]) = (Window::new(), [0; 5]);
         Self {
             patience_us,
             waiting_max,
@@ -200,7 +208,7 @@ impl<W> Turns<W> {
             done,
             waiting,
             pressed_until_us,
-            sweep_at_us,
+            span,
         }
     }
 
@@ -216,16 +224,15 @@ impl<W> Turns<W> {
             callers.entry(claim.flow.caller).or_default();
             Flow::new()
         });
-        (flow.seen_us, flow.has_data) = (now_us, claim.kind != Kind::Look);
-        let (cost, has_others) = (flow.estimate(claim), flow.running > 0 || !flow.queue.is_empty());
-        if has_others && flow.running + cost * (flow.queue.len() as u64 + 1) > FLOOR {
-            flow.heavy_until_us = now_us + 2 * MEMORY_US;
-        }
+        let cost = flow.estimate(claim);
+        flow.asked[0] += if claim.kind == Kind::Look { 0 } else { cost };
+        flow.writes = slot(claim.kind) == slot(Kind::Write);
         let may_pass = flow.queue.is_empty() && flow.running + cost <= PASSING;
         let [within, past] = [self.running[0].all, self.running[1].all];
         if within >= FLOOR {
             if !self.is_pressed(now_us) {
-                self.window.restart(self.is_shared(now_us));
+                let has_others = self.active(now_us).any(|(id, _)| id != claim.flow);
+                self.window.restart(has_others);
                 (self.used, self.done) = (within, 0);
             }
             self.pressed_until_us = now_us + PRESSED_US;
@@ -315,13 +322,13 @@ impl<W> Turns<W> {
         let used = std::mem::replace(&mut self.used, self.running[0].all);
         // Work that never ends leaves the window, too.
         let done = std::mem::take(&mut self.done).max(used / PERIODS as u64);
-        self.window.adapt(now_us, delay_us, (used, done), self.is_shared(now_us));
-        self.refuse(|arrived_us, patience_us| now_us >= arrived_us + patience_us)
+        self.window.adapt(now_us, delay_us, (used, done), self.target(now_us));
+        self.refuse(now_us)
     }
 
     /// Returns all waiting calls. The node stops.
     pub fn close(&mut self) -> Vec<W> {
-        self.refuse(|_, _| true)
+        self.refuse(u64::MAX)
     }
 
     /// Whether the node has to call [`Turns::tick`], and to exchange [`Pressure`] with its peers.
@@ -330,9 +337,11 @@ impl<W> Turns<W> {
     }
 
     /// What the node tells its peers.
-    pub fn report(&self, now_us: u64) -> Pressure {
-        let light = self.flows.iter().filter(|(_, flow)| flow.is_light(now_us)).map(|(id, _)| *id);
-        Pressure { delay_us: self.window.delay_us, light: light.take(REPORTED_FLOWS).collect() }
+    pub fn report(&self) -> Pressure {
+        let mut flows = Vec::from_iter(self.own_flows());
+        flows.sort_unstable_by_key(|(_, asked)| *asked);
+        flows.truncate(REPORTED_FLOWS);
+        Pressure { delay_us: self.window.delay_us, flows }
     }
 
     /// What a peer has told.
@@ -355,17 +364,32 @@ impl<W> Turns<W> {
         self.waiting.calls
     }
 
-    /// Whether any node has a light flow. A heavy flow that sends a few calls to another node does not count.
-    fn is_shared(&self, now_us: u64) -> bool {
-        let is_heavy = |id| self.flows.get(id).is_some_and(|flow| now_us < flow.heavy_until_us);
-        self.flows.values().any(|flow| flow.is_light(now_us))
-            || self.window.reports(now_us).flat_map(|report| &report.light).any(|id| !is_heavy(id))
+    fn own_flows(&self) -> impl Iterator<Item = (FlowId, u64)> {
+        self.flows.iter().map(|(id, flow)| (*id, flow.asked())).filter(|(_, asked)| *asked > 0)
     }
 
-    fn refuse(&mut self, is_late: impl Fn(u64, u64) -> bool) -> Vec<W> {
+    /// The flows at this door and some at others, each with what it has lately asked for there.
+    fn active(&self, now_us: u64) -> impl Iterator<Item = (FlowId, u64)> {
+        self.own_flows().chain(self.window.reports(now_us).flat_map(|report| report.flows.iter().copied()))
+    }
+
+    /// It is short if any node has a light flow. A busy flow that sends a few calls to another node does not count.
+    fn target(&self, now_us: u64) -> Target {
+        let Some(busiest) = self.flows.values().max_by_key(|flow| flow.asked()) else { return Target::Alone };
+        let here = |id| self.flows.get(&id).map_or(0, Flow::asked);
+        match self.active(now_us).any(|(id, asked)| asked.max(here(id)) < busiest.asked() / LIGHT_TIMES) {
+            true if busiest.writes => Target::BesideWrites,
+            true => Target::BesideReads,
+            false => Target::Alone,
+        }
+    }
+
+    fn refuse(&mut self, now_us: u64) -> Vec<W> {
         let mut refused = Vec::new();
         for flow in self.flows.values_mut() {
-            while flow.queue.front().is_some_and(|(arrived_us, ..)| is_late(*arrived_us, self.patience_us)) {
+            let patience_us = self.patience_us / if now_us < flow.hopeless_until_us { HOPELESS_PARTS } else { 1 };
+            while flow.queue.front().is_some_and(|(arrived_us, ..)| now_us >= arrived_us + patience_us) {
+                flow.hopeless_until_us = now_us.saturating_add(SPAN_US);
                 refused.extend(flow.take(&mut self.waiting).map(|(_, waiter)| waiter));
             }
         }
@@ -394,14 +418,15 @@ impl<W> Turns<W> {
             }
         }
         self.period = now_us / TICK_US;
-        if now_us >= self.sweep_at_us {
-            self.sweep_at_us = now_us + MEMORY_US;
-            self.sweep(now_us);
+        if now_us / SPAN_US > self.span {
+            let follows = std::mem::replace(&mut self.span, now_us / SPAN_US) + 1 == self.span;
+            self.flows.values_mut().for_each(|flow| flow.asked = [0, if follows { flow.asked[0] } else { 0 }]);
+            self.sweep();
         }
     }
 
     /// Forgets idle flows.
-    fn sweep(&mut self, now_us: u64) {
+    fn sweep(&mut self) {
         if self.waiting.calls == 0 {
             self.rota.line.clear();
             for party in self.callers.values_mut() {
@@ -412,7 +437,7 @@ impl<W> Turns<W> {
                 (flow.share.is_in_line, flow.queue) = (false, VecDeque::new());
             }
         }
-        self.flows.retain(|_, flow| flow.share.is_in_line || flow.running > 0 || now_us < flow.seen_us + 2 * MEMORY_US);
+        self.flows.retain(|_, flow| flow.share.is_in_line || flow.running > 0 || flow.asked() > 0);
         let first = |caller: u64| self.flows.range(FlowId { caller, dataset: 0 }..).next();
         self.callers.retain(|caller, _| first(*caller).is_some_and(|(id, _)| id.caller == *caller));
     }

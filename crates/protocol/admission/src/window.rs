@@ -14,20 +14,29 @@ pub const TICK_US: u64 = 10_000;
 pub(crate) const FLOOR: u64 = 16;
 /// A lone caller has this much before it has shown that the cluster can take more.
 const OPEN: u64 = 2048;
-/// The delay to keep while a light flow shares the cluster with a heavy one. Found with `dynamo-bench neighbours`.
-const SHARED_US: u64 = 1_000;
-/// The delay to keep otherwise. Longer queues would add no throughput.
-const ALONE_US: u64 = 40_000;
+/// Without a light flow the window stays larger than this.
+const ALONE_FLOOR: u64 = 512;
 /// A peer's report counts for this long.
 const REPORT_US: u64 = 2_000_000;
+
+/// The delay that the window keeps. The figures were found with `dynamo-bench neighbours`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// A light flow shares the cluster with a busy one that reads.
+    BesideReads = 1_500,
+    /// The same with one that writes. Writes share their syncs, so they need some queue.
+    BesideWrites = 4_000,
+    /// No flow would gain by short queues, and longer ones would add no throughput.
+    Alone = 80_000,
+}
 
 /// What a node tells its peers about its load.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pressure {
     /// How long work waits in its queues.
     pub delay_us: u64,
-    /// Some of the light flows at its doors.
-    pub light: Vec<FlowId>,
+    /// The quietest flows at its doors, each with the work that it has lately asked for.
+    pub flows: Vec<(FlowId, u64)>,
 }
 
 pub(crate) struct Window {
@@ -44,9 +53,9 @@ impl Window {
         Self { size: OPEN, delay_us: 0, held_until_us: 0, peers: BTreeMap::new() }
     }
 
-    /// A load begins. Beside a light flow it has to earn its window.
-    pub fn restart(&mut self, is_shared: bool) {
-        self.size = if is_shared { FLOOR } else { OPEN };
+    /// A load begins. Beside other flows it has to earn its window.
+    pub fn restart(&mut self, has_others: bool) {
+        self.size = if has_others { FLOOR } else { OPEN };
     }
 
     pub fn on_report(&mut self, now_us: u64, from: u128, report: Pressure) {
@@ -70,20 +79,23 @@ impl Window {
     ///
     /// The work that ends in a given time is the work that makes a queue of that delay. The window changes by so much,
     /// which is a small part of it if calls spend most of their time elsewhere.
-    pub fn adapt(&mut self, now_us: u64, measured_us: u64, (used, done): (u64, u64), is_shared: bool) {
+    pub fn adapt(&mut self, now_us: u64, measured_us: u64, (used, done): (u64, u64), target: Target) {
         self.delay_us = (3 * self.delay_us + measured_us) / 4;
-        let (delay_us, target_us) = (self.felt_us(now_us), if is_shared { SHARED_US } else { ALONE_US });
+        let (delay_us, target_us, is_shared) = (self.felt_us(now_us), target as u64, target != Target::Alone);
         let (size, difference) = (self.size, (done * delay_us.abs_diff(target_us)).div_ceil(TICK_US));
         let next = match delay_us > target_us {
             true if now_us < self.held_until_us => size,
             true => {
                 self.held_until_us = now_us + delay_us.min(10 * TICK_US);
-                size.min(used) - difference.min(size.min(used) / 2)
+                let size = size.min(used);
+                // While the queues are far too long, little ends.
+                (size - difference.min(size / if is_shared { 2 } else { 8 })).min(size * 4 * target_us / delay_us)
             }
             false if used < size && is_shared => size.min(2 * used).max(size / 8 * 7),
             false if used < size => size.max(OPEN.min(size + size / 2)),
+            false if is_shared && delay_us < target_us / 4 => size + size / 16,
             false => size + difference.min(size / if is_shared { 16 } else { 2 }),
         };
-        self.size = next.max(FLOOR);
+        self.size = next.max(if is_shared { FLOOR } else { ALONE_FLOOR });
     }
 }

@@ -89,8 +89,8 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
             Event::Tick => {
                 (0..).zip(&world.peers).for_each(|(peer, report)| turns.on_report(now_us, peer, report.clone()));
                 for (app, arrived_us) in turns.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
-                    assert!((PATIENCE_US..=PATIENCE_US + TICK_US).contains(&(now_us - arrived_us)));
-                    got[app].refused += 1;
+                    assert!((PATIENCE_US / 4..=PATIENCE_US + TICK_US).contains(&(now_us - arrived_us)));
+                    got[app].refused += u64::from(arrived_us >= 1_000_000);
                     later.push((now_us, Event::Arrives(app)));
                 }
                 later.push((now_us + TICK_US, Event::Tick));
@@ -126,6 +126,13 @@ fn a_quiet_table_waits_for_one_large_call_at_most() {
 }
 
 #[test]
+fn a_quiet_table_with_many_slow_calls_under_way_still_gets_short_queues() {
+    let quiet = App { clients: 60, pause_us: 100_000, ..QUIET };
+    let mut got = run(&[App { clients: 1000, cost: 4, ..BUSY }, quiet], &World { trip_us: 50_000, ..World::default() });
+    assert!(got[1].p99_us() <= 75_000 && got[0].percent() >= 60, "{} µs, {} %", got[1].p99_us(), got[0].percent());
+}
+
+#[test]
 fn callers_share_by_cost_and_so_do_the_tables_of_a_caller() {
     let small = App { caller: "other", table: "c", clients: 1500, cost: 2, ..BUSY };
     let got = run(&[BUSY, small, App { table: "d", clients: 60, cost: 20, ..small }], &World::default());
@@ -154,11 +161,11 @@ fn two_slow_peers_shrink_the_window_for_a_light_flow_elsewhere_and_one_does_not(
     let light_of = |app: App| {
         let mut turns = Turns::<()>::new(PATIENCE_US, 1);
         turns.try_begin(0, &mut claim_of(app.caller, app.table, Kind::Read, 0)).unwrap();
-        turns.report(1).light
+        turns.report().flows
     };
     let busy = App { clients: 400, cost: 1, ..BUSY };
     let percent = |slow_peers, light: App| {
-        let peers = vec![Pressure { delay_us: 5000, light: light_of(light) }; slow_peers];
+        let peers = vec![Pressure { delay_us: 5000, flows: light_of(light) }; slow_peers];
         run(&[busy], &World { trip_us: 10_000, peers, ..World::default() })[0].percent()
     };
     assert!(percent(2, QUIET) <= 20 && percent(1, QUIET) >= 80 && percent(2, busy) >= 97);

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The defaults of a real node.
-const PATIENCE_US: u64 = 1_000_000;
+const PATIENCE_US: u64 = 4_000_000;
 const WAITING_MAX: usize = 2048;
 const TICKS_IN_A_ROUND: u64 = 10;
 const ASKED_US: u64 = 1_000_000;
@@ -202,7 +202,7 @@ impl Node {
     /// It takes no random number, so that a run without a flood does not depend on reports.
     fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
         if kernel.network.connected(self.me, peer) {
-            let report = DoorEvent::Report { from: self.me, report: self.door.turns.report(kernel.clock_us()), asks };
+            let report = DoorEvent::Report { from: self.me, report: self.door.turns.report(), asks };
             let (after_us, life) = (self.shape.plan.network.latency_us.into(), kernel.lives[usize::from(peer)]);
             kernel.node_after(after_us, peer, life, NodeEvent::Door(Box::new(report)));
         }

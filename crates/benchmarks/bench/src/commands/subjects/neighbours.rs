@@ -24,8 +24,9 @@ const QUIET_RATE: f64 = 200.0;
 const QUIET_KEYS: u64 = 1000;
 const QUIET_CLIENTS: usize = 256;
 const LARGE_BYTES: usize = 300 << 10;
-/// Each client repeats this many calls, which are signed beforehand.
-const PREPARED: u64 = 4;
+const FORGET_S: f64 = 3.0;
+/// The clients repeat this many calls to each of the three nodes. They are signed beforehand.
+const PREPARED: u64 = 256;
 
 #[derive(Debug, clap::Args)]
 pub struct Flags {
@@ -105,9 +106,12 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
     report("nothing".into(), &apart(tables.quiet(), flags.seconds).await?, Value::Null)?;
     for load in &flags.loads {
         let busy = tables.busy(*load, flags)?;
-        tables.settle().await?;
+        // The doors remember the quiet table for some seconds.
+        tokio::join!(tables.settle(), pause(FORGET_S)).0?;
         let alone = flat_out(&busy, flags.seconds).await?;
         tables.settle().await?;
+        // The quiet table is in use already when the busy one begins.
+        apart(tables.quiet(), 1).await?;
         let (beside, quiet) = tokio::try_join!(flat_out(&busy, flags.seconds), apart(tables.quiet(), flags.seconds))?;
         let (rate, failed) = (beside.rate().round(), alone.tally.errors() + beside.tally.errors());
         let busy = json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed });
@@ -172,9 +176,9 @@ pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result
         let (operation, body) = call();
         api.node((number / PREPARED) as usize).signed(operation, &body.to_string())
     };
-    let calls: Arc<[String]> = (0..clients * PREPARED).map(sign).collect::<Result<_>>()?;
+    let calls: Arc<[String]> = (0..3 * PREPARED).map(sign).collect::<Result<_>>()?;
     Ok(repeated(clients as usize, (api.clone(), calls), |(api, calls), client| async move {
-        let call = &calls[client * PREPARED as usize + (fresh() % PREPARED) as usize];
+        let call = &calls[client % 3 * PREPARED as usize + (fresh() % PREPARED) as usize];
         let answer = api.node(client).send(call).await?;
         let is_partial = String::from_utf8_lossy(&answer).contains("PutRequest");
         if is_partial { Err(anyhow!("a batch has unprocessed items")) } else { Ok(Answer::Written) }
@@ -197,7 +201,7 @@ impl Tables for Neighbours {
         let (together, parts) = (if load == Busy::Batches { BATCH as u64 } else { 1 }, flags.scanned_mib);
         let shared = (self.clone(), Arc::<str>::from(base64_text(bytes)));
         Ok(repeated(flags.clients as usize, shared, move |(tables, value), client| async move {
-            let first = (client as u64 * PREPARED + fresh() % PREPARED) * together;
+            let first = (client as u64 % 3 * PREPARED + fresh() % PREPARED) * together;
             match load {
                 Busy::Scans => tables.scan(fresh() % parts, parts).await?,
                 _ => tables.put_busy(first..first + together, &value).await?,

@@ -27,7 +27,7 @@ pub struct Flags {
     #[arg(long, default_value_t = 15, value_parser = at_least(1))]
     seconds: u64,
     /// The most connections of the overload
-    #[arg(long, default_value_t = 6000, value_parser = at_least(1))]
+    #[arg(long, default_value_t = 3000, value_parser = at_least(1))]
     clients: u64,
     /// What the table gets
     #[arg(long, value_enum, value_delimiter = ',', default_value = "puts,batches")]

@@ -12,6 +12,7 @@ use super::items::{WRITERS, count, new_item};
 use super::testbed::{Builds, Testbed, flat_out};
 use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::Api;
+use crate::stores::ours::{Cluster, Settings};
 use crate::workload::repeated::{Counted, repeated};
 use crate::workload::{Answer, draw::hex_text, tally::quantile_ms};
 use crate::{costs::Costs, rows::rounded};
@@ -25,8 +26,11 @@ pub struct Flags {
     #[arg(long, default_value_t = 8, value_parser = at_least(1))]
     seconds: u64,
     /// The kinds
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "plain,derived,one-key,two-keys")]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "plain,derived,no-token,one-key,two-keys")]
     kinds: Vec<Write>,
+    /// Gives the nodes the threads for this many cores
+    #[arg(long, value_name = "CORES", value_parser = at_least(1))]
+    threads: Option<u64>,
     #[command(flatten)]
     builds: Builds,
 }
@@ -37,7 +41,9 @@ enum Write {
     Plain,
     /// The same with two indexes and a stream
     Derived,
-    /// A transaction of two such puts with one partition key, and a token
+    /// A transaction of two plain puts with one partition key, and no token
+    NoToken,
+    /// The same with a token
     OneKey,
     /// The same with two partition keys
     TwoKeys,
@@ -45,7 +51,9 @@ enum Write {
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
-        let bed = lab.start_build(program).await?;
+        let mut settings = Settings { program, ..lab.settings() };
+        settings.sets.extend(flags.threads.map(|threads| format!("runtime.threads={threads}")));
+        let bed = lab.start_cluster(Cluster::make(settings)?).await?;
         create(&bed).await?;
         for kind in &flags.kinds {
             bed.settle().await?;
@@ -55,7 +63,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
             let (us, (percent, thread)) = (watch.cpu_us_each(calls), busiest(&before)?);
             let alone = flat_out(&load(&bed.api, *kind, 1), 1).await?;
             lab.report(json!({
-                "what": format!("{kind:?}").to_lowercase(), "store": store, "calls": calls, "us_per_call": us,
+                "what": format!("{kind:?}").to_lowercase(), "store": store, "threads": flags.threads,
+                "calls": calls, "us_per_call": us,
                 "busiest": thread, "busiest_percent": rounded(percent),
                 "alone_p50_ms": quantile_ms(&alone.tally.writes, 0.5),
             }))?;
@@ -96,7 +105,7 @@ fn load(api: &Api, kind: Write, clients: usize) -> Arc<impl Counted + use<>> {
         let (operation, body) = match kind {
             Write::Plain => ("PutItem", json!({ "TableName": "plain", "Item": item })),
             Write::Derived => ("PutItem", json!({ "TableName": "derived", "Item": item })),
-            Write::OneKey | Write::TwoKeys => {
+            Write::NoToken | Write::OneKey | Write::TwoKeys => {
                 let puts = Value::from_iter(["1", "2"].map(|sort| {
                     item["s"] = json!({ "N": sort });
                     if kind == Write::TwoKeys {
@@ -104,7 +113,10 @@ fn load(api: &Api, kind: Write, clients: usize) -> Arc<impl Counted + use<>> {
                     }
                     json!({ "Put": { "TableName": "sorted", "Item": item } })
                 }));
-                ("TransactWriteItems", json!({ "TransactItems": puts, "ClientRequestToken": hex_text(32) }))
+                (
+                    "TransactWriteItems",
+                    json!({ "TransactItems": puts, "ClientRequestToken": (kind != Write::NoToken).then(|| hex_text(32)) }),
+                )
             }
         };
         api.call(client, operation, &body).await.map(|_| Answer::Written)

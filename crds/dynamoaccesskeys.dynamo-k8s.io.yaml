@@ -84,6 +84,13 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              readUnits:
+                description: |-
+                  The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of 4 KiB.
+                  Default: no limit. It needs release 0.4.
+                maximum: 1000000000.0
+                minimum: 1.0
+                type: integer
               rotationRequestedAt:
                 description: The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
                 format: date-time
@@ -102,6 +109,11 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              writeUnits:
+                description: The same for write units. A unit is a write of 1 KiB, to a table or to an index.
+                maximum: 1000000000.0
+                minimum: 1.0
+                type: integer
             required:
             - cluster
             type: object
@@ -120,9 +132,9 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  `Ready`: the Secret has a key, and all ready nodes give it the rights of the spec. `Rotated`: no rotation is
-                  under way, and no previous key is valid. Until it is ready, the resource is `Reconciling`, or `Stalled` if it
-                  has needed a person for some minutes.
+                  `Ready`: the Secret has a key, and all ready nodes give it the rights and limits of the spec. `Rotated`: no
+                  rotation is under way, and no previous key is valid. Until it is ready, the resource is `Reconciling`, or
+                  `Stalled` if it has needed a person for some minutes.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

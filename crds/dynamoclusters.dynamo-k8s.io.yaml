@@ -613,6 +613,13 @@ spec:
                     - fieldPath: .loadBalancerSourceRanges
                       message: 'only a load balancer limits the networks that may connect: set type to LoadBalancer, or leave loadBalancerSourceRanges out'
                       rule: '!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0 || self.type == ''LoadBalancer'''
+                  tableLimits:
+                    description: Which throughput limits a table.
+                    enum:
+                    - Ignore
+                    - OnDemand
+                    - All
+                    type: string
                   volumesEncrypted:
                     description: |-
                       Declares that the storage class encrypts the volumes. Only then does DescribeTable show the server-side
@@ -3573,6 +3580,9 @@ spec:
             - fieldPath: .version
               message: 'nodes of release 0.2 would not start with dynamodb.allowedOrigins or dynamodb.volumesEncrypted: set version to 0.3.0 or later, or leave these out'
               rule: '!has(self.dynamodb) || !has(self.version) || !self.version.startsWith(''0.2.'') || ((!has(self.dynamodb.allowedOrigins) || size(self.dynamodb.allowedOrigins) == 0) && (!has(self.dynamodb.volumesEncrypted) || !self.dynamodb.volumesEncrypted))'
+            - fieldPath: .version
+              message: 'nodes before release 0.4 would not start with dynamodb.tableLimits: set version to 0.4.0 or later, or leave it out'
+              rule: '!has(self.dynamodb) || !has(self.dynamodb.tableLimits) || self.dynamodb.tableLimits == ''Ignore'' || !has(self.version) || !(self.version.startsWith(''0.2.'') || self.version.startsWith(''0.3.''))'
             - fieldPath: .config
               message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, spec.slo.p99Ms instead of background.p99_target_ms, and spec.dynamodb for the port, keys and certificate of the DynamoDB API'
               rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'', ''dynamodb.listen'', ''dynamodb.auth'', ''dynamodb.keys_dir'', ''dynamodb.certificate_file'', ''dynamodb.key_file'']))'

@@ -285,6 +285,22 @@ spec:
                 x-kubernetes-list-map-keys:
                 - indexName
                 x-kubernetes-list-type: map
+              onDemandThroughput:
+                description: |-
+                  The most units that the table's callers may use in a second, in the whole cluster. It limits them only if the
+                  cluster has dynamodb.tableLimits. A provisioned table is changed to pay per request for it.
+                properties:
+                  maxReadRequestUnits:
+                    description: 'The read units in a second. A unit is a consistent read of 4 KiB. Default: no limit.'
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    type: integer
+                  maxWriteRequestUnits:
+                    description: 'The write units in a second. A unit is a write of 1 KiB. Default: no limit.'
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    type: integer
+                type: object
               pointInTimeRecoverySpecification:
                 description: Recovery to any second. The cluster needs a DynamoBackupSchedule with `archive` for it.
                 properties:

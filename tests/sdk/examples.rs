@@ -86,7 +86,7 @@ fn a_sandbox_runs_the_twitter_example_shows_writes_at_once_and_leaves_nothing_be
     let temporary = tempfile::tempdir().unwrap();
     let sandbox = |port: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo"));
-        command.args(["sandbox", "-o", "json", "--port", port]).env("TMPDIR", temporary.path());
+        command.args(["sandbox", "-o", "json", "--limit-tables", "--port", port]).env("TMPDIR", temporary.path());
         command
     };
     let mut first = sandbox("0").stdout(Stdio::piped()).spawn().unwrap();

@@ -30,6 +30,11 @@ fn keys_are_rotated_and_revoked_without_a_restart_and_no_secret_is_logged() {
 }
 
 #[test]
+fn limits_of_keys_and_tables_hold_over_all_nodes_and_are_refused_as_aws_does() {
+    check("limits.keys_and_tables", 3, &[KEYS, &["--set=dynamodb.table_limits=on-demand"]].concat(), no_files);
+}
+
+#[test]
 fn a_cluster_with_tls_shows_the_nodes_certificate_and_takes_tls_1_2_only_on_this_port() {
     check("access.cluster_certificate", 1, &["--tls"], no_files);
 }

@@ -1,6 +1,27 @@
-"""A sandbox shows each write at once in a stream. It has no folder of a cluster, so support.py does not serve it."""
+"""A sandbox shows each write at once in a stream, and limits tables if it is asked to.
+
+It has no folder of a cluster, so support.py does not serve it.
+"""
 
 import boto3
+from botocore.config import Config
+
+
+def throttling() -> None:
+    db = boto3.client("dynamodb", config=Config(retries={"total_max_attempts": 1}))
+    db.create_table(
+        TableName="slow",
+        KeySchema=[{"AttributeName": "p", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "p", "AttributeType": "S"}],
+        ProvisionedThroughput={"ReadCapacityUnits": 1, "WriteCapacityUnits": 1},
+    )
+    db.put_item(TableName="slow", Item={"p": {"S": "large"}, "v": {"S": "v" * 300_000}})
+    try:
+        db.put_item(TableName="slow", Item={"p": {"S": "small"}})
+    except db.exceptions.ProvisionedThroughputExceededException as error:
+        assert error.response["ThrottlingReasons"][0]["reason"] == "TableWriteProvisionedThroughputExceeded"
+    else:
+        raise AssertionError("a write of 300 units leaves a debt")
 
 
 def main() -> None:
@@ -24,3 +45,4 @@ def main() -> None:
 
 if __name__ == "__main__":
     main()
+    throttling()

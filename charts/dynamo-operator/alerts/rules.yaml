@@ -175,8 +175,21 @@ groups:
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }} throttles {{ $value | humanizePercentage }} of its DynamoDB calls
           description: >-
-            The node lacks memory for requests, a queue is full, or a table's global indexes are too far behind.
+            The node is overloaded or lacks memory, a table is at its limit, or its indexes are too far behind.
             These calls wrote nothing, and SDKs repeat them. See docs/operating/tasks/TABLES.md.
+      - alert: DynamoCallerThrottled
+        expr: >-
+          sum by (namespace, dynamo_k8s_io_cluster, caller, dataset, reason)
+          (rate(dynamo_throttled_calls_total[3m])) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }} throttles {{ $labels.caller }} at
+            {{ $labels.dataset }} ({{ $labels.reason }})
+          description: >-
+            It asks for more than its share of an overloaded cluster, or more than the limit of its key or table.
+            These calls wrote nothing. See docs/operating/LIMITS.md.
       # A new leader counts the lag from 0. The window and the maximum over the nodes keep the alert up meanwhile.
       - alert: DynamoIndexesBehind
         expr: >-

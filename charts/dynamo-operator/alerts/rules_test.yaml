@@ -276,8 +276,32 @@ tests:
               summary: >-
                 prod/shop-a-0 throttles 10% of its DynamoDB calls
               description: >-
-                The node lacks memory for requests, a queue is full, or a table's global indexes are too far behind.
+                The node is overloaded or lacks memory, a table is at its limit, or its indexes are too far behind.
                 These calls wrote nothing, and SDKs repeat them. See docs/operating/tasks/TABLES.md.
+  - name: DynamoCallerThrottled
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_throttled_calls_total{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-a-0",
+          caller="key:job", dataset="Orders", reason="key"}
+        values: '0+600x30'
+      - series: >-
+          dynamo_throttled_calls_total{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-a-0",
+          caller="key:web", dataset="Orders", reason="overload"}
+        values: '0 9000x29'
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: DynamoCallerThrottled
+        exp_alerts:
+          - exp_labels:
+              {namespace: prod, dynamo_k8s_io_cluster: shop, caller: 'key:job', dataset: Orders, reason: key,
+               severity: warning}
+            exp_annotations:
+              summary: >-
+                prod/shop throttles key:job at Orders (key)
+              description: >-
+                It asks for more than its share of an overloaded cluster, or more than the limit of its key or table.
+                These calls wrote nothing. See docs/operating/LIMITS.md.
   - name: DynamoIndexesBehind
     interval: 1m
     input_series:

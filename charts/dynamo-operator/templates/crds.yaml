@@ -615,6 +615,13 @@ spec:
                     - fieldPath: .loadBalancerSourceRanges
                       message: 'only a load balancer limits the networks that may connect: set type to LoadBalancer, or leave loadBalancerSourceRanges out'
                       rule: '!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0 || self.type == ''LoadBalancer'''
+                  tableLimits:
+                    description: Which throughput limits a table.
+                    enum:
+                    - Ignore
+                    - OnDemand
+                    - All
+                    type: string
                   volumesEncrypted:
                     description: |-
                       Declares that the storage class encrypts the volumes. Only then does DescribeTable show the server-side
@@ -3575,6 +3582,9 @@ spec:
             - fieldPath: .version
               message: 'nodes of release 0.2 would not start with dynamodb.allowedOrigins or dynamodb.volumesEncrypted: set version to 0.3.0 or later, or leave these out'
               rule: '!has(self.dynamodb) || !has(self.version) || !self.version.startsWith(''0.2.'') || ((!has(self.dynamodb.allowedOrigins) || size(self.dynamodb.allowedOrigins) == 0) && (!has(self.dynamodb.volumesEncrypted) || !self.dynamodb.volumesEncrypted))'
+            - fieldPath: .version
+              message: 'nodes before release 0.4 would not start with dynamodb.tableLimits: set version to 0.4.0 or later, or leave it out'
+              rule: '!has(self.dynamodb) || !has(self.dynamodb.tableLimits) || self.dynamodb.tableLimits == ''Ignore'' || !has(self.version) || !(self.version.startsWith(''0.2.'') || self.version.startsWith(''0.3.''))'
             - fieldPath: .config
               message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, spec.slo.p99Ms instead of background.p99_target_ms, and spec.dynamodb for the port, keys and certificate of the DynamoDB API'
               rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'', ''dynamodb.listen'', ''dynamodb.auth'', ''dynamodb.keys_dir'', ''dynamodb.certificate_file'', ''dynamodb.key_file'']))'
@@ -5541,6 +5551,22 @@ spec:
                 x-kubernetes-list-map-keys:
                 - indexName
                 x-kubernetes-list-type: map
+              onDemandThroughput:
+                description: |-
+                  The most units that the table's callers may use in a second, in the whole cluster. It limits them only if the
+                  cluster has dynamodb.tableLimits. A provisioned table is changed to pay per request for it.
+                properties:
+                  maxReadRequestUnits:
+                    description: 'The read units in a second. A unit is a consistent read of 4 KiB. Default: no limit.'
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    type: integer
+                  maxWriteRequestUnits:
+                    description: 'The write units in a second. A unit is a write of 1 KiB. Default: no limit.'
+                    maximum: 1000000000.0
+                    minimum: 1.0
+                    type: integer
+                type: object
               pointInTimeRecoverySpecification:
                 description: Recovery to any second. The cluster needs a DynamoBackupSchedule with `archive` for it.
                 properties:
@@ -5841,6 +5867,13 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              readUnits:
+                description: |-
+                  The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of 4 KiB.
+                  Default: no limit. It needs release 0.4.
+                maximum: 1000000000.0
+                minimum: 1.0
+                type: integer
               rotationRequestedAt:
                 description: The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
                 format: date-time
@@ -5859,6 +5892,11 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              writeUnits:
+                description: The same for write units. A unit is a write of 1 KiB, to a table or to an index.
+                maximum: 1000000000.0
+                minimum: 1.0
+                type: integer
             required:
             - cluster
             type: object
@@ -5877,9 +5915,9 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  `Ready`: the Secret has a key, and all ready nodes give it the rights of the spec. `Rotated`: no rotation is
-                  under way, and no previous key is valid. Until it is ready, the resource is `Reconciling`, or `Stalled` if it
-                  has needed a person for some minutes.
+                  `Ready`: the Secret has a key, and all ready nodes give it the rights and limits of the spec. `Rotated`: no
+                  rotation is under way, and no previous key is valid. Until it is ready, the resource is `Reconciling`, or
+                  `Stalled` if it has needed a person for some minutes.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -1,11 +1,13 @@
 //! Holds all four doors against the same refusals.
 
+mod audit;
 mod knock;
 
 use dynamo_test_cluster::{
     nodes::Nodes,
     pki::{Authority, CLUSTER, Pki},
 };
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use self::knock::{DOORS, Door, Knocker, Put, secret};
@@ -64,9 +66,9 @@ impl House {
         last.1
     }
 
-    async fn check_nothing_was_written(&self) {
-        assert_eq!(self.nodes.run(&["get", "refused", "--bucket", "things", "-r", "3"]).status.code(), Some(1));
-        let get = json!({ "TableName": "things", "Key": { "k": { "S": "refused" } }, "ConsistentRead": true });
+    async fn check_unwritten(&self, key: &str) {
+        assert_eq!(self.nodes.run(&["get", key, "--bucket", "things", "-r", "3"]).status.code(), Some(1));
+        let get = json!({ "TableName": "things", "Key": { "k": { "S": key } }, "ConsistentRead": true });
         assert_eq!(self.call("GetItem", &get).await, json!({}));
     }
 }
@@ -127,5 +129,29 @@ async fn every_door_makes_the_same_refusals_and_writes_nothing() {
             assert!(door == Door::DynamoDb || message.contains("nothing was"), "{wrong} at {door:?}: {message}");
         }
     }
-    house.check_nothing_was_written().await;
+    house.check_unwritten(GOOD.key).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_door_refuses_an_overload_with_nothing_written_and_serves_other_callers() {
+    let house = House::new(&json!({ "timeouts": { "request_ms": 500 } })).await;
+    let names = ["ResourceExhausted OVERLOADED", "OVERLOADED", "503 OVERLOADED", "400 ThrottlingException"];
+    for (door, expected) in DOORS.into_iter().zip(names) {
+        let began = std::time::Instant::now();
+        let mut rounds = (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{door:?}-{round}-{number}"))));
+        let (name, key) = loop {
+            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing");
+            let keys = rounds.next().unwrap();
+            let puts = join_all(keys.iter().map(|key| house.knocker.put(door, Put { key, bytes: 400_000, ..GOOD })));
+            let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });
+            let (results, other) = tokio::join!(puts, house.knocker.call("reader", "GetItem", &get));
+            assert!(!other.to_string().contains("its share"), "{other}");
+            if let Some(((name, _), key)) = results.into_iter().zip(keys).find(|(its, _)| its.1.contains("its share")) {
+                break (name, key);
+            }
+        };
+        assert_eq!(name, expected);
+        house.until(door, Put { key: "after", ..GOOD }, "ok", async || ()).await;
+        house.check_unwritten(&key).await;
+    }
 }

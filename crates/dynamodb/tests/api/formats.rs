@@ -71,7 +71,8 @@ fn a_program_and_its_answer_have_these_bytes() {
             00000001 01 00000001 69  00000001 01 00000001 70  00000001 01 00000001 73  00000001 01 00000005 73686f776e
         03 0000000b 01 0170 010161 0173 020102  00000001 02
         00000001 00000001 01 00000001 6e  01 00000003 02 02 00000003 03820b 02 02 00000003 03820b 03";
-    assert_eq!(last_program(&node).1, bytes(expected));
+    // Limits need the units of each write.
+    assert_eq!(last_program(&node).1, bytes(&expected.replace("05 00 00", "05 00 01")));
     assert_eq!(evaluate(&bytes(expected), None).answer, bytes("01 01 00000008 01 016e 0203038215 00000000"));
 }
 

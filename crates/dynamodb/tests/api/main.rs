@@ -8,6 +8,7 @@ mod global_indexes;
 mod index_upkeep;
 mod items;
 mod known_bad;
+mod limits;
 mod memory;
 mod messages;
 mod ranges;

@@ -11,13 +11,17 @@ use dynamo_item::{Error, partition_of};
 use parking_lot::MutexGuard;
 pub use serde_json::{Value as Json, json};
 
-use crate::memory::{Memory, State};
+use crate::{
+    limits::Counted,
+    memory::{Memory, State},
+};
 
 pub const MINUTE_MS: u64 = 60_000;
 
 pub struct Node {
     pub rights: Rights,
     pub volumes_encrypted: bool,
+    pub meter: Option<Counted>,
     memory: Arc<Memory>,
     pub api: Api,
 }
@@ -61,7 +65,13 @@ pub fn key(partition: &str, sort: usize) -> Json {
 
 impl Node {
     pub fn empty() -> Node {
-        Node { rights: Rights::all(), volumes_encrypted: false, memory: Arc::default(), api: Api::default() }
+        Node {
+            rights: Rights::all(),
+            volumes_encrypted: false,
+            meter: None,
+            memory: Arc::default(),
+            api: Api::default(),
+        }
     }
 
     pub fn with_table(sort_type: &str) -> Node {
@@ -87,7 +97,8 @@ impl Node {
         let of_streams = Operation::from_target(&format!("DynamoDBStreams_20120810.{operation}"));
         let operation = of_streams.or_else(|_| Operation::from_target(&format!("DynamoDB_20120810.{operation}")))?;
         let setting = &Setting { region: "here", host: "node:1", volumes_encrypted: self.volumes_encrypted };
-        let call = Call { operation, body: body.into(), rights: &self.rights, meter: None, setting };
+        let meter = self.meter.as_ref().map(|meter| meter as _);
+        let call = Call { operation, body: body.into(), rights: &self.rights, meter, setting };
         finish(&self.memory, self.api.call(&*self.memory, call))
             .result
             .map(|answer| serde_json::from_slice(&answer).unwrap())

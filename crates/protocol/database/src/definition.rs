@@ -41,7 +41,7 @@ pub struct Definition {
     pub deletion_protection: bool,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
-    /// Its settings without effect.
+    /// Its throughput, and its settings without effect.
     pub billing: Billing,
     /// Its global indexes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -75,7 +75,7 @@ pub struct GlobalIndexDefinition {
     pub sort_key: Vec<String>,
     /// The attributes that it shows besides the keys, unless it shows all.
     pub projected: Option<Vec<String>>,
-    /// Its settings without effect.
+    /// Its throughput, and its settings without effect.
     pub billing: Billing,
     /// The table that clients read. `None` until the index is filled for the first time.
     pub serving: Option<u64>,
@@ -164,7 +164,8 @@ pub struct IndexDefinition {
     pub projected: Option<Vec<String>>,
 }
 
-/// Settings without effect. They are kept so that tools find what they have set. Pairs are for reads and writes.
+/// A cluster may limit a table to its throughput. The other settings are kept only so that tools find what they have
+/// set. Pairs are for reads and writes.
 ///
 /// A node ignores the fields here that it does not know, and drops them when it changes the definition.
 #[derive(Clone, Default, Serialize, Deserialize)]

@@ -1,0 +1,62 @@
+//! What the audit log says about changes, refused callers and audited tables, and what it never says.
+
+use dynamo_test_cluster::cluster::PATIENCE;
+use serde_json::{Value, json};
+
+use super::{DOORS, Door, GOOD, House, Put};
+
+impl House {
+    /// Waits for a line with these fields. Returns the fields of all lines.
+    async fn audited(&self, wanted: Value) -> Vec<Value> {
+        let began = std::time::Instant::now();
+        loop {
+            let logs = Vec::from_iter(self.nodes.names().iter().map(|name| self.nodes.log(name))).concat();
+            let lines = logs.lines().filter(|line| line.ends_with(r#""target":"dynamo_node::audit"}"#));
+            let lines = Vec::from_iter(lines.inspect(|line| assert!(line.is_ascii(), "{line}")));
+            assert!(!logs.contains("-secret-") && !logs.contains("vvvv"), "{logs}");
+            let all =
+                Vec::from_iter(lines.iter().map(|line| serde_json::from_str::<Value>(line).unwrap()["fields"].take()));
+            if all.iter().any(|line| wanted.as_object().unwrap().iter().all(|(name, value)| line[name] == *value)) {
+                return all;
+            }
+            assert!(began.elapsed() < PATIENCE, "{wanted} is not in {lines:#?}");
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_and_refused_callers_get_a_line_and_a_flood_gets_few() {
+    let house = House::new(&json!({})).await;
+    let change =
+        |operation, dataset| json!({"event": "change", "operation": operation, "dataset": dataset, "result": "ok"});
+    house.audited(change("Admin/CreateBucket", "things")).await;
+    for (door, name) in DOORS.into_iter().zip(["grpc", "frames", "http", "dynamodb"]) {
+        house.knocker.put(door, Put { who: Some("reader"), ..GOOD }).await;
+        house.knocker.put(door, Put { who: None, ..GOOD }).await;
+        // A second refusal of the same kind within a minute gets no line.
+        if matches!(door, Door::Grpc | Door::DynamoDb) {
+            let caller = if door == Door::Grpc { "token:read.reader" } else { "key:reader" };
+            house.audited(json!({"event": "denied", "door": name, "caller": caller})).await;
+        }
+    }
+
+    let arn = house.call("DescribeTable", &json!({"TableName": "things"})).await["Table"]["TableArn"].take();
+    house.call("TagResource", &json!({"ResourceArn": arn, "Tags": [{"Key": "dynamo:audit", "Value": "writes"}]})).await;
+    house.call("GetItem", &json!({"TableName": "things", "Key": {"k": {"S": "first"}}})).await;
+    assert_eq!(house.knocker.put(Door::DynamoDb, Put { bytes: 9, ..GOOD }).await.0, "ok");
+    let lines = house.audited(json!({"event": "data", "caller": "key:writer", "dataset": "things"})).await;
+    let data = Vec::from_iter(lines.iter().filter(|line| line["event"] == "data"));
+    assert!(matches!(data[..], [line] if line["operation"] == "PutItem"), "{data:?}");
+    assert!(data[0]["from"].as_str().unwrap().starts_with("127.0.0.1:"));
+
+    let hostile = "a\n\u{1b}[2J\u{202e}\"}";
+    house.call("CreateBackup", &json!({"TableName": "things", "BackupName": hostile})).await;
+    house.audited(json!({"operation": "CreateBackup", "result": "ValidationException"})).await;
+    for number in 0..200 {
+        house.knocker.call(&format!("{number}-guess"), "ListTables", &json!({})).await;
+    }
+    house.call("DeleteTable", &json!({"TableName": "things"})).await;
+    let lines = house.audited(change("DeleteTable", "things")).await;
+    assert!(lines.iter().filter(|line| line["event"] == "denied").count() <= 50, "{lines:?}");
+}

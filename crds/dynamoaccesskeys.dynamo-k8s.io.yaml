@@ -86,8 +86,8 @@ spec:
                 type: array
               readUnits:
                 description: |-
-                  The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of 4 KiB.
-                  Default: no limit. It needs release 0.4.
+                  The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
+                  4 KiB. Default: no limit. It needs release 0.4.
                 maximum: 1000000000.0
                 minimum: 1.0
                 type: integer

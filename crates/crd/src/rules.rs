@@ -238,7 +238,8 @@ pub const TABLE_LIMITS_NEED_THEIR_RELEASE: Check = always(
     ".version",
     "!has(self.dynamodb) || !has(self.dynamodb.tableLimits) || self.dynamodb.tableLimits == 'Ignore' || \
      !has(self.version) || !(self.version.startsWith('0.2.') || self.version.startsWith('0.3.'))",
-    "nodes before release 0.4 would not start with dynamodb.tableLimits: set version to 0.4.0 or later, or leave it out",
+    "nodes before release 0.4 would not start with dynamodb.tableLimits: set version to 0.4.0 or later, or leave it \
+     out",
 );
 
 /// Users may not set the keys that the operator sets. Unknown keys are left to the operator to find: keys have no

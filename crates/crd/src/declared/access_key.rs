@@ -48,8 +48,8 @@ pub struct DynamoAccessKeySpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
     pub manage: Vec<String>,
-    /// The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of 4 KiB.
-    /// Default: no limit. It needs release 0.4.
+    /// The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
+    /// 4 KiB. Default: no limit. It needs release 0.4.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub read_units: Option<u32>,

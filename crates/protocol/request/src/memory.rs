@@ -1,8 +1,8 @@
 //! Decides how much memory a request reserves from the [`Host`], at the node that coordinates it.
 //!
-//! A request rarely knows the size of its record beforehand. It reserves the size that the key had last time, and asks
-//! for more when the record is larger. If the host has no more, the request drops all that it holds, waits until the
-//! whole amount is free, and begins again. So no request waits while it holds memory.
+//! A request learns the size of its record only when it reads it. So it reserves the size that the key had last time,
+//! and asks for more if the record is larger. If the host has no more, the request gives back all of its memory. It
+//! waits until the whole amount is free, and begins again. So no request waits while it holds memory.
 
 use std::sync::Arc;
 

@@ -109,8 +109,8 @@ impl<E: Engine> Recent<E> {
                 let began = Instant::now();
                 let found = self.engine.get(Space::Data, key)?;
                 self.note_time(began, 0);
-                // Stores a copy, because the engine's value may be a slice of a whole block. A huge one fills its block.
-                // If a commit came in between, the cache refuses it.
+                // Stores a copy, because the engine's value may be a slice of a whole block. A huge one fills its
+                // block. If a commit came in between, the cache refuses it.
                 let kept = |found: &Bytes| {
                     if found.len() > HUGE_BYTES { found.clone() } else { Bytes::copy_from_slice(found) }
                 };

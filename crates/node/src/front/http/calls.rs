@@ -38,7 +38,7 @@ const LISTING_TIME: Duration = Duration::from_secs(5);
 
 type Served = Result<(StatusCode, Content), Problem>;
 
-/// Who asks, and what the client knows the request by.
+/// The caller of a request, and the request's ids.
 #[derive(Clone, Copy)]
 struct Asker<'a> {
     visitor: &'a Arc<Visitor>,

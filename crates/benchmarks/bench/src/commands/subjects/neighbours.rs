@@ -25,7 +25,7 @@ const QUIET_KEYS: u64 = 1000;
 const QUIET_CLIENTS: usize = 256;
 const LARGE_BYTES: usize = 300 << 10;
 const FORGET_S: f64 = 3.0;
-/// The clients repeat this many calls to each of the three nodes. They are signed beforehand.
+/// The clients repeat this many calls to each of the three nodes. They are signed only once.
 const PREPARED: u64 = 256;
 
 #[derive(Debug, clap::Args)]

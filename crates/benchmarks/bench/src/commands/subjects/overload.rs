@@ -1,7 +1,9 @@
 //! `dynamo-bench overload`: what a cluster does with three times the load that it can bear, and afterwards.
 //!
-//! The peak is the rate of 192 clients that wait for their answers. The overload comes at a fixed rate from many more
-//! connections, and repeats no call. A probe writes to the same table all the time, 20 times a second.
+//! The peak is the rate of 192 clients that wait for their answers, before the overload and after it. The overload
+//! comes at a fixed rate from many more connections, and repeats no call. It falls behind its rate while all of these
+//! wait. Its first seconds are not counted, because it opens its connections then. A probe writes to the same table
+//! before and after it, 20 times a second.
 
 use std::time::Duration;
 
@@ -9,7 +11,7 @@ use anyhow::Result;
 use serde_json::json;
 
 use super::neighbours::{Busy, prepared};
-use super::testbed::{Builds, flat_out};
+use super::testbed::{Builds, flat_out, pause};
 use super::{Lab, at_least};
 use crate::commands::session::PATIENCE;
 use crate::workload::{draw::fresh, open, open::Offer, repeated::Counted, tally::quantile_ms};
@@ -17,6 +19,7 @@ use crate::workload::{draw::fresh, open, open::Offer, repeated::Counted, tally::
 const PEAK_CLIENTS: u64 = 192;
 const PROBE_RATE: f64 = 20.0;
 const AFTER_S: u64 = 8;
+const OPENING_S: u64 = 3;
 
 #[derive(Debug, clap::Args)]
 pub struct Flags {
@@ -48,14 +51,20 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
             bed.settle().await?;
 
             // At its end the flood gives up, and closes its connections.
-            let flooded = open::run(flood.clone(), &offer(3.0 * peak, flags.seconds, Duration::ZERO)).await?;
-            let served = flood.done() as f64 / flags.seconds as f64;
+            let (offer_s, opened) = (OPENING_S + flags.seconds, async {
+                pause(OPENING_S as f64).await;
+                flood.done()
+            });
+            let overload = offer(3.0 * peak, offer_s, Duration::ZERO);
+            let (flooded, at_first) = tokio::join!(open::run(flood.clone(), &overload), opened);
+            let (flooded, served) = (flooded?, (flood.done() - at_first) as f64 / flags.seconds as f64);
             drop(flood);
             let after = open::run(probe, &offer(PROBE_RATE, AFTER_S, PATIENCE)).await?;
+            let peak = (peak + flat_out(&with(PEAK_CLIENTS)?, flags.seconds).await?.rate()) / 2.0;
             let each_second = after.slices.iter().map(|second| quantile_ms(&second.tally.all(), 0.5));
             lab.report(json!({
                 "what": format!("{load:?}").to_lowercase(), "store": store, "peak_per_s": peak.round(),
-                "served_per_s": served.round(), "refused_per_s": flooded.tally.failed / flags.seconds,
+                "served_per_s": served.round(), "refused_per_s": flooded.tally.failed / offer_s,
                 "example": flooded.tally.example, "normal_p50_ms": quantile_ms(&normal.tally.all(), 0.5),
                 "after_p50_ms": Vec::from_iter(each_second), "after_failed": after.tally.errors(),
             }))?;

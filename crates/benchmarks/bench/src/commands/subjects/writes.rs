@@ -113,10 +113,8 @@ fn load(api: &Api, kind: Write, clients: usize) -> Arc<impl Counted + use<>> {
                     }
                     json!({ "Put": { "TableName": "sorted", "Item": item } })
                 }));
-                (
-                    "TransactWriteItems",
-                    json!({ "TransactItems": puts, "ClientRequestToken": (kind != Write::NoToken).then(|| hex_text(32)) }),
-                )
+                let token = (kind != Write::NoToken).then(|| hex_text(32));
+                ("TransactWriteItems", json!({ "TransactItems": puts, "ClientRequestToken": token }))
             }
         };
         api.call(client, operation, &body).await.map(|_| Answer::Written)

@@ -3,9 +3,8 @@
 import itertools
 import time
 
-from botocore.exceptions import ClientError
-
 from access import becomes, save, section, user
+from botocore.exceptions import ClientError
 from support import create, expect, key
 
 UNITS = 5

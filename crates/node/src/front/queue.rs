@@ -120,7 +120,7 @@ impl Queue {
     }
 
     fn begin_next(&self, mut turns: MutexGuard<'_, Turns<Waiter>>, now_us: u64) {
-        let begun: SmallVec<[_; 4]> = std::iter::from_fn(|| turns.next()).collect();
+        let begun: SmallVec<[_; 4]> = std::iter::from_fn(|| turns.next_turn()).collect();
         drop(turns);
         for ((ticket, next), seat) in begun {
             ticket.take_seat(seat, now_us);

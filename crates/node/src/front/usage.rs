@@ -20,11 +20,17 @@ const PAIRS_MAX: usize = 500;
 const OTHER: &str = "(other)";
 
 pub(super) struct UsageMetrics {
-    /// By caller, and then by table.
-    pairs: RwLock<(HashMap<Arc<str>, HashMap<Box<str>, Series>>, usize)>,
+    pairs: RwLock<Pairs>,
     other: Series,
     waiting: Gauge,
     delay: Gauge,
+}
+
+#[derive(Default)]
+struct Pairs {
+    /// By caller, and then by table.
+    callers: HashMap<Arc<str>, HashMap<Box<str>, Series>>,
+    number: usize,
 }
 
 struct Series {
@@ -59,12 +65,12 @@ impl UsageMetrics {
 
     fn with(&self, caller: &Caller, dataset: &str, count: impl FnOnce(&Series)) {
         let pairs = self.pairs.read();
-        match pairs.0.get(caller.name()).and_then(|datasets| datasets.get(dataset)) {
+        match pairs.callers.get(caller.name()).and_then(|datasets| datasets.get(dataset)) {
             Some(series) => return count(series),
-            None if pairs.1 >= PAIRS_MAX => return count(&self.other),
+            None if pairs.number >= PAIRS_MAX => return count(&self.other),
             None => drop(pairs),
         }
-        let (callers, number) = &mut *self.pairs.write();
+        let Pairs { callers, number } = &mut *self.pairs.write();
         count(callers.entry(caller.name().clone()).or_default().entry(dataset.into()).or_insert_with(|| {
             *number += 1;
             Series::new(caller.name(), dataset)

@@ -265,7 +265,8 @@ impl<W> Turns<W> {
         Ok(())
     }
 
-    /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`Turns::next`] afterwards.
+    /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`Turns::next_turn`]
+    /// afterwards.
     pub fn finish(&mut self, now_us: u64, seat: Seat, cost: Cost) {
         self.advance(now_us);
         if self.period < seat.period + PERIODS as u64 {
@@ -290,7 +291,7 @@ impl<W> Turns<W> {
     }
 
     /// A waiting call that may begin now. Repeat this until there is none.
-    pub fn next(&mut self) -> Option<(W, Seat)> {
+    pub fn next_turn(&mut self) -> Option<(W, Seat)> {
         while self.waiting.calls > 0 && self.running[0].all < self.window.size {
             let caller = self.rota.next().expect("the caller of each waiting call is in line");
             let party = self.callers.get_mut(&caller).expect("a caller stays while it is in line");
@@ -316,7 +317,7 @@ impl<W> Turns<W> {
     }
 
     /// Adapts the window to the delay that the node has just measured in its queues. Returns the calls that have waited
-    /// for too long. Call [`Turns::next`] afterwards.
+    /// for too long. Call [`Turns::next_turn`] afterwards.
     pub fn tick(&mut self, now_us: u64, delay_us: u64) -> Vec<W> {
         self.advance(now_us);
         let used = std::mem::replace(&mut self.used, self.running[0].all);

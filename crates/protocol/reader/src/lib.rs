@@ -112,7 +112,7 @@ impl<'a, E: From<Unreadable>> Reader<'a, E> {
             value |= u64::from(byte & 0x7f) << shift;
             match byte {
                 0 => return Err(Unreadable::NotCanonical("a number with leading zeroes").into()),
-                ..0x80 => return Ok(value),
+                1..0x80 => return Ok(value),
                 _ => {}
             }
         }

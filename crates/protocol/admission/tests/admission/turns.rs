@@ -96,7 +96,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 later.push((now_us + TICK_US, Event::Tick));
             }
         }
-        for (call, seat) in begun.into_iter().chain(std::iter::from_fn(|| turns.next())) {
+        for (call, seat) in begun.into_iter().chain(std::iter::from_fn(|| turns.next_turn())) {
             busy_until_us = busy_until_us.max(now_us) + u64::from(apps[call.0].cost) * UNIT_US;
             let stall_us = if world.has_stalls && busy_until_us.is_multiple_of(11) { 2_000_000 } else { 0 };
             later.push((busy_until_us + world.trip_us + stall_us, Event::Ends(call, seat)));
@@ -206,7 +206,7 @@ proptest! {
                     }
                 }
             }
-            while let Some((call, seat)) = turns.next() {
+            while let Some((call, seat)) = turns.next_turn() {
                 seats.push(seat);
                 ended.push(call);
             }

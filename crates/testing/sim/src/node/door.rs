@@ -166,7 +166,7 @@ impl Node {
                 }
             }
         }
-        while let Some(((visit, _), seat)) = self.door.turns.next() {
+        while let Some(((visit, _), seat)) = self.door.turns.next_turn() {
             self.enter(visit, Some(seat), kernel);
         }
     }

@@ -14,7 +14,7 @@ pub const TICK_US: u64 = 10_000;
 pub(crate) const FLOOR: u64 = 16;
 /// A lone caller has this much before it has shown that the cluster can take more.
 const OPEN: u64 = 2048;
-/// Without a light flow the window stays larger than this.
+/// Without a light flow the window does not shrink below this.
 const ALONE_FLOOR: u64 = 512;
 /// A peer's report counts for this long.
 const REPORT_US: u64 = 2_000_000;
@@ -25,7 +25,7 @@ pub(crate) enum Target {
     /// A light flow shares the cluster with a busy one that reads.
     BesideReads = 1_500,
     /// The same with one that writes. Writes share their syncs, so they need some queue.
-    BesideWrites = 4_000,
+    BesideWrites = 5_000,
     /// No flow would gain by short queues, and longer ones would add no throughput.
     Alone = 80_000,
 }
@@ -96,6 +96,6 @@ impl Window {
             false if is_shared && delay_us < target_us / 4 => size + size / 16,
             false => size + difference.min(size / if is_shared { 16 } else { 2 }),
         };
-        self.size = next.max(if is_shared { FLOOR } else { ALONE_FLOOR });
+        self.size = next.max(if is_shared { FLOOR } else { ALONE_FLOOR.min(size) });
     }
 }

@@ -74,9 +74,14 @@ impl Endpoint {
             }
         };
         connection.write_all(request.as_bytes()).await?;
-        let answer = read_answer(&mut connection).await?;
-        self.idle.lock().push((connection, Instant::now()));
-        answer
+        let (head, body) = read_answer(&mut connection).await?;
+        // A node ends each connection after a minute.
+        if !head.contains("\r\nconnection: close\r\n") {
+            self.idle.lock().push((connection, Instant::now()));
+        }
+        let status = head.split(' ').nth(1).unwrap_or_default();
+        ensure!(status == "200", "status {status}: {}", String::from_utf8_lossy(&body));
+        Ok(body)
     }
 
     /// Prepares a call. Each node accepts it for 15 minutes.
@@ -89,9 +94,8 @@ impl Endpoint {
     }
 }
 
-/// A node always sends the length, and writes the names of headers in lower case. After the inner error the connection
-/// is still good.
-async fn read_answer(connection: &mut Connection) -> Result<Result<Vec<u8>>> {
+/// A node always sends the length, and writes the names of headers in lower case. Returns the head and the body.
+async fn read_answer(connection: &mut Connection) -> Result<(String, Vec<u8>)> {
     let mut head = String::with_capacity(256);
     while !head.ends_with("\r\n\r\n") {
         ensure!(connection.read_line(&mut head).await? > 0, "the node has closed the connection");
@@ -99,10 +103,5 @@ async fn read_answer(connection: &mut Connection) -> Result<Result<Vec<u8>>> {
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; length.context("the answer has no length")?.parse()?];
     connection.read_exact(&mut body).await?;
-    let status = head.split(' ').nth(1).unwrap_or_default();
-    Ok(if status == "200" {
-        Ok(body)
-    } else {
-        Err(anyhow::anyhow!("status {status}: {}", String::from_utf8_lossy(&body)))
-    })
+    Ok((head, body))
 }

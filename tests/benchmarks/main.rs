@@ -146,3 +146,22 @@ fn typed_compares_two_pairs_of_loads() {
     let rows = like_published("typed", &mut bench("typed --pairs 1 --seconds 1 --keys 100"));
     assert!(rows.iter().all(|row| positive(&row["ratio"])), "{rows:?}");
 }
+
+#[test]
+fn neighbours_serves_a_quiet_table_beside_each_load() {
+    let rows =
+        like_published("neighbours", &mut bench("neighbours --rounds 1 --seconds 1 --clients 6 --scanned-mib 1"));
+    assert!(rows.iter().all(|row| positive(&row["p99_ms"]) && row["failed"] == 0), "{rows:?}");
+}
+
+#[test]
+fn overload_probes_the_time_after_a_flood() {
+    let rows = like_published("overload", &mut bench("overload --rounds 1 --seconds 1 --clients 30"));
+    assert!(rows.iter().all(|row| row["after_failed"] == 0), "{rows:?}");
+}
+
+#[test]
+fn writes_measures_each_kind() {
+    let rows = like_published("writes", &mut bench("writes --rounds 1 --seconds 1"));
+    assert!(rows.iter().all(|row| positive(&row["us_per_call"])), "{rows:?}");
+}

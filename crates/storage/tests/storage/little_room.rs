@@ -42,7 +42,11 @@ fn compact_within(engine: &FjallEngine, folder: &Path, room: u64) -> Compacted {
 fn filled(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
     let numbers = (0..(40 * MIB) as u32 / length as u32).map(|number| number.wrapping_mul(2_654_435_761));
     let values: Vec<_> = numbers.map(|number| (number, noise(number.into(), length))).collect();
-    change(engine, values.iter().map(|(number, value)| (*number, Some(value.clone()))));
+    // Memtables that wait for their flush become one file, which would take more room to rewrite.
+    for some in values.chunks(200) {
+        change(engine, some.iter().map(|(number, value)| (*number, Some(value.clone()))));
+        until("it has flushed", || engine.stats().flushes_waiting == 0);
+    }
     values.into_iter().collect()
 }
 

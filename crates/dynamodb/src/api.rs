@@ -56,12 +56,14 @@ pub struct Setting<'a> {
     pub host: &'a str,
     /// Whether the node's configuration declares this. Otherwise no description of a table shows an encryption.
     pub volumes_encrypted: bool,
+    /// Whether `CreateTable` drops the definitions of attributes that are no key, instead of refusing them.
+    pub allow_unused_attributes: bool,
 }
 
 impl<'a> Setting<'a> {
     /// For a call that does not come over HTTP.
     pub fn of_region(region: &'a str) -> Self {
-        Self { region, host: "", volumes_encrypted: false }
+        Self { region, host: "", volumes_encrypted: false, allow_unused_attributes: false }
     }
 }
 

@@ -40,6 +40,8 @@ pub const CODE_METADATA: &str = "dynamo-code";
 /// Metadata key for the name of a cluster. Peers send it when they open a stream. A client sends the name of its
 /// cluster, once it knows it, with each call and each session. A node answers a session with its own.
 pub const CLUSTER_METADATA: &str = "dynamo-cluster";
+/// With this header, the DynamoDB port of a node on loopback tells a caller on its machine where its clients' port is.
+pub const ENDPOINT_HEADER: &str = "x-dynamo-endpoint";
 /// Metadata key of a replica stream: the sender's node id.
 pub const NODE_METADATA: &str = "dynamo-node";
 /// Metadata key of a replica stream: the id of the node that the sender expects.

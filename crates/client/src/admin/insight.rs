@@ -30,7 +30,21 @@ impl Client {
     /// # Errors
     /// No node answers, or the numbers are outside their limits.
     pub async fn hot_keys(&self, duration: Duration, top: u32) -> Result<v1::HotKeysResponse, Error> {
-        let request = v1::HotKeysRequest { duration_ms: duration.as_millis().try_into().unwrap_or(u32::MAX), top };
+        self.hot_keys_of_table("", duration, top).await
+    }
+
+    /// The same for one DynamoDB table and its indexes. Nodes before release 0.4.0 count everything.
+    ///
+    /// # Errors
+    /// As for [`Client::hot_keys`].
+    pub async fn hot_keys_of_table(
+        &self,
+        table: &str,
+        duration: Duration,
+        top: u32,
+    ) -> Result<v1::HotKeysResponse, Error> {
+        let duration_ms = duration.as_millis().try_into().unwrap_or(u32::MAX);
+        let request = v1::HotKeysRequest { duration_ms, top, table: table.to_owned() };
         // The node also waits for its slowest peer.
         self.call_once(
             None,

@@ -33,6 +33,18 @@ impl Client {
         self.admin(status).await
     }
 
+    /// The cluster as the node with this client address sees it.
+    ///
+    /// # Errors
+    /// The node does not answer.
+    pub async fn status_at(&self, address: &str) -> Result<v1::StatusResponse, Error> {
+        let service = |channel| AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
+        let status =
+            async |mut admin: AdminClient<NodeChannel>| admin.status(StatusRequest {}).await.map(Response::into_inner);
+        let late = |_| Error::new(Code::Timeout, format!("{address} did not answer in time"));
+        timeout(self.shared.attempt(), self.call_one(address, service, &status)).await.map_err(late)?
+    }
+
     /// Accepts the possible loss that [`Client::status`] reports under this id. That ends the report, and recovers no
     /// data. It succeeds if the cluster reports none.
     ///

@@ -14,7 +14,7 @@ use crate::{
     parameters::parse,
     program::{Change, Program, Wanted, Written},
     schema::{KeyAttribute, Origin, Schema, index_keys},
-    tables::template,
+    tables::{self, template},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, Type, Value, number::Number, text},
 };
 
@@ -39,6 +39,11 @@ impl ItemFormat {
     /// Reads and checks a definition.
     pub fn of_definition(definition: &str) -> Result<Self> {
         Self::new(&template::read(definition)?)
+    }
+
+    /// Checks the parameters of `CreateTable`, as a node would. They may have a `TimeToLiveSpecification`.
+    pub fn of_new_table(parameters: &str) -> Result<Self> {
+        Self::new(&tables::check_new(parameters.as_bytes())?)
     }
 
     /// Reads `{"Item": {...}}`, with the checks of `PutItem`. Returns the item's key, and the item as it is stored.

@@ -212,5 +212,5 @@ async fn create(context: &mut Context<'_>, name: &str, definition: Definition) -
         return Err(error("TableAlreadyExistsException", format!("Table already exists: {name}")));
     };
     context.used = vec![table.name.clone()];
-    Ok(json!({ "TableDescription": describe::table(&table, &describe::Counts::new(), &context.call) }))
+    Ok(json!({ "TableDescription": describe::table(&table, &describe::Counts::default(), &context.call) }))
 }

@@ -19,8 +19,13 @@ use crate::{
     streams::names,
 };
 
-/// The sizes of a table and of its global indexes, by id.
-pub(crate) type Counts = BTreeMap<u64, Count>;
+/// The sizes of a table and of its global indexes.
+#[derive(Default)]
+pub(crate) struct Counts {
+    by_id: BTreeMap<u64, Count>,
+    /// A partition has not answered, so the sizes are too small.
+    is_partial: bool,
+}
 
 /// The table whose size stands for the index's.
 fn counted(index: &GlobalIndexDefinition) -> Option<u64> {
@@ -32,10 +37,10 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
     let ids = Vec::from_iter(table.definition.global_indexes.iter().filter_map(counted).chain([table.id.0]));
     let in_partition = |partition: u16| ids.iter().map(move |id| eventual(partition, TableId(*id), Action::Count));
     let requests = backend.partitions().iter().flat_map(|each| in_partition(each.0)).collect();
-    let (mut responses, mut counts) = (send_all(backend, requests, CONCURRENCY), Counts::new());
+    let (mut responses, mut counts) = (send_all(backend, requests, CONCURRENCY), Counts::default());
     while let Some((position, response)) = responses.next().await {
-        let Ok(count) = response.count() else { break };
-        let sum = counts.entry(ids[position % ids.len()]).or_default();
+        let Ok(count) = response.count() else { return Counts { is_partial: true, ..counts } };
+        let sum = counts.by_id.entry(ids[position % ids.len()]).or_default();
         *sum = Count { items: sum.items + count.items, bytes: sum.bytes + count.bytes };
     }
     counts
@@ -43,7 +48,7 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
 
 pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
     let (definition, id, region) = (&table.definition, table.id.0, call.setting.region);
-    let count = counts.get(&id).copied().unwrap_or_default();
+    let count = counts.by_id.get(&id).copied().unwrap_or_default();
     let arn = table_arn(region, &table.name);
     let status = match definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
         _ if definition.deleting => "DELETING",
@@ -62,6 +67,10 @@ pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
         "TableSizeBytes": count.bytes,
         "DeletionProtectionEnabled": definition.deletion_protection,
     });
+    if counts.is_partial {
+        // DynamoDB has no such member, and SDKs ignore it.
+        description["CountsAreIncomplete"] = true.into();
+    }
     if !definition.indexes.is_empty() {
         description["LocalSecondaryIndexes"] = definition.indexes.iter().map(|its| index(table, its, &arn)).collect();
     }
@@ -138,7 +147,7 @@ fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
 }
 
 fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str, is_deleted: bool) -> Json {
-    let count = counted(index).and_then(|id| counts.get(&id).copied()).unwrap_or_default();
+    let count = counted(index).and_then(|id| counts.by_id.get(&id).copied()).unwrap_or_default();
     let status = match (index.serving, index.filling) {
         _ if is_deleted => "DELETING",
         (None, _) => "CREATING",
@@ -163,7 +172,7 @@ fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str,
 
 /// Shows an index that the call has deleted, as DynamoDB does.
 pub(super) fn add_deleted(index: &GlobalIndexDefinition, description: &mut Json) {
-    let deleted = global_index(index, &Counts::new(), description["TableArn"].as_str().unwrap_or_default(), true);
+    let deleted = global_index(index, &Counts::default(), description["TableArn"].as_str().unwrap_or_default(), true);
     let others = description["GlobalSecondaryIndexes"].as_array().cloned().unwrap_or_default();
     description["GlobalSecondaryIndexes"] = others.into_iter().chain([deleted]).collect();
 }

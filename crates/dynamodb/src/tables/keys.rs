@@ -81,7 +81,7 @@ fn check_element(element: &Attribute, at: &str, kind: (&str, &Option<String>), k
 }
 
 /// A definition that has only the keys and indexes. The input has passed [`check_members`].
-pub(super) fn define(input: &Input) -> Result<Definition> {
+pub(super) fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
     let (partition_key, sort_key) = key_schema(input.key_schema.as_deref())?;
     let mut definition = Definition { partition_key, sort_key, ..Definition::default() };
     for attribute in input.attribute_definitions.as_deref().unwrap_or_default() {
@@ -105,6 +105,10 @@ pub(super) fn define(input: &Input) -> Result<Definition> {
             definition.global_indexes.push(global::define(index, input)?);
         }
         global::check_limits(&definition)?;
+    }
+    if allow_unused_attributes {
+        let used = Vec::from_iter(in_use(&definition).into_iter().map(str::to_owned));
+        definition.attributes.retain(|(name, _)| used.contains(name));
     }
     check_attributes(&definition).map(|()| definition)
 }

@@ -97,18 +97,26 @@ async fn change(
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
     context.check(Access::Manage, name)?;
-    let (definition, view) = (define(input)?, input.view()?);
+    let (definition, view) = (define(input, context.call.setting.allow_unused_attributes)?, input.view()?);
     let (table, true) = context.catalog.find_or_create(context.backend, name, definition, view).await? else {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
     };
     context.used.push(table.name.clone());
-    Ok(json!({ "TableDescription": describe::table(&table, &Counts::new(), &context.call) }))
+    Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), &context.call) }))
 }
 
-fn define(input: &Input) -> Result<Definition> {
+/// Applies the checks of `CreateTable` to its parameters, and those of `UpdateTimeToLive` if they have its own.
+pub(crate) fn check_new(parameters: &[u8]) -> Result<Definition> {
+    let input: Input = parse(parameters)?;
+    table_name(input.table_name.as_deref()).and(input.view())?;
+    input.time_to_live_specification.iter().try_for_each(|_| input.time_to_live().map(drop))?;
+    define(&input, false)
+}
+
+fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
     input.check_supported()?;
     all(settings::check_billing(input).into_iter().chain(keys::check_members(input)))?;
-    let mut definition = keys::define(input)?;
+    let mut definition = keys::define(input, allow_unused_attributes)?;
     settings::initial(input, &mut definition).map(|()| definition)
 }
 
@@ -151,7 +159,7 @@ async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     recovery::check_no_backup_runs(context.backend, name).await?;
     let deleted = context.catalog.delete(context.backend, name, check_unprotected).await?;
     let table = found(context, name, deleted)?;
-    Ok(json!({ "TableDescription": describe::table(&table, &Counts::new(), &context.call) }))
+    Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), &context.call) }))
 }
 
 fn check_unprotected(definition: &Definition) -> Result<()> {

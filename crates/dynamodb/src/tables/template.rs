@@ -28,7 +28,7 @@ const SETTINGS: [&str; 12] = [
 
 pub(crate) fn read(template: &str) -> Result<Definition> {
     let input: Input = parse(template.as_bytes())?;
-    let mut definition = define(&input)?;
+    let mut definition = define(&input, false)?;
     let settings: Map<String, Json> = parse(template.as_bytes())?;
     if let Some(name) = settings.keys().find(|name| !SETTINGS.contains(&name.as_str())) {
         refuse!("this release does not know the table setting {name}: use the release that wrote it");

@@ -96,7 +96,8 @@ impl Node {
     pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
         let of_streams = Operation::from_target(&format!("DynamoDBStreams_20120810.{operation}"));
         let operation = of_streams.or_else(|_| Operation::from_target(&format!("DynamoDB_20120810.{operation}")))?;
-        let setting = &Setting { region: "here", host: "node:1", volumes_encrypted: self.volumes_encrypted };
+        let setting =
+            &Setting { host: "node:1", volumes_encrypted: self.volumes_encrypted, ..Setting::of_region("here") };
         let meter = self.meter.as_ref().map(|meter| meter as _);
         let call = Call { operation, body: body.into(), rights: &self.rights, meter, setting };
         finish(&self.memory, self.api.call(&*self.memory, call))

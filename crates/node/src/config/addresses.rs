@@ -4,7 +4,7 @@
 //! such an address reaches its own machine, and perhaps another cluster there. So the node never gives it out. Clients
 //! get the host of the node's address for peers, with the port on which the node listens for clients.
 
-use super::{Config, MemberConfig};
+use super::{Config, MemberConfig, TlsMode};
 
 /// The host of `host:port`, if others can connect to it. An IPv6 address keeps its brackets.
 fn host_of(address: &str) -> Option<&str> {
@@ -55,6 +55,13 @@ impl Config {
         }
         this.client_address = this.told_to_clients();
         this
+    }
+
+    /// Where clients reach this node's DynamoDB API. `None` if that is off, or if no host is known.
+    pub fn dynamodb_url(&self) -> Option<String> {
+        let address = with_host(self.dynamodb.listen.as_deref()?, host_of(&self.this_node().client_address))?;
+        let has_tls = self.tls.mode == Some(TlsMode::Tls) || self.dynamodb.certificate_file.is_some();
+        Some(format!("{}://{address}", if has_tls { "https" } else { "http" }))
     }
 
     /// The same with addresses as they were given.

@@ -56,6 +56,8 @@ pub struct DynamoDbConfig {
     pub stream_retention_min_ms: u64,
     /// Makes global indexes and streams show each acknowledged write at once. Each read of them asks all partitions.
     pub deliver_before_reads: bool,
+    /// Makes `CreateTable` drop the definitions of attributes that are no key. AWS refuses them.
+    pub allow_unused_attributes: bool,
     /// Which throughput in a table's definition limits the table.
     pub table_limits: TableLimits,
     /// Milliseconds for which an unused limit of a key or a table saves up its units.
@@ -82,6 +84,7 @@ impl Default for DynamoDbConfig {
             stream_retention_ms: StreamLimits::default().retention_ms,
             stream_retention_min_ms: StreamLimits::default().retention_min_ms,
             deliver_before_reads: false,
+            allow_unused_attributes: false,
             table_limits: TableLimits::Ignore,
             burst_ms: 1000,
         }
@@ -90,7 +93,7 @@ impl Default for DynamoDbConfig {
 
 impl DynamoDbConfig {
     /// The keys that nodes of release 0.2 refuse.
-    pub(super) const NEWER_KEYS: [&str; 10] = [
+    pub(super) const NEWER_KEYS: [&str; 11] = [
         "max_age_ms",
         "quiet_ms",
         "allowed_origins",
@@ -99,6 +102,7 @@ impl DynamoDbConfig {
         "stream_retention_ms",
         "stream_retention_min_ms",
         "deliver_before_reads",
+        "allow_unused_attributes",
         "table_limits",
         "burst_ms",
     ];

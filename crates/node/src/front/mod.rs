@@ -71,6 +71,8 @@ pub struct Front {
     /// Identifies the callers of the clients' port. Without it, each of them may do everything.
     tls: Option<Arc<NodeTls>>,
     anonymous: Caller,
+    /// Empty if the node does not serve that API.
+    dynamodb_url: String,
     queue: Queue,
     limits: Mutex<Limits>,
     table_limits: TableLimits,
@@ -88,6 +90,7 @@ impl Front {
         Self {
             tls,
             anonymous: Caller::new(Caller::ANONYMOUS, Arc::new(Rights::all())),
+            dynamodb_url: config.dynamodb_url().unwrap_or_default(),
             queue: Queue::new(config, memory),
             limits: Mutex::new(Limits::new(config.dynamodb.burst_ms * 1000)),
             table_limits: config.dynamodb.table_limits,

@@ -223,6 +223,9 @@ impl Drop for Admitted {
         let is_timed = visitor.door == Door::DynamoDb || self.kind.is_data();
         let (part, ids) = (notes.slow.as_deref(), notes.ids.as_ref());
         let took_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
+        if self.kind.is_data() && notes.began_us != u64::MAX {
+            node.metrics.traffic.ended(took_us);
+        }
         let took_us = took_us.max(part.map_or(0, |part| part.took_us));
         if took_us >= node.requests.settings.slow_us {
             let (caller, dataset, waited_us) = (visitor.caller.name(), notes.dataset(), waited_us.unwrap_or(0));

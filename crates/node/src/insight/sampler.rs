@@ -52,7 +52,13 @@ pub struct Sampler {
     is_on: AtomicBool,
     /// Lock a batch before the samples.
     batches: [Mutex<Batch>; BATCHES],
-    samples: Mutex<Slab<[Sketch; MEASURES.len()]>>,
+    samples: Mutex<Slab<Sample>>,
+}
+
+struct Sample {
+    /// It counts only these datasets, or else all.
+    only: Option<Vec<TableId>>,
+    sketches: [Sketch; MEASURES.len()],
 }
 
 /// What the sketches have not counted yet. No two batches share a line of the cache.
@@ -70,7 +76,7 @@ struct Running<'a>(&'a Sampler, usize);
 impl Running<'_> {
     fn end(self) -> [Sketch; MEASURES.len()] {
         self.0.empty_all();
-        take(&mut self.0.samples.lock()[self.1])
+        take(&mut self.0.samples.lock()[self.1].sketches)
     }
 }
 
@@ -90,11 +96,12 @@ impl Sampler {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    fn begin(&self) -> Option<Running<'_>> {
+    fn begin(&self, only: Option<Vec<TableId>>) -> Option<Running<'_>> {
         self.empty_all();
         let mut samples = self.samples.lock();
         self.is_on.store(true, Ordering::Relaxed);
-        (samples.len() < SAMPLES_MAX).then(|| Running(self, samples.insert(Default::default())))
+        (samples.len() < SAMPLES_MAX)
+            .then(|| Running(self, samples.insert(Sample { only, sketches: Default::default() })))
     }
 
     fn count(&self, dataset: TableId, key: &[u8], usage: Usage) {
@@ -121,7 +128,10 @@ impl Sampler {
                 Usage::Write(bytes) => [0, 1, bytes],
             };
             let hash = xxh3_64_with_seed(key, dataset.0);
-            for (_, sketches) in samples.iter_mut() {
+            for (_, Sample { only, sketches }) in samples.iter_mut() {
+                if only.as_ref().is_some_and(|only| !only.contains(&dataset)) {
+                    continue;
+                }
                 for (sketch, amount) in sketches.iter_mut().zip(amounts).filter(|(_, amount)| *amount > 0) {
                     sketch.add(hash, dataset, key, amount as u64);
                 }
@@ -182,10 +192,12 @@ fn dataset_of(bucket: &BucketSettings) -> TableId {
     if bucket.table { TableId::of_bucket(name) } else { TableId(BUCKET | xxh3_64(name.as_bytes()) >> 2) }
 }
 
-/// Counts for a while.
-pub(super) async fn sample(node: &LocalNode, duration: Duration) -> Result<NodeSample, Refused> {
+/// Counts for a while: the DynamoDB table with this name, or everything if the name is empty.
+pub(super) async fn sample(node: &LocalNode, duration: Duration, table: &str) -> Result<NodeSample, Refused> {
+    let own = || KeySpace::all(&node.tables.database).into_iter().filter(|space| *space.table == *table);
+    let only = (!table.is_empty()).then(|| own().map(|space| space.id).collect());
     let busy = format!("{SAMPLES_MAX} other samples are running: nothing was counted; try again in a minute");
-    let running = node.sampler.begin().ok_or(Refused::new(ErrorCode::Overloaded, busy))?;
+    let running = node.sampler.begin(only).ok_or(Refused::new(ErrorCode::Overloaded, busy))?;
     tokio::time::sleep(duration).await;
     let sketches = running.end();
 
@@ -224,9 +236,9 @@ mod tests {
             let ranking = reads.ranking("reads", |_, key| HotKey { key: key.to_vec().into(), ..HotKey::default() });
             HashMap::<_, _>::from_iter(ranking.keys.into_iter().map(|its| (its.key, its.count as usize)))
         };
-        let long = sampler.begin().unwrap();
+        let long = sampler.begin(None).unwrap();
         read("before", 1);
-        let short = sampler.begin().unwrap();
+        let short = sampler.begin(None).unwrap();
         std::thread::scope(|scope| (0..=BATCHES).for_each(|_| drop(scope.spawn(|| read("both", BATCH_KEYS + 1)))));
         let both = (Bytes::from("both"), (BATCHES + 1) * (BATCH_KEYS + 1));
         assert_eq!(reads(short), [both.clone()].into());
@@ -237,7 +249,7 @@ mod tests {
     #[test]
     fn the_samples_are_limited_and_counting_ends_with_the_last_one() {
         let sampler = Sampler::default();
-        let mut running = Vec::from_iter(std::iter::from_fn(|| sampler.begin()));
+        let mut running = Vec::from_iter(std::iter::from_fn(|| sampler.begin(None)));
         assert_eq!(running.len(), SAMPLES_MAX);
         running.truncate(1);
         assert!(sampler.is_on());

@@ -63,12 +63,12 @@ impl InsightService {
         Ok(InsightPeerClient::new(self.peers.channel(id)?).max_decoding_message_size(PEER_MESSAGE_BYTES))
     }
 
-    async fn sample_of(&self, id: NodeId, request: HotKeysRequest) -> Result<NodeSample, Status> {
+    async fn sample_of(&self, id: NodeId, request: &HotKeysRequest) -> Result<NodeSample, Status> {
         let duration = checked_duration(request)?;
         if id == self.node.cluster.me {
-            return sample(&self.node, duration).await.map_err(status);
+            return sample(&self.node, duration, &request.table).await.map_err(status);
         }
-        let call = async { self.peer(id)?.sample(self.peers.request(id, request)?).await };
+        let call = async { self.peer(id)?.sample(self.peers.request(id, request.clone())?).await };
         // A longer sample also waits longer, for nodes that are overloaded.
         self.peers.wait(id, duration + GRACE.max(duration / 5), call).await
     }
@@ -77,7 +77,8 @@ impl InsightService {
         let node = &self.node;
         if id == node.cluster.me {
             let (requests, hints) = (node.metrics.requests(), node.store.counters().hints());
-            return Ok(NodeLoad { name: self.name(id), requests, clock_ms: node.clock.now_us() / 1000, hints });
+            let (clock_ms, traffic) = (node.clock.now_us() / 1000, Some(node.metrics.traffic.report()));
+            return Ok(NodeLoad { name: self.name(id), requests, clock_ms, hints, traffic });
         }
         let call = async { self.peer(id)?.own_load(self.peers.request(id, LoadRequest {})?).await };
         self.peers.wait(id, GRACE, call).await
@@ -107,7 +108,7 @@ impl InsightService {
     }
 }
 
-fn checked_duration(request: HotKeysRequest) -> Result<Duration, Status> {
+fn checked_duration(request: &HotKeysRequest) -> Result<Duration, Status> {
     if (100..=60_000).contains(&request.duration_ms) && (1..=KEYS).contains(&(request.top as usize)) {
         return Ok(Duration::from_millis(request.duration_ms.into()));
     }
@@ -132,13 +133,13 @@ fn why_missing(status: &Status) -> String {
 impl Insight for InsightService {
     async fn hot_keys(&self, request: Request<HotKeysRequest>) -> Result<Response<HotKeysResponse>, Status> {
         let (ticket, request) = admitted(request);
-        checked_duration(request)?;
+        checked_duration(&request)?;
         let mut report =
             HotKeysResponse { began_ms: Clock::wall_ms(), duration_ms: request.duration_ms, ..Default::default() };
         let mut nodes = Vec::from_iter(self.nodes().into_iter().map(|(id, _)| (self.name(id), id)));
         nodes.sort();
         let (samples, mut rankings) =
-            (join_all(nodes.iter().map(|its| self.sample_of(its.1, request))).await, Vec::new());
+            (join_all(nodes.iter().map(|its| self.sample_of(its.1, &request))).await, Vec::new());
         for ((name, id), sample) in nodes.into_iter().zip(samples) {
             match sample {
                 Ok(sample) => {
@@ -189,7 +190,7 @@ impl Insight for InsightService {
 #[tonic::async_trait]
 impl InsightPeer for InsightService {
     async fn sample(&self, request: Request<HotKeysRequest>) -> Result<Response<NodeSample>, Status> {
-        self.sample_of(self.node.cluster.me, admit_peer(&self.node, request)?).await.map(Response::new)
+        self.sample_of(self.node.cluster.me, &admit_peer(&self.node, request)?).await.map(Response::new)
     }
 
     async fn own_load(&self, request: Request<LoadRequest>) -> Result<Response<NodeLoad>, Status> {

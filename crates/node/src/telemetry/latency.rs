@@ -4,6 +4,45 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use dynamo_transfer::Watch;
+use dynamo_wire::v1;
+
+/// The reads and writes of the node's own clients since its start, for the console's charts.
+#[derive(Default)]
+pub struct Traffic {
+    latencies: Counts,
+    mishaps: [AtomicU64; 3],
+}
+
+/// Why a call has not succeeded.
+#[derive(Clone, Copy)]
+pub enum Mishap {
+    /// The cluster could not serve it.
+    Failed,
+    /// It was wrong, or not allowed.
+    Rejected,
+    /// It was refused for the load or for a limit.
+    Throttled,
+}
+
+impl Traffic {
+    /// A call has run for this long, whatever its result is.
+    pub fn ended(&self, us: u64) {
+        self.latencies.record(us);
+    }
+
+    /// A call has not succeeded.
+    pub fn note(&self, mishap: Mishap) {
+        self.mishaps[mishap as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// All counts.
+    pub fn report(&self) -> v1::Traffic {
+        let [failed, rejected, throttled] = self.mishaps.each_ref().map(|count| count.load(Ordering::Relaxed));
+        let counts = self.latencies.0.iter().map(|bucket| bucket.load(Ordering::Relaxed)).enumerate();
+        let used = counts.filter(|(_, count)| *count > 0).map(|(bucket, count)| (Counts::upper(bucket), count));
+        v1::Traffic { calls_by_latency: used.collect(), failed, rejected, throttled }
+    }
+}
 
 /// A histogram of latencies. Each power of two has sixteen buckets, so a quantile is exact to a sixteenth.
 struct Counts([AtomicU64; Counts::BUCKETS]);

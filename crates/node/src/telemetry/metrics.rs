@@ -13,11 +13,13 @@ use metrics::{
 use crate::{
     cluster::compaction::phase_name,
     store::LocalStore,
-    telemetry::latency::{Fared, Foreground, Quantiles},
+    telemetry::latency::{Fared, Foreground, Mishap, Quantiles, Traffic},
 };
 
 /// The metrics of the node.
 pub struct NodeMetrics {
+    /// What the console charts.
+    pub traffic: Traffic,
     get_seconds: Histogram,
     put_seconds: Histogram,
     siblings: Histogram,
@@ -315,6 +317,7 @@ impl NodeMetrics {
             collect_given_up: Grown::new("dynamo_collect_rounds_given_up", &[]),
             collect_waiting: gauge!("dynamo_collect_waiting_for"),
             latency: Quantiles::default(),
+            traffic: Traffic::default(),
             foreground: Foreground::default(),
         }
     }
@@ -398,6 +401,13 @@ impl NodeMetrics {
     /// A request was answered with an error.
     pub fn refused(&self, code: ErrorCode) {
         self.refused[code as usize].increment(1);
+        self.traffic.note(match code {
+            ErrorCode::Overloaded => Mishap::Throttled,
+            ErrorCode::InvalidArgument | ErrorCode::UnknownBucket | ErrorCode::BadContext | ErrorCode::NotAllowed => {
+                Mishap::Rejected
+            }
+            _ => Mishap::Failed,
+        });
     }
 
     /// The 95th percentile of recent gets in microseconds, if there were enough. Each call halves the weight of older

@@ -211,8 +211,10 @@ fn report(description: &Value, status: &mut DynamoTableStatus) {
         item_count: index["ItemCount"].as_u64().unwrap_or_default(),
     };
     status.table_id = Some(text(&description["TableId"]));
-    status.item_count = description["ItemCount"].as_u64();
-    status.table_size_bytes = description["TableSizeBytes"].as_u64();
+    if description["CountsAreIncomplete"] != true {
+        status.item_count = description["ItemCount"].as_u64();
+        status.table_size_bytes = description["TableSizeBytes"].as_u64();
+    }
     status.latest_stream_arn = description["LatestStreamArn"].as_str().map(str::to_owned);
     status.global_secondary_indexes = list(&description["GlobalSecondaryIndexes"]).map(index).collect();
     status.backfill = None;

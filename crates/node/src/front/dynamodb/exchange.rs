@@ -22,6 +22,7 @@ use crate::{
         budget::{Overrun, Reservation},
     },
     system::clock::Clock,
+    telemetry::latency::Mishap,
 };
 
 const JSON: &str = "application/x-amz-json-1.0";
@@ -57,7 +58,7 @@ impl Port {
                 self.refuse(error)
             }
             (_, &Method::POST, _) => self.post(&head, &mut body, from, &id).await,
-            (_, &Method::GET | &Method::HEAD, "/") => self.health(),
+            (_, &Method::GET | &Method::HEAD, "/") => self.health(from),
             (Ok(Some(_)), &Method::OPTIONS, _) => answer(200, TEXT, Bytes::new()),
             _ => answer(404, TEXT, "<UnknownOperationException/>\n".into()),
         };
@@ -84,11 +85,18 @@ impl Port {
         answer(error.status(), JSON, error.to_json())
     }
 
-    fn health(&self) -> Answer {
-        match self.api.is_serving() {
+    fn health(&self, from: Option<SocketAddr>) -> Answer {
+        let mut answer = match self.api.is_serving() {
             true => answer(200, TEXT, "healthy: dynamodb\n".into()),
             false => answer(503, TEXT, "the node is starting or stopping\n".into()),
+        };
+        // So the command `dynamo` finds a sandbox or a local cluster by the only port that its user knows.
+        let is_near = from.is_some_and(|from| from.ip().to_canonical().is_loopback());
+        if let Some(address) = self.client_port_on_loopback.filter(|_| is_near) {
+            let address = address.to_string().try_into().expect("an address is ASCII");
+            answer.headers_mut().insert(dynamo_wire::ENDPOINT_HEADER, address);
         }
+        answer
     }
 
     async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> Answer {
@@ -110,6 +118,9 @@ impl Port {
             }
         };
         self.api.metrics.answered(name, &outcome, began.elapsed());
+        if let Some(mishap) = outcome.result.as_ref().err().and_then(mishap_of) {
+            self.api.node.metrics.traffic.note(mishap);
+        }
         match outcome.result {
             Ok(json) => self.counted(200, json, reservation),
             Err(error) => self.counted(error.status(), error.to_json(), reservation),
@@ -170,7 +181,9 @@ impl Port {
             }
             Ok(reservation) => {
                 drop(for_body);
-                let setting = Setting { region: &region, host, volumes_encrypted: self.volumes_encrypted };
+                let (volumes_encrypted, allow_unused_attributes) =
+                    (self.volumes_encrypted, self.allow_unused_attributes);
+                let setting = Setting { region: &region, host, volumes_encrypted, allow_unused_attributes };
                 return (self.api.call(ticket, operation, body, &setting).await, reservation);
             }
             Err(overrun) => overrun.into(),
@@ -196,6 +209,16 @@ impl Port {
                 (operation.unwrap_or_default(), error.name()),
             );
         }
+    }
+}
+
+/// `None` for a condition that does not hold, which applications expect.
+fn mishap_of(error: &ApiError) -> Option<Mishap> {
+    match error.name() {
+        "ConditionalCheckFailedException" | "TransactionCanceledException" => None,
+        _ if error.status() >= 500 => Some(Mishap::Failed),
+        _ if error.may_pass() => Some(Mishap::Throttled),
+        _ => Some(Mishap::Rejected),
     }
 }
 

@@ -4,6 +4,7 @@
 //! the port ends a connection with an answer wherever it can: when the connection is old, and when the node stops.
 
 use std::{
+    net::SocketAddr,
     pin::pin,
     sync::{
         Arc,
@@ -81,6 +82,13 @@ impl Listener {
             transfer: Duration::from_millis(config.dynamodb.transfer_ms),
             origins: Origins::new(&config.dynamodb),
             volumes_encrypted: config.dynamodb.volumes_encrypted,
+            allow_unused_attributes: config.dynamodb.allow_unused_attributes,
+            client_port_on_loopback: config
+                .node
+                .client_listen
+                .parse()
+                .ok()
+                .filter(|at: &SocketAddr| at.ip().is_loopback()),
             max_age: Duration::from_millis(config.dynamodb.max_age_ms),
             quiet: Duration::from_millis(config.dynamodb.quiet_ms),
             grace: Duration::from_millis(config.timeouts.drain_ms) / 5,
@@ -110,6 +118,9 @@ pub struct Port {
     pub(super) transfer: Duration,
     pub(super) origins: Origins,
     pub(super) volumes_encrypted: bool,
+    pub(super) allow_unused_attributes: bool,
+    /// The address of the clients' port, if only this machine can reach it.
+    pub(super) client_port_on_loopback: Option<SocketAddr>,
     idle: Duration,
     max_age: Duration,
     quiet: Duration,

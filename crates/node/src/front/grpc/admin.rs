@@ -163,7 +163,8 @@ impl Admin for AdminService {
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();
         let (cluster, possible_loss) = (self.node.cluster.name.clone(), self.node.losses.possible());
-        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch: view.ring().epoch(), nodes, possible_loss }))
+        let (ring_epoch, dynamodb_url) = (view.ring().epoch(), self.node.front.dynamodb_url.clone());
+        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch, nodes, possible_loss, dynamodb_url }))
     }
 
     async fn create_bucket(

@@ -5,14 +5,18 @@
 //! - `input`: the records of a file or a stream, also for `dynamo load`
 //! - `checkpoint`: the file from which an interrupted command resumes
 //! - `export`, `import`: the two directions
+//! - `plain`: items as plain JSON
+//! - `definitions`: the tables in templates, data models and manifests, for `dynamo table create` and `--seed`
 
 pub mod checkpoint;
+pub mod definitions;
 pub mod export;
 mod header;
 pub mod import;
 pub mod input;
 mod line;
 mod manifest;
+pub mod plain;
 
 use std::{fmt, path::Path};
 
@@ -111,12 +115,4 @@ fn check_local(path: &Path) -> Result<(), Failure> {
          s3 sync`. `dynamo backup` uses S3 directly",
         path.display()
     )))
-}
-
-/// Adds to a failure what has happened to the data, and what to do.
-fn explained(failure: Failure, more: &str) -> Failure {
-    match failure {
-        Failure::Told(exit, message) => Failure::Told(exit, format!("{}. {more}", message.trim_end_matches('.'))),
-        other => other,
-    }
 }

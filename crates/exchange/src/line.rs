@@ -215,7 +215,9 @@ fn explain(text: &[u8], error: &serde_json::Error) -> String {
     } else if !is_foreign(text) {
         without_line(&error.to_string())
     } else {
-        "it has neither \"key\" nor \"Item\": to store whole JSON documents, use `dynamo load --key-field`".to_owned()
+        "it has neither \"key\" nor \"Item\": for the items of a DynamoDB table, add --table NAME. To store whole JSON \
+         documents in a bucket, use `dynamo load --key-field`"
+            .to_owned()
     }
 }
 

@@ -198,6 +198,11 @@ pub fn is_in(folder: &Path) -> bool {
         || exports_in(folder).is_ok_and(|exports| !exports.is_empty())
 }
 
+/// As [`is_in`], but a folder `data` alone is no sign.
+pub fn is_export(folder: &Path) -> bool {
+    [SUMMARY, ROOT].iter().any(|name| folder.join(name).exists())
+}
+
 pub fn not_found(folder: &Path) -> String {
     format!(
         "{} has no {ROOT}/*/{SUMMARY}, so it is no export or an unfinished one: give the folder of a whole export, or \

@@ -51,6 +51,23 @@ impl Failure {
         Self::Told(Exit::Unavailable, format!("{doing}: {error}"))
     }
 
+    /// The message. It is empty if there is nothing left to tell.
+    pub fn message(&self) -> &str {
+        match self {
+            Self::Told(_, message) => message,
+            Self::Silent(_) | Self::BrokenPipe => "",
+        }
+    }
+
+    /// Adds what has happened to the data, and what to do.
+    #[must_use]
+    pub fn and(self, more: &str) -> Self {
+        match self {
+            Self::Told(exit, message) => Self::Told(exit, format!("{}. {more}", message.trim_end_matches('.'))),
+            other => other,
+        }
+    }
+
     /// Prints the message to standard error, and returns the exit code.
     pub fn report(self) -> ExitCode {
         match self {

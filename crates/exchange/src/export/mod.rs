@@ -22,7 +22,7 @@ use self::{
     part::Part,
     sink::Sink,
 };
-use super::{Name, check_prefix, data_type, explained, header, item_format, keeps_siblings, line::Encoding};
+use super::{Name, check_prefix, data_type, header, item_format, keeps_siblings, line::Encoding};
 
 /// The form of an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -99,7 +99,7 @@ impl Export {
         if cluster.partial && self.name.find(&cluster.datasets).and_then(Dataset::bucket).is_none() {
             cluster = records.describe(Coverage::Unspecified).await?;
         }
-        let advice = "`dynamo bucket list` and `aws dynamodb list-tables` show the names";
+        let advice = "`dynamo bucket list` and `dynamo table list` show the names";
         let dataset = self.name.find(&cluster.datasets).ok_or_else(|| self.name.missing(&cluster.datasets, advice))?;
         let encoding = self.encoding(dataset)?;
         let mut state = State {
@@ -126,7 +126,7 @@ impl Export {
         if self.shows_progress {
             progress.stage(format!("exporting {}", dataset.name()));
         }
-        let path = copy(pages, sink, &mut state, progress).await.map_err(|failure| explained(failure, advice))?;
+        let path = copy(pages, sink, &mut state, progress).await.map_err(|failure| failure.and(advice))?;
         Ok(Exported { counts: state.counts, resumed_keys, path })
     }
 

@@ -16,7 +16,7 @@ use super::{Export, Format, State, part::PartWriter};
 use crate::{
     check_local,
     checkpoint::{Checkpoint, Pace},
-    explained, line, manifest,
+    line, manifest,
 };
 
 const RESUME: &str = "The export is incomplete. Fix the cause, and run the command again with --resume";
@@ -82,7 +82,7 @@ fn take_over(export: &Export, path: &Path, checkpoint: &Checkpoint, state: &mut 
         }
         return Ok(());
     }
-    match checkpoint.load::<State>().map_err(|failure| explained(failure, START_OVER))? {
+    match checkpoint.load::<State>().map_err(|failure| failure.and(START_OVER))? {
         Some(saved) if saved.subject != state.subject || saved.position.partitions != state.position.partitions => {
             return Err(refusal(path, &format!("holds {}, not {}. {START_OVER}", saved.subject, state.subject)));
         }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_dynamodb::portable::ItemFormat;
 use dynamo_terminal::progress::counted;
 use dynamo_wire::{DataType, v1::Record};
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
@@ -18,8 +19,6 @@ use crate::{
     keeps_siblings,
     line::{self, Line},
 };
-
-const NO_ITEM: &str = r#"it is no item in DynamoDB JSON, where each value names its type, as in {"id": {"S": "a"}}"#;
 
 /// A record, a line that needs no write, or what is wrong with the line.
 pub type Decoded = Result<Option<Entry>, String>;
@@ -74,8 +73,15 @@ impl<'a> Decoder<'a> {
     /// Fails if the following lines must not be imported either.
     pub fn decode(&mut self, place: &Place, text: Text) -> Result<Decoded, String> {
         self.digest = xxh3_64_with_seed(text.as_deref().unwrap_or_default(), self.digest);
-        if let Some(table) = &place.table {
-            self.check_name(&Name::Table(table.to_string())).map_err(|why| format!("{place}: {why}"))?;
+        match place.table.as_ref().map(|table| Name::Table(table.to_string())) {
+            None if self.import.is_one_of_several => return Ok(text.and(Err("it does not name its table".to_owned()))),
+            Some(own) if own != self.target.name && self.import.is_one_of_several => return Ok(Ok(None)),
+            Some(own) if own != self.target.name && place.has_other_tables => {
+                return Err(format!(
+                    "{place}: the request writes to several tables: give it as a file, without --table"
+                ));
+            }
+            own => own.iter().try_for_each(|own| self.check_name(own)).map_err(|why| format!("{place}: {why}"))?,
         }
         let record = match text.and_then(|text| self.read(&text)) {
             Ok(Line::Header(header)) => {
@@ -164,7 +170,10 @@ impl<'a> Decoder<'a> {
             Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {
                 Ok(line_of(Record { key, sort_key, values: vec![item], ..Record::default() }))
             }
-            Some(Err(_)) if line::is_foreign(text) => Err(NO_ITEM.to_owned()),
+            Some(Err(_)) if line::is_foreign(text) => {
+                let key = self.target.format.as_ref().map(ItemFormat::show_schema).unwrap_or_default();
+                Err(format!("it is no item of this table, whose key is {key}"))
+            }
             Some(Err(error)) => match Line::read(text)? {
                 Line::Item => Err(line::without_line(error.message())),
                 Line::Key { .. } => Err("it is a key of a bucket, and no item: use --bucket".to_owned()),

@@ -1,15 +1,15 @@
 //! Finds the items in the JSON that AWS's tools read and write: a bare item, the answer to a Scan or Query, and a
-//! request to BatchWriteItem. Each item becomes a line `{"Item": ...}`. Only its table can tell whether it is valid.
+//! request to BatchWriteItem. It also takes an item in plain JSON. Each item becomes a line `{"Item": ...}`. Only its
+//! table can tell whether it is valid.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
-use serde_json::Value;
+use serde_json::{Value, value::RawValue};
 
-use crate::input::Text;
-
-const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "M", "L", "SS", "NS", "BS"];
+use super::sheet::{Declared, TYPES};
+use crate::{input::Text, plain};
 
 /// What one JSON object of the input holds.
 pub enum Document {
@@ -17,8 +17,8 @@ pub enum Document {
     Line(Text),
     /// An answer to a Scan or Query.
     Page { items: Vec<Text>, is_last: bool },
-    /// A request to BatchWriteItem.
-    Writes { table: String, items: Vec<Text> },
+    /// A request to BatchWriteItem: the items of each table.
+    Writes(Vec<(String, Vec<Text>)>),
 }
 
 /// An item as a line. It takes much less memory than a `Value`, and an answer may hold a whole table.
@@ -59,7 +59,8 @@ struct BatchWrite {
 }
 
 impl Document {
-    pub fn of(text: Text) -> Self {
+    /// Plain JSON counts as an item only if it has the key of the `declared` table.
+    pub fn of(text: Text, declared: Option<&Declared>) -> Self {
         // Files that were joined with `cat` have byte order marks in the middle.
         let json = text.as_deref().unwrap_or_default();
         let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
@@ -75,6 +76,10 @@ impl Document {
                 return Self::Line(Ok(line_of(json)));
             }
         }
+        if let Some(declared) = declared.filter(|declared| has_plain_key(json, declared)) {
+            let item = plain::item(json, |name| declared.type_of(name) == Some("B"));
+            return Self::Line(item.map(|item| ItemLine::from(item).0));
+        }
         if let Ok(ScanPage { items, last_evaluated_key, next_token }) = serde_json::from_slice(json)
             // A table may have the name `Items`, too.
             && !items.first().is_some_and(|item| item.0.starts_with(br#"{"Item":{"PutRequest":{"Item":"#))
@@ -86,17 +91,20 @@ impl Document {
         serde_json::from_slice(json).or_else(|_| whole()).map_or_else(|_| Self::Line(text.clone()), Self::of_writes)
     }
 
-    fn of_writes(mut tables: RequestItems) -> Self {
-        let names = Vec::from_iter(tables.keys().map(String::as_str)).join(", ");
-        let Some((table, writes)) = tables.pop_first().filter(|_| tables.is_empty()) else {
-            return Self::Line(Err(format!("it has to write to one table, not to [{names}]: make a file for each")));
-        };
-        let items = writes.into_iter().map(|write| match write {
+    fn of_writes(tables: RequestItems) -> Self {
+        let item = |write| match write {
             WriteRequest::PutRequest { item } => Ok(item.0),
             WriteRequest::DeleteRequest(_) => Err("it is a DeleteRequest, and an import deletes no keys".to_owned()),
-        });
-        Self::Writes { table, items: items.collect() }
+        };
+        Self::Writes(
+            tables.into_iter().map(|(table, writes)| (table, writes.into_iter().map(item).collect())).collect(),
+        )
     }
+}
+
+fn has_plain_key(json: &[u8], declared: &Declared) -> bool {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).unwrap_or_default();
+    declared.key_names().all(|key| members.get(key).is_some_and(|value| !value.get().starts_with(['{', '['])))
 }
 
 fn line_of(item: &[u8]) -> Bytes {
@@ -109,9 +117,10 @@ mod tests {
 
     #[test]
     fn no_document_causes_a_panic() {
+        let declared = Declared::of_keys(&[("a".to_owned(), "S".to_owned())]);
         bolero::check!().with_iterations(500).for_each(|rubbish: &[u8]| {
-            for begin in ["{", r#"{"a":{"S":"#, r#"{"Items":["#, r#"{"T":[{"PutRequest":{"Item":"#] {
-                let _ = Document::of(Ok([begin.as_bytes(), rubbish].concat().into()));
+            for begin in ["{", r#"{"a":"","b":"#, r#"{"a":{"S":"#, r#"{"Items":["#, r#"{"T":[{"PutRequest":{"Item":"#] {
+                let _ = Document::of(Ok([begin.as_bytes(), rubbish].concat().into()), declared.as_ref());
             }
         });
     }

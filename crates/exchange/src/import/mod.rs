@@ -4,13 +4,14 @@
 mod decode;
 mod documents;
 mod files;
+mod items;
 mod resume;
 mod sheet;
 mod source;
 mod target;
 mod writer;
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use bytes::Bytes;
 use dynamo_client::Records;
@@ -21,6 +22,7 @@ use dynamo_terminal::{
 use dynamo_wire::v1::Coverage;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::files::ending;
 use self::{
     decode::{Decoder, Entry},
     resume::Resume,
@@ -28,7 +30,8 @@ use self::{
     target::Target,
     writer::Writer,
 };
-use super::{Name, explained};
+pub use self::{items::Items, sheet::TYPES};
+use super::Name;
 
 /// The check of a file lists this many bad lines.
 const LISTED_MAX: usize = 20;
@@ -45,6 +48,7 @@ pub enum Winner {
 }
 
 /// What the user has asked for.
+#[derive(Clone)]
 pub struct Import {
     /// Files, folders, or `-` for standard input.
     pub paths: Vec<PathBuf>,
@@ -52,6 +56,10 @@ pub struct Import {
     pub name: Option<Name>,
     /// The names and types of a new table's key attributes.
     pub keys: Vec<(String, String)>,
+    /// The names and types of columns of CSV.
+    pub types: Vec<(String, String)>,
+    /// The input has requests to several tables, and this import takes those to its own.
+    pub is_one_of_several: bool,
     /// Only the keys that begin like this.
     pub prefix: Bytes,
     /// Which values stay if the cluster has a key already.
@@ -99,6 +107,59 @@ pub struct Imported {
 }
 
 impl Import {
+    /// The import of a seed. It keeps the values that the cluster has.
+    pub fn of_seed(paths: Vec<PathBuf>, name: Option<Name>) -> Self {
+        Self {
+            paths,
+            name,
+            keys: Vec::new(),
+            types: Vec::new(),
+            is_one_of_several: false,
+            prefix: Bytes::new(),
+            winner: Some(Winner::Cluster),
+            skip_bad_lines: false,
+            dry_run: false,
+            resume: false,
+            concurrency: 4,
+        }
+    }
+
+    /// Whether the files say where their records belong.
+    pub async fn is_named_by_input(&self) -> Result<bool, Failure> {
+        let source = Source::open(&self.paths, &Progress::default())?;
+        Ok(target::is_named(&source, source.read(None, None).first().await.map_err(refusal)?))
+    }
+
+    /// One import for each table that the files have requests to, or else only this one. If there are several, the
+    /// input of each has passed its check.
+    pub async fn for_each_table(self, records: &Records, progress: &Progress) -> Result<Vec<Self>, Failure> {
+        let tables = if self.name.is_none() { self.tables_in_requests().await? } else { BTreeSet::new() };
+        if tables.len() < 2 {
+            return Ok(vec![self]);
+        }
+        let of_table = |name| Self { name: Some(Name::Table(name)), is_one_of_several: true, ..self.clone() };
+        let imports = Vec::from_iter(tables.into_iter().map(of_table));
+        for import in &imports {
+            Self { dry_run: true, ..import.clone() }.run(records.clone(), progress).await?;
+        }
+        Ok(imports)
+    }
+
+    async fn tables_in_requests(&self) -> Result<BTreeSet<String>, Failure> {
+        let (mut tables, silent) = (BTreeSet::new(), Progress::default());
+        if !self.paths.iter().all(|path| path.is_file() && path != "/dev/stdin") {
+            return Ok(tables);
+        }
+        let mut batches = Source::open(&self.paths, &silent)?.read(None, None);
+        while let Some(batch) = batches.next(&silent).await.map_err(refusal)? {
+            tables.extend(batch.iter().filter_map(|(place, _)| place.table.as_deref().map(str::to_owned)));
+            if tables.is_empty() {
+                break;
+            }
+        }
+        Ok(tables)
+    }
+
     /// Checks the input, and writes its records.
     pub async fn run(&self, records: Records, progress: &Progress) -> Result<Imported, Failure> {
         let source = Source::open(&self.paths, progress)?;
@@ -196,7 +257,7 @@ impl Import {
         decoder.warnings(writer.counts.repeated).for_each(|warning| progress.note(warning));
         let read = read.and_then(|()| writer.finish(decoder.digest())).and_then(|()| decoder.check_end(&source.name));
         let advice = "The records up to there are imported. It is safe to run the import again";
-        read.map_err(|why| explained(Failure::Told(Exit::NotFound, why), advice))?;
+        read.map_err(|why| Failure::Told(Exit::NotFound, why).and(advice))?;
         decoder.count_warning().into_iter().for_each(|warning| progress.note(warning));
         Ok(())
     }
@@ -211,5 +272,5 @@ impl Counts {
 }
 
 fn refusal(why: String) -> Failure {
-    explained(Failure::usage(why), "Nothing was written")
+    Failure::usage(why).and("Nothing was written")
 }

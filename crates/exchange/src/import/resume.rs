@@ -8,10 +8,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Counts, Import, Winner, source::Source, target::Target};
-use crate::{
-    checkpoint::{Checkpoint, Pace},
-    explained,
-};
+use crate::checkpoint::{Checkpoint, Pace};
 
 const START_OVER: &str = "Nothing was written. To start over, leave out --resume";
 
@@ -47,7 +44,7 @@ impl Resume {
         // A target that was deleted meanwhile needs all lines again.
         let saved = if import.resume && target.exists { checkpoint.load::<State>() } else { Ok(None) };
         let refusal = |why: &str| Failure::usage(format!("can't resume: {why}. {START_OVER}"));
-        let state = match saved.map_err(|failure| explained(failure, START_OVER))? {
+        let state = match saved.map_err(|failure| failure.and(START_OVER))? {
             Some(saved) if saved.digest != digest => {
                 return Err(refusal(&format!("{} has changed since the import was interrupted", source.name)));
             }

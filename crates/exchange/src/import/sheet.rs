@@ -1,7 +1,8 @@
 //! Reads CSV as spreadsheets save it, and turns each row into a line `{"Item": ...}`.
 //!
 //! The table's key decides what the file does not say: the header is the first row that names the key, and the
-//! separator is the one with which it does. Cells are strings, unless the table declares a type for their column.
+//! separator is the one with which it does. Cells are strings, unless the table, the header or the user gives
+//! their column a type.
 
 use std::{
     collections::VecDeque,
@@ -11,11 +12,14 @@ use std::{
 };
 
 use csv::{ByteRecord, ReaderBuilder};
+use dynamo_terminal::called;
 use serde_json::{Map, Value, json};
 
 use super::files::ending;
-use crate::input::Text;
+use crate::{input::Text, plain};
 
+/// DynamoDB's types.
+pub const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "M", "L", "SS", "NS", "BS"];
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header has to be within so many bytes and rows.
 const HEAD_BYTES: u64 = 256 << 10;
@@ -28,14 +32,16 @@ const BAD_QUOTES: &str = "its quotes do not match: enclose the whole cell in quo
 #[derive(Clone)]
 pub struct Declared {
     /// Names and types, those of the table's key first.
-    attributes: Vec<(String, String)>,
+    pub attributes: Vec<(String, String)>,
     /// How many belong to the table's key. The others are keys of indexes.
-    keys: usize,
+    pub keys: usize,
+    /// The types that the user has given to columns.
+    pub given: Vec<(String, String)>,
 }
 
 impl Declared {
     pub fn of_keys(keys: &[(String, String)]) -> Option<Self> {
-        (!keys.is_empty()).then(|| Self { attributes: keys.to_vec(), keys: keys.len() })
+        (!keys.is_empty()).then(|| Self { attributes: keys.to_vec(), keys: keys.len(), given: Vec::new() })
     }
 
     /// From the parameters of `CreateTable`.
@@ -46,15 +52,15 @@ impl Declared {
             |its: &Value| Some((its["AttributeName"].as_str()?.to_owned(), its["AttributeType"].as_str()?.to_owned()));
         let mut attributes = Vec::from_iter(definition["AttributeDefinitions"].as_array()?.iter().filter_map(pair));
         attributes.sort_by_key(|(name, _)| keys.iter().all(|key| key["AttributeName"] != *name));
-        Some(Self { attributes, keys: keys.len() })
+        Some(Self { attributes, keys: keys.len(), given: Vec::new() })
     }
 
-    fn key_names(&self) -> impl Iterator<Item = &str> {
+    pub fn key_names(&self) -> impl Iterator<Item = &str> {
         self.attributes.iter().take(self.keys).map(|(name, _)| name.as_str())
     }
 
-    fn type_of(&self, column: &str) -> &str {
-        self.attributes.iter().find(|(name, _)| name == column).map_or("S", |(_, kind)| kind)
+    pub fn type_of(&self, attribute: &str) -> Option<&str> {
+        self.attributes.iter().find(|(name, _)| name == attribute).map(|(_, kind)| kind.as_str())
     }
 }
 
@@ -79,6 +85,10 @@ pub fn read(
     let mut head = Vec::new();
     text.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
     let header = Header::find(&head, declared).map_err(io::Error::other)?;
+    let renamed = header.columns.iter().zip(&header.attributes).filter(|(column, (name, _))| !column.starts_with(name));
+    renamed.for_each(|(column, (name, _))| note(format!("the column {column:?} is taken as the attribute {name:?}")));
+    // For each column without a type: whether all its cells look like numbers. `None` while they are empty.
+    let mut numeric = vec![None; header.columns.len()];
     let mut rows = Rows::new(head.as_slice().chain(text), header.separator);
     while let Some(Row { line, is_well_quoted, cells }) = rows.next()? {
         let item = match line {
@@ -97,11 +107,25 @@ pub fn read(
                 let why = "is a header with the columns in another order: name the files, and do not join them";
                 return Err(io::Error::other(format!("line {line} {why}")));
             }
-            _ => header.item(&cells, declared),
+            _ => {
+                for (is_numeric, cell) in numeric.iter_mut().zip(&cells).filter(|(_, cell)| !cell.is_empty()) {
+                    *is_numeric = Some(*is_numeric != Some(false) && plain::is_number(cell));
+                }
+                header.item(&cells, declared)
+            }
         };
         if each(line, item).is_break() {
-            break;
+            return Ok(());
         }
+    }
+    let unsure = header.attributes.iter().zip(numeric).filter(|((_, kind), is)| kind.is_none() && *is == Some(true));
+    let flags = Vec::from_iter(unsure.map(|((name, _), _)| format!("--type {}", called::word(format!("{name}:N")))));
+    if !flags.is_empty() {
+        note(format!(
+            "cells that look like numbers are taken as strings, which no comparison with a number finds. To make \
+             them numbers, import with {} --winner file",
+            flags.join(" ")
+        ));
     }
     Ok(())
 }
@@ -113,6 +137,8 @@ struct Header {
     is_announced: bool,
     /// Spreadsheets add columns without a name.
     columns: Vec<String>,
+    /// The attribute of each column, and its type if it has one.
+    attributes: Vec<(String, Option<String>)>,
 }
 
 impl Header {
@@ -124,10 +150,18 @@ impl Header {
         let first_line = head.trim_ascii_start().split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default();
         let named = separator_in(first_line);
         let separators = named.map_or(SEPARATORS.to_vec(), |named| vec![named]);
-        let has_keys =
-            |row: &Row| declared.key_names().all(|key| row.cells.iter().any(|its| its.trim_ascii() == key.as_bytes()));
-        let found = separators.into_iter().flat_map(first_rows).filter(|(_, row)| has_keys(row));
-        let Some((separator, Row { line, is_well_quoted, cells })) = found.min_by_key(|(_, row)| row.line) else {
+        let has_keys = |row: &Row, is_key: fn(&str, &str) -> bool| {
+            let cells = || row.cells.iter().map(String::from_utf8_lossy);
+            declared.key_names().all(|key| cells().any(|cell| is_key(cell.trim(), key)))
+        };
+        let find = |is_key: fn(&str, &str) -> bool| {
+            let found = separators.iter().copied().flat_map(first_rows).filter(|(_, row)| has_keys(row, is_key));
+            found.min_by_key(|(_, row)| row.line)
+        };
+        let exact = find(|cell, key| cell == key);
+        let is_exact = exact.is_some();
+        let found = exact.or_else(|| find(|cell, key| typed_name(cell).0.eq_ignore_ascii_case(key)));
+        let Some((separator, Row { line, is_well_quoted, cells })) = found else {
             let keys = Vec::from_iter(declared.key_names().map(|key| format!("{key:?}"))).join(" and ");
             return Err(format!(
                 "it is no JSON, and as CSV it needs a header that names the key {keys}. It begins with {:?}",
@@ -136,18 +170,35 @@ impl Header {
         };
         let columns = if is_well_quoted { texts(&cells) } else { Err(BAD_QUOTES.to_owned()) };
         let columns = columns.map_err(|why| format!("line {line}: {why}"))?;
-        for (at, name) in columns.iter().enumerate() {
+        // A header that names the key exactly means all its names exactly.
+        let attribute = |column: &&str| {
+            let (name, kind) = if is_exact { (*column, None) } else { typed_name(column) };
+            let meant = declared.attributes.iter().find(|(own, _)| !is_exact && own.eq_ignore_ascii_case(name));
+            let name = meant.filter(|_| declared.type_of(name).is_none()).map_or(name, |(own, _)| own);
+            let given = declared.given.iter().rfind(|(own, _)| own == name).map(|(_, kind)| kind.as_str());
+            match (declared.type_of(name), given.or(kind)) {
+                (Some(own), Some(kind)) if own != kind => {
+                    Err(format!("{name} has the type {own} in the table, not {kind}"))
+                }
+                (own, kind) => Ok((name.to_owned(), own.or(kind).map(str::to_owned))),
+            }
+        };
+        let attributes = columns.iter().map(attribute).collect::<Result<Vec<_>, _>>()?;
+        for (at, (name, _)) in attributes.iter().enumerate() {
             if name.trim() != *name {
                 return Err(format!(
                     "line {line}: the column {name:?} has spaces around its name. Spaces are part of a cell, so remove \
                      them here and in the rows"
                 ));
-            } else if !name.is_empty() && columns[..at].contains(name) {
+            } else if !name.is_empty() && attributes[..at].iter().any(|(other, _)| other == name) {
                 return Err(format!("line {line}: two columns have the name {name:?}. Rename one"));
             }
         }
-        let is_announced = named.is_some() && line == 2;
-        Ok(Self { separator, line, is_announced, columns: columns.into_iter().map(str::to_owned).collect() })
+        if let Some((name, _)) = declared.given.iter().find(|(name, _)| attributes.iter().all(|its| its.0 != *name)) {
+            return Err(format!("line {line}: --type names {name:?}, and the header has no such column"));
+        }
+        let (is_announced, columns) = (named.is_some() && line == 2, columns.into_iter().map(str::to_owned).collect());
+        Ok(Self { separator, line, is_announced, columns, attributes })
     }
 
     /// Files that were joined with `cat` repeat it, perhaps with a byte order mark.
@@ -173,17 +224,30 @@ impl Header {
             ));
         }
         let mut item = Map::new();
-        for (name, cell) in self.columns.iter().zip(texts(cells)?).filter(|(_, cell)| !cell.is_empty()) {
-            let value = match declared.type_of(name) {
-                _ if name.is_empty() => return Err(format!("{cell:?} is in a column without a name: give it one")),
-                "N" => json!({ "N": self.number(cell.trim()).map_err(|why| format!("{name} is {cell:?}, {why}"))? }),
-                kind => json!({ kind: cell }),
-            };
-            item.insert(name.clone(), value);
+        for ((name, kind), cell) in self.attributes.iter().zip(texts(cells)?).filter(|(_, cell)| !cell.is_empty()) {
+            if name.is_empty() {
+                return Err(format!("{cell:?} is in a column without a name: give it one"));
+            }
+            let value = self.value(kind.as_deref().unwrap_or("S"), cell);
+            item.insert(name.clone(), value.map_err(|why| format!("{name} is {cell:?}, {why}"))?);
         }
         match declared.key_names().find(|key| !item.contains_key(*key)) {
             Some(key) => Err(format!("the cell of the key {key} is empty")),
             None => Ok(json!({ "Item": item }).to_string().into()),
+        }
+    }
+
+    fn value(&self, kind: &str, cell: &str) -> Result<Value, &'static str> {
+        let word = if matches!(kind, "BOOL" | "NULL") { cell.trim().to_lowercase() } else { String::new() };
+        let inner = |value: Value| json!({ kind: value });
+        match (kind, word.as_str()) {
+            ("S" | "B", _) => Ok(inner(cell.into())),
+            ("N", _) => self.number(cell.trim()).map(|number| inner(number.into())),
+            ("BOOL", "true" | "false") => Ok(inner((word == "true").into())),
+            ("BOOL", _) => Err("and a boolean is true or false"),
+            ("NULL", "true" | "null") => Ok(inner(true.into())),
+            ("NULL", _) => Err("and a column of type NULL has only null, true or empty cells"),
+            _ => plain::collection(kind, cell).ok_or("and its type needs a list or an object in JSON"),
         }
     }
 
@@ -204,6 +268,12 @@ impl Header {
             Ok(cell)
         }
     }
+}
+
+/// Splits a name such as `amount (N)`, as older consoles of AWS write it.
+fn typed_name(column: &str) -> (&str, Option<&str>) {
+    let split = column.strip_suffix(')').and_then(|rest| rest.rsplit_once(" ("));
+    split.filter(|(_, kind)| TYPES.contains(kind)).map_or((column, None), |(name, kind)| (name, Some(kind)))
 }
 
 /// Removes a byte order mark, and the quotes behind it.

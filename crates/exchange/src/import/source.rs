@@ -45,6 +45,8 @@ pub struct Place {
     item: Option<usize>,
     /// The table, if that JSON is a request that names one.
     pub table: Option<Arc<str>>,
+    /// That request also writes to other tables.
+    pub has_other_tables: bool,
 }
 
 impl fmt::Display for Place {
@@ -196,8 +198,10 @@ impl Reader {
             bytes = 0;
             send(mem::take(&mut batch))
         };
-        let (place, mut has_last_page) =
-            (|line| Place { file: file.clone(), line, item: None, table: None }, self.has_last_page);
+        let (place, mut has_last_page) = (
+            |line| Place { file: file.clone(), line, item: None, table: None, has_other_tables: false },
+            self.has_last_page,
+        );
         let ended = decompressed(input.into_bytes()).and_then(|bytes| {
             let mut text = BufReader::with_capacity(BEGIN_BYTES, dynamo_text::text(bytes));
             let is_csv = sheet::is_csv(path, text.fill_buf()?);
@@ -206,16 +210,22 @@ impl Reader {
                 return sheet::read(text, declared, note, |line, row| add(place(line), row));
             }
             input::split(text, LINE_BYTES_MAX, |line, text| {
-                let (table, items) = match Document::of(text) {
+                let lists = match Document::of(text, self.declared.as_ref()) {
                     Document::Line(text) => return add(place(line), text),
-                    Document::Writes { table, items } => (Some(Arc::from(table)), items),
+                    Document::Writes(tables) => {
+                        Vec::from_iter(tables.into_iter().map(|(name, its)| (Some(Arc::from(name)), its)))
+                    }
                     Document::Page { items, is_last } => {
                         has_last_page = has_last_page.max(Some(is_last));
-                        (None, items)
+                        vec![(None, items)]
                     }
                 };
-                let place = |item| Place { item: Some(item), table: table.clone(), ..place(line) };
-                (1..).zip(items).try_for_each(|(item, text)| add(place(item), text))
+                let has_other_tables = lists.len() > 1;
+                lists.into_iter().try_for_each(|(table, items)| {
+                    let place =
+                        |item| Place { item: Some(item), table: table.clone(), has_other_tables, ..place(line) };
+                    (1..).zip(items).try_for_each(|(item, text)| add(place(item), text))
+                })
             })
         });
         if !batch.is_empty() {

@@ -13,7 +13,7 @@ use super::{
 use crate::{Name, check_prefix, header, input::Text, item_format, line::Line};
 
 const HOW_TO_CREATE: &str = "The input does not say which attributes are the key. Name them, as in --partition-key \
-    id:S --sort-key time:N, or first run `aws dynamodb create-table`";
+    id:S --sort-key time:N, or first run `dynamo table create`";
 
 pub struct Target {
     pub name: Name,
@@ -82,10 +82,17 @@ impl Target {
 /// The types that CSV needs before its first row is read. `None` unless the flags name a table that exists, or its key.
 pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<Declared> {
     let name = import.name.as_ref().filter(|name| matches!(name, Name::Table(_)))?;
-    match name.find(&cluster.datasets).and_then(Dataset::dynamodb_table) {
+    let declared = match name.find(&cluster.datasets).and_then(Dataset::dynamodb_table) {
         Some(table) => Declared::of_definition(&table.definition),
         None => Declared::of_keys(&import.keys),
-    }
+    };
+    Some(Declared { given: import.types.clone(), ..declared? })
+}
+
+/// Whether the input says where its records belong.
+pub fn is_named(source: &Source, first: Option<&(Place, Text)>) -> bool {
+    let is_header = |text: &Text| matches!(text.as_deref().map(Line::read), Ok(Ok(Line::Header(_))));
+    source.manifest.is_some() || first.is_some_and(|(place, text)| place.table.is_some() || is_header(text))
 }
 
 /// The name and the settings that the input brings.

@@ -19,7 +19,6 @@ use super::{
     source::Place,
     target::Target,
 };
-use crate::explained;
 
 /// This many keys with other values are named. The rest is counted.
 const CONFLICTS_LISTED: u64 = 10;
@@ -156,7 +155,7 @@ impl<'a> Writer<'a> {
 
     fn interrupted(&self, error: Error) -> Failure {
         let flag = if self.resume.is_some() { " with --resume" } else { "" };
-        explained(error.into(), &format!("The import is incomplete. Fix the cause, and run the command again{flag}"))
+        Failure::from(error).and(&format!("The import is incomplete. Fix the cause, and run the command again{flag}"))
     }
 }
 

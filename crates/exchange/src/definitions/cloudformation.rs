@@ -1,0 +1,230 @@
+//! Reads the tables of a CloudFormation or SAM template. It evaluates only the settings that a table keeps, so a
+//! reference to a key of KMS or to a queue needs no value.
+
+use std::cell::Cell;
+
+use serde_json::{Map, Value, json};
+
+use super::{Definitions, list, members, references::References, table::SETTINGS, text};
+
+const TABLE_TYPES: [&str; 3] = ["AWS::DynamoDB::Table", "AWS::DynamoDB::GlobalTable", SIMPLE];
+const SIMPLE: &str = "AWS::Serverless::SimpleTable";
+/// Stands for a variable of the Serverless Framework that has no value: its text, and the parameter that supplies it.
+pub const MISSING: &str = "Fn::Missing";
+/// The values that the nodes' ARNs have.
+pub const PSEUDO: [(&str, &str); 4] = [
+    ("AWS::Region", "us-east-1"),
+    ("AWS::AccountId", "000000000000"),
+    ("AWS::Partition", "aws"),
+    ("AWS::URLSuffix", "amazonaws.com"),
+];
+/// Only a circle of references gets so deep.
+const DEPTH_MAX: u32 = 64;
+
+type Evaluated = Result<Value, String>;
+
+/// `stack` is the stack's name, if it is known.
+pub fn add(
+    found: &mut Definitions,
+    document: &Value,
+    references: &References,
+    stack: Option<&str>,
+) -> Result<(), String> {
+    let template = Template { document, references, stack, depth: Cell::new(0) };
+    members(&document["Parameters"]).for_each(|(name, _)| _ = references.get(name));
+    let mut first_error = Ok(());
+    for (name, resource) in members(&document["Resources"]) {
+        let kind = resource["Type"].as_str().unwrap_or_default();
+        if TABLE_TYPES.contains(&kind) {
+            first_error = first_error.and(template.add_table(found, name, resource));
+        } else if name == MISSING || resource.get(MISSING).is_some() {
+            template.evaluate(if name == MISSING { &document["Resources"] } else { resource })?;
+        } else if name.starts_with("Fn::")
+            || ["AWS::CloudFormation::Stack", "AWS::Serverless::Application"].contains(&kind)
+        {
+            found.notes.push(format!("{name} is not expanded, so tables in it are left out"));
+        }
+    }
+    first_error
+}
+
+struct Template<'a> {
+    document: &'a Value,
+    references: &'a References<'a>,
+    stack: Option<&'a str>,
+    depth: Cell<u32>,
+}
+
+impl Template<'_> {
+    fn add_table(&self, found: &mut Definitions, name: &str, resource: &Value) -> Result<(), String> {
+        let (in_resource, misses) = (|why| format!("the resource {name}: {why}"), self.references.misses());
+        if let Some(condition) = resource["Condition"].as_str()
+            && !self.holds(condition).map_err(in_resource)?
+            && self.references.misses() == misses
+        {
+            found.notes.push(format!("{name} is left out, because its condition {condition} does not hold"));
+            return Ok(());
+        }
+        let mut settings = json!({});
+        for (key, value) in members(&resource["Properties"]) {
+            if key.starts_with("Fn::") {
+                settings = self.evaluate(&resource["Properties"]).map_err(in_resource)?;
+                break;
+            }
+            let is_kept = SETTINGS.contains(&key.as_str()) || key == "PrimaryKey";
+            settings[key] = if is_kept { self.evaluate(value).map_err(in_resource)? } else { Value::Null };
+        }
+        if let Some(simple) = settings.as_object_mut().filter(|_| resource["Type"] == SIMPLE) {
+            let key = simple.remove("PrimaryKey").unwrap_or_default();
+            let name = text(&key["Name"]).unwrap_or("id".to_owned());
+            let kind = text(&key["Type"]).and_then(|kind| kind.chars().next()).unwrap_or('S');
+            settings["AttributeDefinitions"] = json!([{ "AttributeName": name, "AttributeType": kind }]);
+            settings["KeySchema"] = json!([{ "AttributeName": name, "KeyType": "HASH" }]);
+        }
+        found.add_table(&settings, Some(name)).map(drop)
+    }
+
+    /// `AWS::NoValue` gives null.
+    fn evaluate(&self, value: &Value) -> Evaluated {
+        if self.depth.get() >= DEPTH_MAX {
+            return Err("its references go round in a circle".to_owned());
+        }
+        self.depth.update(|depth| depth + 1);
+        let misses = self.references.misses();
+        let result = match value {
+            Value::Object(members) => match members.iter().next().filter(|_| members.len() == 1) {
+                Some((name, argument)) if name.starts_with("Fn::") || ["Ref", "Condition"].contains(&name.as_str()) => {
+                    self.call(name.trim_start_matches("Fn::"), argument)
+                }
+                _ => members
+                    .iter()
+                    .map(|(key, its)| Ok((key.clone(), self.evaluate(its)?)))
+                    .collect::<Result<Map<_, _>, _>>()
+                    .map(Value::from),
+            },
+            Value::Array(elements) => {
+                elements.iter().map(|its| self.evaluate(its)).filter(|its| *its != Ok(Value::Null)).collect()
+            }
+            Value::String(text) => Ok(self.dynamic(text)),
+            scalar => Ok(scalar.clone()),
+        };
+        self.depth.update(|depth| depth - 1);
+        // What fails for lack of a value is no error of the template.
+        result.or_else(|why| if self.references.misses() > misses { Ok(Value::Null) } else { Err(why) })
+    }
+
+    fn text(&self, value: &Value) -> Result<String, String> {
+        self.evaluate(value).and_then(|found| text(&found).ok_or_else(|| format!("{value} is no text")))
+    }
+
+    fn call(&self, function: &str, argument: &Value) -> Evaluated {
+        let texts = |value: &Value| Ok::<_, String>(Vec::from_iter(list(&self.evaluate(value)?).filter_map(text)));
+        let truths = || texts(argument).map(|all| Vec::from_iter(all.iter().map(|word| word == "true")));
+        Ok(match function {
+            "Ref" => self.reference(&self.text(argument)?)?,
+            "Sub" if argument.is_array() => self.substitute(&self.text(&argument[0])?, &argument[1])?,
+            "Sub" => self.substitute(
+                argument.as_str().map_or_else(|| self.text(argument), |its| Ok(its.to_owned()))?.as_str(),
+                &Value::Null,
+            )?,
+            "Join" => texts(&argument[1])?.join(&self.text(&argument[0])?).into(),
+            "Split" => self.text(&argument[1])?.split(&self.text(&argument[0])?).collect(),
+            "Select" => {
+                let (at, all) = (self.text(&argument[0])?, self.evaluate(&argument[1])?);
+                at.parse()
+                    .ok()
+                    .and_then(|at: usize| all.get(at).cloned())
+                    .ok_or(format!("{all} has no element {at}"))?
+            }
+            "FindInMap" => {
+                let [map, first, second] =
+                    [self.text(&argument[0])?, self.text(&argument[1])?, self.text(&argument[2])?];
+                let found = self.document["Mappings"][&map][&first].get(&second).or(argument[3].get("DefaultValue"));
+                self.evaluate(found.ok_or(format!("the mapping {map} has no {first}.{second}"))?)?
+            }
+            "If" => self.evaluate(&argument[if self.holds(&self.text(&argument[0])?)? { 1 } else { 2 }])?,
+            "Condition" => self.holds(&self.text(argument)?)?.into(),
+            "Equals" => (text(&self.evaluate(&argument[0])?) == text(&self.evaluate(&argument[1])?)).into(),
+            "And" => truths()?.into_iter().all(|holds| holds).into(),
+            "Or" => truths()?.into_iter().any(|holds| holds).into(),
+            "Not" => (!truths()?.into_iter().any(|holds| holds)).into(),
+            "GetAtt" if argument.is_array() => self.supplied("the attribute", &texts(argument)?.join(".")),
+            "GetAtt" => self.supplied("the attribute", &self.text(argument)?),
+            "ImportValue" => {
+                let (misses, name) = (self.references.misses(), self.text(argument)?);
+                if self.references.misses() > misses { name.into() } else { self.supplied("the export", &name) }
+            }
+            "Missing" => {
+                let [reference, name] = [0, 1].map(|at| argument[at].as_str().unwrap_or_default());
+                self.references.note_missing(reference, name);
+                name.into()
+            }
+            other => return Err(format!("this command can't evaluate Fn::{other}: write its result into the file")),
+        })
+    }
+
+    fn holds(&self, condition: &str) -> Result<bool, String> {
+        let defined = self.document["Conditions"].get(condition).ok_or(format!("there is no condition {condition}"))?;
+        Ok(text(&self.evaluate(defined)?).as_deref() == Some("true"))
+    }
+
+    fn reference(&self, name: &str) -> Evaluated {
+        let (parameter, resource) = (&self.document["Parameters"][name], &self.document["Resources"][name]);
+        let kind = parameter["Type"].as_str().unwrap_or_default();
+        // The default of a parameter from SSM is the name of its value.
+        let default = parameter.get("Default").filter(|_| !kind.starts_with("AWS::SSM::Parameter::Value"));
+        let stack = self.stack.filter(|_| name == "AWS::StackName");
+        let pseudo = PSEUDO.iter().find(|(own, _)| *own == name).map(|(_, value)| *value).or(stack);
+        let value = match (self.references.get(name).or(pseudo), default) {
+            _ if name == "AWS::NoValue" => return Ok(Value::Null),
+            (Some(given), _) => given.into(),
+            (None, Some(default)) => self.evaluate(default)?,
+            _ if TABLE_TYPES.iter().any(|kind| resource["Type"] == *kind) => {
+                resource["Properties"].get("TableName").map_or(Ok(name.into()), |own| self.evaluate(own))?
+            }
+            _ => self.supplied(if resource.is_null() { "the parameter" } else { "the resource" }, name),
+        };
+        Ok(match value.as_str().filter(|_| kind.contains("List")) {
+            Some(joined) => joined.split(',').map(str::trim).collect(),
+            None => value,
+        })
+    }
+
+    fn substitute(&self, pattern: &str, own: &Value) -> Evaluated {
+        let mut parts = pattern.split("${");
+        let mut result = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (name, rest) = part.split_once('}').ok_or(format!("a brace is missing in {pattern:?}"))?;
+            result += &match (name.strip_prefix('!'), own.get(name.trim())) {
+                (Some(literal), _) => format!("${{{literal}}}"),
+                (None, Some(value)) => self.text(value)?,
+                _ if name.contains('.') => self.text(&json!({ "Fn::GetAtt": name.trim() }))?,
+                _ => self.text(&json!({ "Ref": name.trim() }))?,
+            };
+            result += rest;
+        }
+        Ok(self.dynamic(&result))
+    }
+
+    /// Replaces each `{{resolve:ssm:NAME}}`, unless a `Fn::Sub` has yet to complete it.
+    fn dynamic(&self, text: &str) -> Value {
+        let mut parts = text.split("{{resolve:");
+        let first = parts.next().unwrap_or_default().to_owned();
+        let replaced = parts.map(|part| match part.split_once("}}").filter(|_| !part.contains("${")) {
+            Some((name, rest)) => {
+                self.supplied("the dynamic reference", name).as_str().unwrap_or_default().to_owned() + rest
+            }
+            None => format!("{{{{resolve:{part}"),
+        });
+        String::from_iter([first].into_iter().chain(replaced)).into()
+    }
+
+    /// A value that only the user knows. Without one, the evaluation goes on with its name, to find all others.
+    fn supplied(&self, what: &str, name: &str) -> Value {
+        let given = self.references.get(name);
+        if given.is_none() {
+            self.references.note_missing(&format!("{what} {name}"), name);
+        }
+        given.unwrap_or(name).into()
+    }
+}

@@ -1,0 +1,77 @@
+//! Reads a file of JSON or YAML. A tag of CloudFormation, such as `!Sub`, becomes its long form.
+
+use std::{io::Read, path::Path};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use serde_yaml::Value as Yaml;
+
+use super::text;
+use crate::{
+    import::ending,
+    input::{self, Input},
+    manifest::unreadable,
+};
+
+/// A larger file has only items. A template has at most 1 MB, and a data model few items.
+const BYTES_MAX: u64 = 32 << 20;
+/// Each kind of definition has one of these words.
+const SIGNS: [&str; 7] = ["KeySchema", "keySchema", "\"DataModel\"", "AWS::", "service:", "\"service\":", "Resources:"];
+
+/// The documents of a file. None if it can only be a file of items.
+pub fn read_if_definition(path: &Path) -> Result<Vec<Value>, String> {
+    let ending = ending(path);
+    if ["csv", "tsv", "jsonl", "ndjson"].contains(&ending.as_str()) {
+        return path.metadata().map(|_| Vec::new()).map_err(|error| unreadable(path, &error));
+    }
+    let bytes = bytes(path)?;
+    if bytes.len() as u64 > BYTES_MAX || bytes.starts_with(&[0x1f, 0x8b]) {
+        return Ok(Vec::new());
+    }
+    let text = dynamo_text::decode(bytes).map_err(|why| format!("{}: {why}", input::name(path)))?;
+    let is_possible = SIGNS.iter().any(|sign| text.contains(sign)) && !text.starts_with("{\"export\"");
+    if is_possible { parse(&text, path) } else { Ok(Vec::new()) }
+}
+
+/// The first document of a file that a template includes.
+pub fn read(path: &Path) -> Result<Value, String> {
+    let text = dynamo_text::decode(bytes(path)?).map_err(|why| format!("{}: {why}", path.display()))?;
+    Ok(parse(&text, path)?.into_iter().next().unwrap_or_default())
+}
+
+fn bytes(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    let read = Input::open(path).and_then(|input| input.into_bytes().take(BYTES_MAX + 1).read_to_end(&mut bytes));
+    read.map(|_| bytes).map_err(|error| unreadable(path, &error))
+}
+
+/// YAML also reads JSON with comments or trailing commas.
+fn parse(text: &str, path: &Path) -> Result<Vec<Value>, String> {
+    let as_json = serde_json::Deserializer::from_str(text).into_iter().collect::<Result<Vec<Value>, _>>();
+    let yaml = |document| {
+        let mut value = Yaml::deserialize(document)?;
+        value.apply_merge().map(|()| from_yaml(value))
+    };
+    as_json.or_else(|json_error| {
+        let as_yaml = serde_yaml::Deserializer::from_str(text).map(yaml).collect::<Result<_, serde_yaml::Error>>();
+        as_yaml.map_err(|yaml_error| match text.trim_start().starts_with(['{', '[']) {
+            true => format!("{} is no valid JSON: {json_error}", input::name(path)),
+            false => format!("{} is no valid YAML: {yaml_error}", input::name(path)),
+        })
+    })
+}
+
+fn from_yaml(value: Yaml) -> Value {
+    match value {
+        Yaml::Sequence(elements) => elements.into_iter().map(from_yaml).collect(),
+        Yaml::Mapping(members) => members
+            .into_iter()
+            .map(|(name, its)| (text(&from_yaml(name)).unwrap_or_default(), from_yaml(its)))
+            .collect(),
+        Yaml::Tagged(tagged) => match tagged.tag.to_string().trim_start_matches('!') {
+            name @ ("Ref" | "Condition") => json!({ name: from_yaml(tagged.value) }),
+            name => json!({ format!("Fn::{name}"): from_yaml(tagged.value) }),
+        },
+        scalar => json!(scalar),
+    }
+}

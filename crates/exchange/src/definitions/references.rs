@@ -1,0 +1,53 @@
+//! The values that the user gives for the references of templates, and the references that still lack one.
+
+use std::{cell::RefCell, collections::BTreeSet};
+
+use dynamo_terminal::called;
+
+pub struct References<'a> {
+    given: &'a [(String, String)],
+    /// The names that a template has declared or asked for.
+    known: RefCell<BTreeSet<String>>,
+    /// Each time that a value was missing: the reference as its template has it, and the name that supplies it.
+    missing: RefCell<Vec<(String, String)>>,
+}
+
+impl<'a> References<'a> {
+    pub fn new(given: &'a [(String, String)]) -> Self {
+        Self { given, known: RefCell::default(), missing: RefCell::default() }
+    }
+
+    pub fn get(&self, name: &str) -> Option<&'a str> {
+        self.known.borrow_mut().insert(name.to_owned());
+        self.given.iter().rfind(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
+    pub fn note_missing(&self, reference: &str, name: &str) {
+        self.missing.borrow_mut().push((reference.to_owned(), name.to_owned()));
+    }
+
+    /// It grows while a value is computed that needs a missing one.
+    pub fn misses(&self) -> usize {
+        self.missing.borrow().len()
+    }
+
+    pub fn check_missing(&self) -> Result<(), String> {
+        let mut missing = self.missing.take();
+        missing.sort_by(|one, other| one.1.cmp(&other.1));
+        missing.dedup_by(|one, other| one.1 == other.1);
+        let line = |(reference, name): &(String, String)| {
+            format!("\n  {reference} has no value: give --param {}", called::word(format!("{name}=VALUE")))
+        };
+        let lines = String::from_iter(missing.iter().map(line));
+        if lines.is_empty() { Ok(()) } else { Err(format!("the tables depend on values that only you know:{lines}")) }
+    }
+
+    /// After a typing error, a table would get the name for another stage.
+    pub fn check_unused(&self) -> Result<(), String> {
+        let known = self.known.borrow();
+        let Some((name, _)) = self.given.iter().find(|(name, _)| !known.contains(name)) else { return Ok(()) };
+        let like = known.iter().find(|own| own.eq_ignore_ascii_case(name));
+        let advice = like.map_or("Leave it out".to_owned(), |own| format!("Do you mean {own}?"));
+        Err(format!("no file has the parameter {name}. {advice}"))
+    }
+}

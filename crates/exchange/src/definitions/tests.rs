@@ -1,0 +1,147 @@
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::*;
+
+const KEYS: &str = "AttributeDefinitions: [{AttributeName: id, AttributeType: N}], \
+    KeySchema: [{AttributeName: id, KeyType: HASH}]";
+
+/// Reads the first of these files. `KEYS` in a text stands for a table's key.
+fn read(files: &[(&str, &str)], parameters: &[(&str, &str)]) -> Result<Definitions, String> {
+    let dir = tempfile::tempdir().unwrap();
+    files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text.replace("KEYS", KEYS)).unwrap());
+    let parameters = Vec::from_iter(parameters.iter().map(|(name, value)| (name.to_string(), value.to_string())));
+    Definitions::read(&[dir.path().join(files[0].0)], &parameters).map_err(|failure| failure.message().to_owned())
+}
+
+fn names(files: &[(&str, &str)], parameters: &[(&str, &str)]) -> String {
+    let tables = read(files, parameters).map(|found| found.tables.into_iter().map(|table| table.name));
+    tables.map_or_else(|why| why, |names| Vec::from_iter(names).join(" "))
+}
+
+fn settings(text: &str) -> Value {
+    read(&[("file", text)], &[]).unwrap().tables.remove(0).settings
+}
+
+fn template(name: &str) -> String {
+    format!(
+        "Parameters:
+  Stage: {{Type: String, Default: dev}}
+  Words: {{Type: CommaDelimitedList, Default: 'one, two'}}
+  Owner: {{Type: String}}
+  Stored: {{Type: 'AWS::SSM::Parameter::Value<String>', Default: /shop/name}}
+Mappings: {{Names: {{dev: {{Table: mapped}}}}}}
+Conditions:
+  IsLive: !Equals [!Ref Stage, live]
+  IsTest: !And [!Not [!Condition IsLive], !Or [!Equals [1, '1'], !Condition IsLive]]
+  Round: !Condition Round
+Resources:
+  Archive: {{Type: 'AWS::Serverless::SimpleTable', Condition: IsLive}}
+  Orders:
+    Type: AWS::DynamoDB::Table
+    Properties: {{KEYS, SSESpecification: {{KMSMasterKeyId: !GetAtt Key.Arn}}, TableName: {name}}}"
+    )
+}
+
+#[test]
+fn a_template_is_evaluated_as_cloudformation_would() {
+    for (name, expected) in [
+        ("!Sub '${Stage}-${AWS::Region}'", "dev-us-east-1"),
+        ("!Sub ['${A}-x', {A: !Select [1, !Ref Words]}]", "two-x"),
+        ("{'Fn::Join': ['.', !Split ['/', a/b]]}", "a.b"),
+        ("!FindInMap [Names, !Ref Stage, Table]", "mapped"),
+        ("!FindInMap [Names, other, Table, {DefaultValue: fallback}]", "fallback"),
+        ("!If [IsTest, testing, !Ref Owner]", "testing"),
+        ("!If [IsLive, live, !Ref 'AWS::NoValue']", "Orders"),
+        ("!Sub '${Archive}-too'", "Archive-too"),
+        ("2026", "2026"),
+    ] {
+        assert_eq!(names(&[("t.yaml", &template(name))], &[]), expected);
+    }
+    let given = [("Stage", "live"), ("Owner", "ann"), ("net-live", "x"), ("ssm:/a", "y")];
+    let name = "!Join ['-', [!Ref Owner, {'Fn::ImportValue': !Sub 'net-${Stage}'}, '{{resolve:ssm:/a}}']]";
+    assert_eq!(names(&[("t.yaml", &template(name))], &given), "Archive ann-x-y");
+}
+
+#[test]
+fn each_missing_value_is_named_with_its_flag_and_each_fault_with_its_place() {
+    let name = "!Sub '${AWS::StackName}${Owner}${Stored}${Queue.QueueName}'";
+    let refusal = names(&[("t.yaml", &template(name))], &[]);
+    for name in ["AWS::StackName", "Owner", "Stored", "Queue.QueueName"] {
+        assert!(refusal.contains(&format!("{name} has no value: give --param {name}=VALUE")), "{refusal}");
+    }
+    assert!(refusal.starts_with("nothing was created") && !refusal.contains("Key.Arn"), "{refusal}");
+    for (name, says) in [
+        ("!FindInMap [Names, !Ref Owner, Table]", "--param Owner="),
+        ("!FindInMap [Names, live, Table]", "Orders: the mapping Names has no live.Table"),
+        ("!If [Round, a, b]", "circle"),
+        ("!Base64 x", "can't evaluate Fn::Base64"),
+        ("'a b'", "the table a b: "),
+        ("[", "no valid YAML"),
+    ] {
+        let refusal = names(&[("t.yaml", &template(name))], &[]);
+        assert!(refusal.contains(says), "{refusal}");
+    }
+    assert!(names(&[("t.yaml", &template("abc"))], &[("stage", "live")]).ends_with("Do you mean Stage?"));
+}
+
+#[test]
+fn the_variables_of_serverless_are_resolved_where_a_table_needs_them() {
+    let service = "service: shop
+provider: {name: aws, stage: \"${opt:stage, 'dev'}\"}
+params: {default: {size: small}, live: {size: large}}
+custom: ${file(./custom.json)}
+resources:
+  - ${file(table.yml)}
+  - Resources: {Queue: {Type: 'AWS::SQS::Queue', Properties: {Name: '${ssm:/queue}'}}}";
+    let custom = r#"{"dev": {"name": "a-${self:provider.stage}"}, "round": "${self:custom.round}"}"#;
+    let named = |name: &str, parameters| {
+        let table =
+            format!("Resources: {{T: {{Type: 'AWS::DynamoDB::Table', Properties: {{KEYS, TableName: {name}}}}}}}");
+        names(&[("serverless.yml", service), ("custom.json", custom), ("table.yml", &table)], parameters)
+    };
+    assert_eq!(named("'${self:custom.${sls:stage}.name}'", &[]), "a-dev");
+    assert_eq!(named("'${self:service}-${param:size}'", &[("stage", "live")]), "shop-large");
+    assert_eq!(named("\"${env:NO_SUCH_VARIABLE, self:custom.none, 'a.b'}\"", &[]), "a.b");
+    assert_eq!(named("!Sub '${AWS::StackName}-${aws:region}'", &[]), "shop-dev-us-east-1");
+    assert_eq!(named("'t-${env:NO_SUCH_VARIABLE}'", &[("NO_SUCH_VARIABLE", "x")]), "t-x");
+    assert!(named("'t-${env:NO_SUCH_VARIABLE}'", &[]).ends_with("give --param NO_SUCH_VARIABLE=VALUE"));
+    assert!(named("'${self:custom.round}'", &[]).contains("${self:custom.round} has no value"));
+    assert!(names(&[("serverless.yml", service)], &[]).contains("${file(table.yml)} has no value"));
+}
+
+#[test]
+fn a_description_and_a_manifest_give_the_table_that_they_came_from() {
+    let key = |name: &str| json!([{ "AttributeName": name, "KeyType": "HASH" }]);
+    let zero = json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": 0, "WriteCapacityUnits": 0 });
+    let mut index = json!({ "IndexName": "by_on", "KeySchema": key("on"), "Projection": { "ProjectionType": "INCLUDE", "NonKeyAttributes": ["a: b", "1"] } });
+    let wanted = json!({
+        "TableName": "My_Orders",
+        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "N" }, { "AttributeName": "on", "AttributeType": "S" }],
+        "KeySchema": key("id"),
+        "GlobalSecondaryIndexes": [index],
+        "BillingMode": "PAY_PER_REQUEST",
+        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
+    });
+    (index["ProvisionedThroughput"], index["IndexStatus"]) = (zero.clone(), "ACTIVE".into());
+    let mut described = wanted.clone();
+    (described["GlobalSecondaryIndexes"][0], described["ProvisionedThroughput"]) = (index, zero);
+    (described["BillingMode"], described["TableStatus"], described["ItemCount"]) =
+        (Value::Null, "ACTIVE".into(), 7.into());
+    let found = read(&[("t.json", &json!({ "Table": described }).to_string())], &[]).unwrap();
+    assert_eq!((&found.tables[0].settings, found.notes.len()), (&wanted, 0));
+    let manifest = found.tables[0].manifest("shop");
+    assert!(manifest.contains("name: my-orders\n") && manifest.contains("attributeType: \"N\"}"), "{manifest}");
+    assert_eq!(settings(&format!("kind: Secret\n---\n{manifest}")), wanted);
+}
+
+#[test]
+fn what_is_left_out_gets_a_note_and_a_file_of_items_is_no_definition() {
+    let found = read(&[("t.yaml", "{TableName: abc, KEYS, GlobalSecondaryIndex: []}")], &[]).unwrap();
+    assert!(found.notes[0].contains("t.yaml: the table abc gets no GlobalSecondaryIndex"), "{:?}", found.notes);
+    for text in [r#"[{"id": 1, "service": "KeySchema"}]"#, "{\"export\":{\"KeySchema\":[]}}\n{\"Item\":{}}", ""] {
+        let found = read(&[("items.json", text)], &[]).unwrap();
+        assert_eq!((found.tables.len(), found.others.len()), (0, 1), "{text}");
+    }
+}

@@ -1,0 +1,76 @@
+//! Reads a data model of NoSQL Workbench: its tables, and the items of each table and of its facets.
+
+use std::{collections::BTreeMap, io::Write};
+
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use super::{Definitions, list};
+
+pub fn add(found: &mut Definitions, model: &Value) -> Result<(), String> {
+    list(&model["DataModel"]).try_for_each(|table| add_table(found, table))
+}
+
+/// The attributes of a table's or an index's key, each with its role.
+fn keys(keyed: &Value) -> impl Iterator<Item = (&Value, &str)> {
+    [("PartitionKey", "HASH"), ("SortKey", "RANGE")].into_iter().flat_map(|(part, role)| {
+        let part = &keyed["KeyAttributes"][part];
+        let attributes = part.as_array().map_or(std::slice::from_ref(part), Vec::as_slice).iter();
+        attributes
+            .filter(|its| its["AttributeName"].as_str().is_some_and(|name| !name.is_empty()))
+            .map(move |its| (its, role))
+    })
+}
+
+fn key_schema(keyed: &Value) -> Value {
+    keys(keyed).map(|(its, role)| json!({ "AttributeName": its["AttributeName"], "KeyType": role })).collect()
+}
+
+fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
+    let indexes = || list(&given["GlobalSecondaryIndexes"]);
+    let mut attributes: Vec<&Value> = Vec::new();
+    for (attribute, _) in [given].into_iter().chain(indexes()).flat_map(keys) {
+        if attributes.iter().all(|other| other["AttributeName"] != attribute["AttributeName"]) {
+            attributes.push(attribute);
+        }
+    }
+    let index = |its: &Value| {
+        let projection = its.get("Projection").cloned().unwrap_or(json!({ "ProjectionType": "ALL" }));
+        json!({ "IndexName": its["IndexName"], "KeySchema": key_schema(its), "Projection": projection })
+    };
+    let settings = json!({
+        "TableName": given["TableName"],
+        "AttributeDefinitions": attributes,
+        "KeySchema": key_schema(given),
+        "GlobalSecondaryIndexes": Vec::from_iter(indexes().map(index)),
+        "BillingMode": given["BillingMode"],
+        "ProvisionedThroughput": given["ProvisionedCapacitySettings"]["ProvisionedThroughput"],
+    });
+    let table = found.add_table(&settings, None)?;
+    let (format, mut lines, mut replaced) = (table.format()?, BTreeMap::new(), 0);
+    let items = [given].into_iter().chain(list(&given["TableFacets"])).flat_map(|its| list(&its["TableData"]));
+    for (number, item) in (1..).zip(items) {
+        // Workbench saves an empty cell as an empty text, which no key and no number may be.
+        let is_key = |name: &str| attributes.iter().any(|its| its["AttributeName"] == name);
+        let is_empty =
+            |name: &str, value: &Value| value["N"] == "" || is_key(name) && (value["S"] == "" || value["NULL"] == true);
+        let mut item = item.as_object().cloned().unwrap_or_default();
+        item.retain(|name, value| !is_empty(name, value));
+        let line = json!({ "Item": item }).to_string();
+        let checked = format.from_json(line.as_bytes()).and_then(|(key, its)| format.misfit(&its).map_or(Ok(key), Err));
+        let key = checked.map_err(|error| format!("item {number} of the table {}: {}", table.name, error.message()))?;
+        let earlier = lines.insert((key.partition_key, key.sort_key), line.clone() + "\n");
+        replaced += u32::from(earlier.is_some_and(|earlier| earlier.trim_end() != line));
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let text = String::from_iter(lines.into_values());
+    let file = NamedTempFile::new().and_then(|mut file| file.write_all(text.as_bytes()).map(|()| file));
+    let file = file.map_err(|error| format!("can't write a temporary file: {error}. Set TMPDIR"))?;
+    table.items.push(file.path().to_owned());
+    let note = format!("{replaced} of the items of {} have the key of an earlier one, and replace it", table.name);
+    found.notes.extend((replaced > 0).then_some(note));
+    found.spilled.push(file);
+    Ok(())
+}

@@ -57,6 +57,15 @@ begins "a table is deleted, and the API restores the second before"
 verdict_is_good
 read -r _ _ count _ _ second < <(k logs deployment/web --tail=1)
 
+begins "the plugin restores one table, with no keys for S3"
+is "$(kd table restore receipts --to by-plugin --at "$second" -o json | jq .items)" "$count" "the restored items"
+is "$(kd sql 'SELECT * FROM "by-plugin"' -o json | jq length)" "$count" "the selected items"
+kd table delete by-plugin --yes >&2
+kd table create notes --partition-key id:N --stream --manifest shop | applies
+k wait dynamotable/notes --for=condition=Ready --timeout=180s >/dev/null
+kd put --table notes 7 '{"text": "hello"}' >&2
+is "$(kd get --table notes 7)" '{"id":7,"text":"hello"}' "the item"
+
 begins "a new cluster starts from that second"
 applies <<Y
 apiVersion: dynamo-k8s.io/v1alpha1

@@ -1,6 +1,6 @@
 # An application that uses the DynamoDB API of the cluster `shop`: docs/using/CONNECT.md. Fill in your image, and then:
 #
-#   kubectl patch dc shop --type merge -p '{"spec": {"dynamodb": {}}}'
+#   kubectl apply -f manifests/examples/three-zones.yaml
 #   kubectl apply -f manifests/examples/dynamodb.yaml
 apiVersion: apps/v1
 kind: Deployment

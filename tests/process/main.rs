@@ -6,6 +6,7 @@ mod alerts;
 mod backups;
 mod doors;
 mod dynamodb_port;
+mod dynamodb_tables;
 mod output;
 mod tables;
 mod tasks;

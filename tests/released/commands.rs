@@ -15,7 +15,9 @@ use serde_json::json;
 
 /// The commands in a help text.
 fn commands(help: &str) -> Vec<String> {
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    const FIRST_GROUP: &str = "Run a database on this machine:";
+    let listed = help.lines().skip_while(|line| !["Commands:", FIRST_GROUP].contains(line));
+    let listed = listed.take_while(|line| !["Arguments:", "Options:"].contains(line));
     // A command's description begins on the same line. Further lines of it are indented more.
     let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next().filter(|name| !name.is_empty()));
     names.filter(|name| *name != "help").map(str::to_owned).collect()

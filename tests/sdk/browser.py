@@ -31,6 +31,12 @@ def console(*flags, **variables):
 class Tab:
     def __init__(self, page):
         self.page, self.main = page, page.locator("main")
+        # The next question is answered with no.
+        self.declines = False
+
+    def answer(self, dialog):
+        (dialog.dismiss if self.declines else dialog.accept)()
+        self.declines = False
 
     def open(self, view):
         self.page.goto(f"{self.page.url.partition('#')[0]}#/{view}")
@@ -82,11 +88,13 @@ def opened(url):
         page.on("pageerror", lambda error: faults.append(error))
         page.on("console", lambda line: "Content Security Policy" in line.text and faults.append(line.text))
         page.on("request", lambda request: request.url.startswith(origin) or faults.append(request.url))
-        page.on("dialog", lambda dialog: (dialog.type == "confirm" or faults.append(dialog.message), dialog.accept()))
+        tab = Tab(page)
+        page.on("dialog", lambda dialog: dialog.type in ["confirm", "beforeunload"] or faults.append(dialog.message))
+        page.on("dialog", tab.answer)
         try:
             page.goto(url)
-            Tab(page).settles()
-            yield Tab(page)
+            tab.settles()
+            yield tab
         except Exception as error:
             error.add_note(f"{page.url} {faults}\n{page.inner_text('main')[:3000]}")
             raise

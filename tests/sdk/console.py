@@ -2,7 +2,9 @@
 
 import http.client
 import json
+import os
 import re
+import subprocess
 from urllib.parse import quote, urlsplit
 
 from browser import console, local_url, opened
@@ -38,6 +40,11 @@ def cluster():
         tab.says(re.compile("reached node-1 are missing.*visitor-.*bucket console-sample"))
         tab.picture("hot")
 
+        tab.follow("Activity")
+        expect(tab.main.get_by_role("img").first).to_have_accessible_name(re.compile(r"Requests a second: all [1-9]"))
+        tab.says(re.compile(r"p99 [\d.]+.*failed \d.*throttled 0.*handoff.*No list from node-1"))
+        tab.picture("activity")
+
         tab.follow("Cluster")
         tab.button("Restart node-1").click()
         tab.says("All nodes are up. No write waits")
@@ -54,6 +61,27 @@ def cluster():
         tab.page.reload()
         tab.button("Restart node-2").click()
         tab.says("There is no majority")
+
+
+def outage():
+    """Each partition has one home. The node without the catalog is killed."""
+    db = client()
+    create(db, **ORDERS)
+    for number in range(40):
+        db.put_item(**ORDERS, Item=key(f"p{number}"))
+    for node in NODES:
+        dynamo("local", "kill-node", node["id"], "--dir", CLUSTER)
+        command = [os.environ["DYNAMO"], "table", "list"]
+        described = subprocess.run(command, capture_output=True, text=True, check=False)
+        if described.returncode == 0:
+            break
+        dynamo("local", "restart-node", node["id"], "--dir", CLUSTER)
+    assert "Some partitions do not answer" in described.stdout, described
+    until("the status names the majority", lambda: "have no majority" in dynamo("status"))
+    with opened(local_url()) as tab:
+        tab.open("tables/orders")
+        tab.says(re.compile(r"no majority in \d+ partitions.*partly unavailable.*at least \d"))
+        tab.picture("table-outage")
 
 
 def buckets(tab):
@@ -126,6 +154,7 @@ def searches(tab, db):
     tab.open("tables")
     tab.picture("tables")
     tab.follow("orders")
+    tab.says("order-24")
     tab.says(re.compile("by_s.*global.*new image"))
     tab.says("team" + HOSTILE)
     tab.choose("Read by", "Query")
@@ -178,7 +207,7 @@ def editor(tab, db):
     # Another client's attribute stays.
     item["theirs"] = {"S": "first"}
     db.put_item(**ORDERS, Item=item)
-    for old, new in [('678"', '679"'), ('"old"', '"new"'), ('"raw"', '"constructor"')]:
+    for old, new in [(DIGITS, DIGITS[:-1] + "9"), ('"old"', '"new"'), ('"raw"', '"constructor"')]:
         edit(old, new)
     tab.submit("Save")
     item |= {"exact": {"N": DIGITS[:-1] + "9"}, "set": {"NS": [DIGITS[:-1] + "9"]}, "constructor": item.pop("raw")}
@@ -190,11 +219,19 @@ def editor(tab, db):
     for old, new, why in [
         ("first", "mine", "Another client"),
         ("bob", "eve", "key can't"),
-        ('"mine"', "1", "in quotes, as"),
+        ('"mine"', '"mine", "theirs": 1', '"theirs" comes twice'),
     ]:
         edit(old, new)
         tab.button("Save").click()
         tab.says(why)
+    tab.declines = True
+    tab.page.get_by_role("link", name="Buckets").click()
+    until("the page has asked", lambda: tab.page.evaluate("location.hash").startswith("#/tables") and not tab.declines)
+    edit(', "theirs": 1', "")
+    tab.choose("Form", "typed")
+    edit('"mine"', "1")
+    tab.button("Save").click()
+    tab.says("in quotes, as")
     assert stored() == item
     tab.submit("Read again")
     edit("xend", "xEND")
@@ -209,6 +246,84 @@ def editor(tab, db):
     tab.field("Item").fill(json.dumps(own))
     tab.submit("Save")
     assert stored() == own
+
+
+def entity(number):
+    """One of five kinds, which together have 40 attributes."""
+    kind = ["customer", "order", "invoice", "product", "shipment"][number % 5]
+    values = [
+        {"S": f"{kind} number {number}"},
+        {"S": "42"},
+        {"N": "42"},
+        {"BOOL": number % 2 == 0},
+        {"SS": ["gift", "express"]},
+        {"S": "2026-01-02T15:10:52Z"},
+        {"L": [{"N": "1"}, {"NULL": True}]},
+    ]
+    names = ["name", "code", "count", "active", "tags", "created", "history"]
+    item = {f"{kind}_{name}": value for name, value in zip(names, values, strict=True)}
+    item |= {"PK": {"S": f"CUSTOMER#{number // 10}"}, "SK": {"S": f"{kind.upper()}#{number:03}"}, "type": {"S": kind}}
+    if kind == "order":
+        item |= {"total": {"N": str(4 * number)}, "address": {"M": {"city": {"S": ["Oslo", "Rome"][number % 2]}}}}
+    return item
+
+
+def single_table(tab, db):
+    def found(attribute, condition, value):
+        tab.field("Attribute").fill(attribute)
+        tab.choose("Condition", condition)
+        tab.field("Value").fill(value)
+        tab.submit("Run")
+        return sorted(text[-3:] for text in tab.main.locator(".items td a").all_inner_texts())
+
+    tab.open("tables")
+    tab.follow("New table")
+    for name, text in {"Name": "Shop", "Partition key": "PK", "Sort key": "SK"}.items():
+        tab.field(name).fill(text)
+    tab.picture("table-new")
+    tab.submit("Create table")
+    tab.says("There are none yet")
+    for number in range(40):
+        db.put_item(TableName="Shop", Item=entity(number))
+    dynamo("table", "update", "Shop", "--recovery")
+    tab.main.get_by_text("Add a global index").click()
+    tab.field("Index name").fill("by_type")
+    tab.field("Partition key").fill("type")
+    tab.picture("index-new")
+    tab.submit("Create index")
+    tab.field("Attribute with seconds since 1970").fill("expires")
+    tab.submit("Switch TTL on")
+    assert db.describe_time_to_live(TableName="Shop")["TimeToLiveDescription"]["AttributeName"] == "expires"
+    until("the archive has the table", lambda: "any time from" in dynamo("table", "describe", "Shop"))
+    tab.open("tables/Shop")
+    tab.says(re.compile(r'_code "42".*_count 42.*by_type.*Any time from20'))
+    tab.picture("single-table")
+    tab.button("Show as 40 columns").click()
+    assert tab.main.locator(".items th").all_inner_texts()[:3] == ["PK", "SK", "type"]
+    tab.picture("single-table-columns")
+    tab.button("Show as lists").click()
+
+    tab.button("Add a filter").click()
+    assert found("address.city", "=", "Oslo") == ["006", "016", "026", "036"]
+    assert found("total", ">", "100") == ["026", "031", "036"]
+    assert len(found("order_code", "=", "42")) == len(found("order_history[0]", "=", "1")) == 8
+    tab.picture("single-table-filter")
+    tab.open("partiql?statement=" + quote("SELECT * FROM \"Shop\" WHERE PK = 'CUSTOMER#0'"))
+    tab.button("Run").click()
+    tab.says("shipment number 9")
+    tab.picture("single-table-partiql")
+    tab.follow("ORDER#001")
+    tab.picture("single-table-item")
+
+    tab.open("tables/Shop")
+    tab.submit("Delete by_type")
+    tab.submit("Switch TTL off")
+    assert "GlobalSecondaryIndexes" not in db.describe_table(TableName="Shop")["Table"]
+    tab.button("Delete table").click()
+    tab.says("type Shop first")
+    tab.field("Type its name to confirm").fill("Shop")
+    tab.submit("Delete table")
+    assert db.list_tables()["TableNames"] == ["orders"]
 
 
 def extremes(tab):
@@ -267,6 +382,7 @@ def data():
     with opened(local_url()) as tab:
         buckets(tab)
         searches(tab, client())
+        single_table(tab, client())
         editor(tab, client())
         types(tab)
         extremes(tab)
@@ -311,6 +427,7 @@ def guards():
             assert ask(url, {"call": "buckets"}, **headers)[0] == status, headers
         twice = json.dumps(api("ExecuteStatement", Statement="SELECT", Second=delete)).replace("Second", "Statement")
         writes = [put, put | {"call": "delete"}, api("DeleteItem", **ORDERS, Key=key(), Statement="SELECT"), twice]
+        writes += [api(operation, **ORDERS) for operation in ["DeleteTable", "UpdateTable", "UpdateTimeToLive"]]
         for call in writes + local_only:
             assert ask(url, call)[0] == 403, call
         assert "Validation" in ask(url, api("ExecuteStatement", Statement=f"SELECT * FROM orders; {delete}"))[1]
@@ -325,7 +442,7 @@ def guards():
 
     with console(*flags, "--write") as url:
         assert ask(url, put)[0] == 200
-        assert [ask(url, call)[0] for call in [*local_only, api("DeleteTable", **ORDERS)]] == [400] * 4
+        assert [ask(url, call)[0] for call in [*local_only, api("DeleteBackup", **ORDERS)]] == [400] * 4
         assert "UnrecognizedClient" in ask(url, api("ListTables"))[1]
 
     # The files of a cluster that has crashed give no right to write.

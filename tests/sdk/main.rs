@@ -180,6 +180,11 @@ fn the_console_merges_siblings_pages_through_items_edits_them_exactly_and_runs_n
 }
 
 #[test]
+fn the_console_and_the_commands_say_that_a_table_lacks_partitions() {
+    check("console.outage", 2, &["--replication=1"], no_files);
+}
+
+#[test]
 fn the_console_needs_its_token_and_its_origin_and_writes_only_if_asked() {
     check("console.guards", 1, &[KEYS, &["--tls"]].concat(), no_files);
 }

@@ -23,6 +23,7 @@ use crate::{
     failure::Failure,
     local::{control, layout::Layout},
     output::Format,
+    tables::find,
 };
 
 /// The client port of the first node of `dynamo local`.
@@ -30,6 +31,8 @@ pub const LOCAL_PORT: u16 = 7400;
 /// Without `--endpoint`, this many ports from the first one on are tried. So the command also works if the first node
 /// is down.
 const LOCAL_ENDPOINTS: u16 = 5;
+/// The port of `dynamo sandbox`.
+pub const SANDBOX_PORT: u16 = 8000;
 /// The default directory of `dynamo local`.
 pub const LOCAL_DIR: &str = ".dynamo";
 
@@ -66,6 +69,11 @@ pub struct Key {
 }
 
 impl Key {
+    /// The key as it was typed.
+    pub fn given(&self) -> &OsStr {
+        &self.key
+    }
+
     /// The key as bytes.
     pub fn bytes(&self) -> Result<Bytes, Failure> {
         key_bytes(&self.key, self.key_base64)
@@ -82,11 +90,18 @@ pub fn key_bytes(key: &OsStr, is_base64: bool) -> Result<Bytes, Failure> {
     })
 }
 
+/// Parses an attribute of a DynamoDB table's key: its name and its type.
+pub fn key_attribute(text: &str) -> Result<(String, String), &'static str> {
+    let attribute = text.rsplit_once(':').map(|(name, kind)| (name.to_owned(), kind.to_uppercase()));
+    let attribute = attribute.filter(|(name, kind)| !name.is_empty() && ["S", "N", "B"].contains(&kind.as_str()));
+    attribute.ok_or("give a name and a type, such as id:S for strings, id:N for numbers or id:B for binary keys")
+}
+
 /// Which cluster to ask.
 #[derive(Debug, Clone, Args)]
 pub struct Endpoint {
     /// Nodes to ask, host:port, comma separated, tried in order [default: those of the local cluster in this folder,
-    /// then 127.0.0.1:7400 to :7404]
+    /// then 127.0.0.1:7400 to :7404, then a sandbox on :8000]
     #[arg(long, env = "DYNAMO_ENDPOINT", value_name = "HOST:PORT", hide_env_values = true)]
     pub endpoint: Option<String>,
     /// Send every request through these nodes, not straight to one that has the key: for forwarded ports and proxies
@@ -266,9 +281,37 @@ impl Endpoint {
 
     /// Connects with the given routing.
     pub async fn connect_with(&self, routing: Routing) -> Result<Client, Failure> {
-        let mut config = self.config()?;
-        config.routing = if self.via_endpoint { Routing::Server } else { routing };
-        Ok(Client::connect(config).await?)
+        Ok(self.reach(routing).await?.1)
+    }
+
+    /// Connects, and also returns the settings that have worked. If no node answers at the endpoint, that may be the
+    /// DynamoDB API of a sandbox or a local cluster, which names its clients' port.
+    pub async fn reach(&self, routing: Routing) -> Result<(Config, Client), Failure> {
+        let config = Config { routing: if self.via_endpoint { Routing::Server } else { routing }, ..self.config()? };
+        let failure = match Client::connect(config.clone()).await {
+            Ok(client) => return Ok((config, client)),
+            Err(error) if config.wants_tls => return Err(error.into()),
+            Err(error) => Failure::from(error),
+        };
+        let sandbox = Config { endpoints: vec![format!("127.0.0.1:{SANDBOX_PORT}")], ..config.clone() };
+        let Some(port) = find::api_port(if self.is_given() { &config } else { &sandbox }).await else {
+            return Err(failure);
+        };
+        let Some(endpoint) = port.endpoint else {
+            let (api, fate) = (port.url.authority(), "nothing was read or written");
+            return Err(match self.is_given() {
+                true => Failure::usage(format!(
+                    "{api} is a DynamoDB API, and this command needs the clients' port, usually {LOCAL_PORT}: {fate}. \
+                     `table`, `sql`, and `get`, `put` and `delete` with --table work here"
+                )),
+                false => failure.and(&format!("For the DynamoDB API at {api}, add --endpoint {api}")),
+            });
+        };
+        if !self.is_given() {
+            dynamo_output::errln!("note: using the sandbox at {}", port.url.authority());
+        }
+        let config = Config { endpoints: vec![endpoint], ..config };
+        Ok((config.clone(), Client::connect(config).await?))
     }
 }
 

@@ -9,9 +9,11 @@ mod commands;
 mod confirm;
 mod console;
 mod local;
+mod moment;
 mod output;
 mod patience;
 mod records;
+mod tables;
 mod typed;
 
 use std::process::ExitCode;

@@ -4,6 +4,7 @@ use std::{env, ffi::OsString, path::PathBuf};
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
+use dynamo_output::help;
 
 use crate::backup::Backup;
 
@@ -11,8 +12,8 @@ const EXAMPLES: &str = "\
 Examples:
   kubectl dynamo status                    # the only DynamoCluster of the current namespace
   kubectl dynamo -n shop -c carts why      # what it waits for, and what to do
-  kubectl dynamo put greeting hello
-  kubectl dynamo get greeting
+  kubectl dynamo sql 'SELECT * FROM Users'
+  kubectl dynamo table restore Users --to UsersBefore --at 2027-01-15T08:00:00Z
   kubectl dynamo backup                    # now, to the place of its schedule
   kubectl dynamo restart
   kubectl dynamo replace carts-a-1         # gives it an empty disk, filled from the other replicas
@@ -23,7 +24,21 @@ Exit codes:
   2  wrong usage
   3  Kubernetes or the nodes can't be reached, or refuse";
 
-/// What a person asks of a DynamoCluster
+/// The commands, by what people come for.
+const GROUPS: &help::Groups = &[
+    ("See what a cluster does", &["status", "why", "plan", "nodes", "ring", "tasks", "hot", "console", "bench"]),
+    ("Use DynamoDB tables", &["table", "sql", "watch", "tables", "keys"]),
+    ("Read and write one item or key", &["get", "put", "delete"]),
+    ("Use buckets", &["bucket", "list"]),
+    ("Move and protect data", &["backup", "backups", "import", "export"]),
+    (
+        "Ask the operator",
+        &["restart", "replace", "drain", "cancel", "rotate", "pause", "resume", "hibernate", "wake", "accept-loss"],
+    ),
+    ("Set up this machine", &["forward", "completion"]),
+];
+
+/// Shows and operates a DynamoCluster, and uses its tables and buckets
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-dynamo", bin_name = "kubectl dynamo", version, after_help = EXAMPLES)]
 pub struct Cli {
@@ -116,7 +131,7 @@ pub enum Command {
         #[command(flatten)]
         sure: Sure,
     },
-    /// Gives nodes empty disks, filled from the other replicas: for disks that are lost or broken
+    /// Gives nodes with lost or broken disks empty ones, filled from the other replicas
     Replace {
         /// The nodes, which are called as their pods
         #[arg(required = true, value_name = "NODE")]
@@ -124,23 +139,23 @@ pub enum Command {
         #[command(flatten)]
         sure: Sure,
     },
-    /// Moves all nodes off a machine of Kubernetes, which is to be cordoned first: each gets an empty disk elsewhere
+    /// Moves all nodes off a cordoned machine. Each gets an empty disk elsewhere
     Drain {
         /// The machine
         machine: String,
         #[command(flatten)]
         sure: Sure,
     },
-    /// Accepts that writes may be lost, after too many disks were: backups and ring changes then go on
+    /// Accepts that writes may be lost, so that backups and ring changes go on
     AcceptLoss {
         /// The loss, as `why` names it [default: the one that is reported now]
         id: Option<String>,
         #[command(flatten)]
         sure: Sure,
     },
-    /// Takes back what was asked by replace, drain and restart --anyway, as far as it has not begun
+    /// Takes back a replace, drain or restart --anyway that has not begun
     Cancel,
-    /// New keys and certificates for all nodes, of a new authority, in steps and without a restart
+    /// Gives all nodes certificates of a new authority, without a restart
     Rotate {
         /// Replace the certificate authority (rotate also does so without this flag)
         #[arg(long)]
@@ -206,19 +221,37 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Reads a key (`dynamo get`)
+    /// Lists, creates, changes, restores and deletes tables (`dynamo table`)
+    #[command(disable_help_flag = true)]
+    Table {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Runs PartiQL, or opens a prompt (`dynamo sql`)
+    #[command(disable_help_flag = true)]
+    Sql {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Prints a table's changes (`dynamo watch`)
+    #[command(disable_help_flag = true)]
+    Watch {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Reads an item or a key (`dynamo get`)
     #[command(disable_help_flag = true)]
     Get {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Writes a value (`dynamo put`)
+    /// Writes an item or a key (`dynamo put`)
     #[command(disable_help_flag = true)]
     Put {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Deletes a key (`dynamo delete`)
+    /// Deletes an item or a key (`dynamo delete`)
     #[command(disable_help_flag = true)]
     Delete {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -254,8 +287,9 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Prints a completion script for a shell, for the program `kubectl-dynamo`. kubectl completes `kubectl dynamo` by
-    /// itself once `kubectl_complete-dynamo` is on the PATH
+    /// Prints a completion script for a shell, for the program `kubectl-dynamo`
+    ///
+    /// kubectl completes `kubectl dynamo` by itself once `kubectl_complete-dynamo` is on the PATH
     Completion {
         /// The shell
         #[arg(value_enum)]
@@ -273,7 +307,10 @@ pub enum Command {
 const WITH_VALUE: [&str; 6] = ["-n", "--namespace", "-c", "--cluster", "--context", "--kubeconfig"];
 /// Commands that are passed on to `dynamo`. All words after them belong to `dynamo`, even if this program has a flag
 /// of the same name.
-const PASSED: [&str; 14] = [
+const PASSED: [&str; 17] = [
+    "table",
+    "sql",
+    "watch",
     "ring",
     "nodes",
     "tasks",
@@ -298,10 +335,16 @@ impl Cli {
     pub fn of(line: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
         let mut line: Vec<OsString> = line.into_iter().collect();
         let passed = line.split_off(own(&line));
-        let found = without_empty_variables(Cli::command()).try_get_matches_from(line)?;
+        let command = without_empty_variables(Cli::command());
+        let about = |name: &str| command.find_subcommand(name)?.get_about().map(ToString::to_string);
+        let template = help::template(GROUPS, |name| about(name).unwrap_or_default());
+        let found = command.help_template(template).try_get_matches_from(line)?;
         let mut cli = Cli::from_arg_matches(&found)?;
         match &mut cli.command {
             Command::Ring { arguments }
+            | Command::Table { arguments }
+            | Command::Sql { arguments }
+            | Command::Watch { arguments }
             | Command::Nodes { arguments }
             | Command::Tasks { arguments }
             | Command::Console { arguments }
@@ -352,6 +395,9 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+        for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
+            assert!(GROUPS.iter().any(|(_, names)| names.contains(&command.get_name())), "{command} is in no group");
+        }
     }
 
     fn arguments(line: &str) -> Vec<OsString> {

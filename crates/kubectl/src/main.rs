@@ -13,7 +13,7 @@
 //! - `declared`: tables and access keys.
 //! - `forward`: the forwarded port.
 //! - `pass`: commands that `dynamo` carries out.
-//! - `console`: what `dynamo console` needs for tables.
+//! - `dynamodb`: what `dynamo` needs for tables.
 //! - `complete`: completions for the shell.
 
 #![forbid(unsafe_code)]
@@ -22,8 +22,8 @@ mod args;
 mod ask;
 mod backup;
 mod complete;
-mod console;
 mod declared;
+mod dynamodb;
 mod failure;
 mod forward;
 mod freshness;
@@ -85,6 +85,9 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Backup(backup) => return pass::run(&target, "backup", &backup.arguments).await,
         Command::Forward { port } => forward::until_interrupted(&target, port).await?,
         Command::Ring { arguments } => return pass::run(&target, "ring", &arguments).await,
+        Command::Table { arguments } => return pass::run(&target, "table", &arguments).await,
+        Command::Sql { arguments } => return pass::run(&target, "sql", &arguments).await,
+        Command::Watch { arguments } => return pass::run(&target, "watch", &arguments).await,
         Command::Get { arguments } => return pass::run(&target, "get", &arguments).await,
         Command::Put { arguments } => return pass::run(&target, "put", &arguments).await,
         Command::Delete { arguments } => return pass::run(&target, "delete", &arguments).await,

@@ -7,9 +7,12 @@ use dynamo_crd::{TlsMode, names};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use tempfile::TempDir;
-use tokio::process::Command;
+use tokio::{
+    process::Command,
+    signal::unix::{SignalKind, signal},
+};
 
-use crate::{console, failure::Failure, forward, target::Target};
+use crate::{dynamodb, failure::Failure, forward, target::Target};
 
 const BUNDLE: &str = "ca.crt";
 
@@ -24,9 +27,12 @@ pub async fn run(target: &Target, command: &str, arguments: &[OsString]) -> Resu
         let forwarded = forward::begin(target, 0, forward::CLIENT_PORT).await?;
         let (variables, files) = variables(target, forwarded.port).await?;
         child.envs(variables);
-        let dynamodb = if command == "console" { console::prepare(target, &mut child).await? } else { None };
+        let dynamodb =
+            if uses_the_api(command, arguments) { dynamodb::prepare(target, &mut child).await? } else { None };
         kept = Some((forwarded, dynamodb, files));
     }
+    // Ctrl-C at the prompt ends a statement, and must not end the forwarding.
+    let _interrupts = (command == "sql").then(|| signal(SignalKind::interrupt()));
     let ended = child.status().await.map_err(|error| {
         Failure::Unavailable(format!(
             "{} can't be run ({error}): put the `dynamo` command beside this one or on the PATH",
@@ -36,6 +42,13 @@ pub async fn run(target: &Target, command: &str, arguments: &[OsString]) -> Resu
     drop(kept);
     let code = ended.code().or(ended.signal().map(|signal| 128 + signal)).unwrap_or(3);
     Ok(ExitCode::from(u8::try_from(code).unwrap_or(3)))
+}
+
+fn uses_the_api(command: &str, arguments: &[OsString]) -> bool {
+    let names_table =
+        arguments.iter().any(|word| word == "--table" || word.as_encoded_bytes().starts_with(b"--table="));
+    ["console", "table", "sql"].contains(&command)
+        || ["get", "put", "delete", "bench"].contains(&command) && names_table
 }
 
 /// Whether an environment variable is set. An empty one counts as not set, as in `dynamo`.

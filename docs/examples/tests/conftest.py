@@ -16,7 +16,8 @@ def connect(url):
 @pytest.fixture
 def db():
     """An empty database for each test."""
-    with subprocess.Popen(["dynamo", "sandbox", "--port", "0", "-o", "json"], stdout=subprocess.PIPE) as sandbox:
+    command = ["dynamo", "sandbox", "--port", "0", "--exit-with-parent", "-o", "json"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as sandbox:
         try:
             yield connect(json.loads(sandbox.stdout.readline())["dynamodb"])
         finally:
@@ -25,7 +26,7 @@ def db():
 
 @pytest.fixture
 def five_nodes(tmp_path, monkeypatch):
-    """The first node of a cluster. The test runs in its folder, so that `dynamo local kill-node` finds it."""
+    """A cluster. The test runs in its folder, so that `dynamo local kill-node` finds it."""
     monkeypatch.chdir(tmp_path)
     description = tmp_path / ".dynamo" / "cluster.json"
     with subprocess.Popen(["dynamo", "local", "--nodes", "5", "--port", "7600"]) as cluster:
@@ -33,6 +34,6 @@ def five_nodes(tmp_path, monkeypatch):
             while not description.exists():
                 assert cluster.poll() is None, "the cluster did not start"
                 time.sleep(0.1)
-            yield connect(json.loads(description.read_text())["nodes"][0]["dynamodb"])
+            yield connect(json.loads(description.read_text())["dynamodb"])
         finally:
             cluster.terminate()

@@ -20,6 +20,6 @@ def test_users_outlive_a_node(five_nodes):
     users = users_in(five_nodes)
     for number in range(20):
         users.put_item(Item={"id": f"user-{number}"})
-    subprocess.run(["dynamo", "local", "kill-node", "node-2"], check=True)
+    subprocess.run(["dynamo", "local", "kill-node", "node-1"], check=True)
     users.put_item(Item={"id": "alice"})
     assert users.scan(ConsistentRead=True)["Count"] == 21

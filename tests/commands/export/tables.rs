@@ -64,8 +64,8 @@ fn json_is_read(shell: &Shell) {
         (first_page, 0, "lacks the last page"),
         (json!({ "Items": [one, { "user": { "S": "max" } }] }), 2, "line 1, item 2: "),
         (json!({ "bare": [{ "DeleteRequest": { "Key": two } }] }), 2, "deletes no keys"),
-        (json!({ "bare": writes["Batch"], "other": [] }), 2, "not to [bare, other]"),
-        (json!({ "user": "eva", "n": 1 }), 2, "each value names its type"),
+        (json!({ "bare": writes["Batch"], "other": writes["Batch"] }), 2, "writes to several tables"),
+        (json!({ "user": "eva", "m": 1 }), 2, "whose key is user:S, n:N"),
     ] {
         shell.write("in", file.to_string());
         shell.fails("dynamo import in --table bare", code, says);
@@ -103,7 +103,7 @@ fn csv_is_read(shell: &Shell) {
 
 fn unclear_csv_is_refused(shell: &Shell) {
     for (file, says) in [
-        (&b"User,n\na,1\n"[..], "names the key \"user\" and \"n\""),
+        (&b"name,n\na,1\n"[..], "names the key \"user\" and \"n\""),
         (b"user, n\na, 1\n", "spaces around its name"),
         (b"user,n,x,x\na,1,2,3\n", "two columns have the name \"x\""),
         (b"user,n,\na,1,x\n", "line 2: \"x\" is in a column without a name"),

@@ -3,4 +3,5 @@
 pub mod report;
 pub mod run;
 pub mod staleness;
+pub mod store;
 pub mod workload;

@@ -5,20 +5,22 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use dynamo_client::{Client, Error, Put};
 use hdrhistogram::Histogram;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use tokio::task::JoinSet;
 
-use super::workload::{Chooser, Values, key};
-use crate::records::insist;
+use super::{
+    store::{Miss, Store},
+    workload::{Chooser, Values, key},
+};
+use crate::failure::Failure;
 
 /// The histograms record up to a minute, in microseconds, with three digits.
 const LATENCY_MAX_US: u64 = 60_000_000;
@@ -28,14 +30,8 @@ const SIBLINGS_BEARABLE: u32 = 8;
 
 /// The state that all workers share.
 pub struct Bench {
-    /// The connected client.
-    pub client: Client,
-    /// The bucket of the keys.
-    pub bucket: String,
-    /// The R of reads. `None`: the bucket's.
-    pub r: Option<u32>,
-    /// The W of writes. `None`: the bucket's.
-    pub w: Option<u32>,
+    /// Where the requests go.
+    pub store: Store,
     /// The number of keys.
     pub keys: usize,
     /// The length of a key in bytes.
@@ -46,8 +42,6 @@ pub struct Bench {
     pub chooser: Chooser,
     /// The percentage of reads.
     pub read_percent: u32,
-    /// The newest context of each key. Writes without one would create siblings.
-    pub contexts: Vec<Mutex<Bytes>>,
     /// Requests per second in an open loop. `None`: a closed loop.
     pub rate: Option<u32>,
     due: AtomicU64,
@@ -85,27 +79,24 @@ impl Measured {
         self.example = self.example.take().or(other.example);
     }
 
-    fn failed(&mut self, error: &Error) {
-        *self.errors.entry(format!("{:?}", error.code)).or_default() += 1;
-        self.example.get_or_insert_with(|| error.to_string());
+    fn failed(&mut self, miss: &Miss) {
+        *self.errors.entry(miss.code.clone()).or_default() += 1;
+        self.example.get_or_insert_with(|| miss.failure.message().to_owned());
     }
 }
 
 impl Bench {
     /// A benchmark that has not started.
     pub fn new(
-        client: Client,
-        bucket: String,
-        (r, w): (Option<u32>, Option<u32>),
+        store: Store,
         (keys, key_size): (usize, usize),
         values: Values,
         chooser: Chooser,
         read_percent: u32,
     ) -> Self {
-        let contexts = (0..keys).map(|_| Mutex::default()).collect();
         let phase = AtomicU8::new(WARMING);
         let (rate, due) = (None, AtomicU64::new(0));
-        Self { client, bucket, r, w, keys, key_size, values, chooser, read_percent, contexts, rate, due, phase }
+        Self { store, keys, key_size, values, chooser, read_percent, rate, due, phase }
     }
 
     /// Writes each key once. This replaces the values of an earlier run.
@@ -116,7 +107,7 @@ impl Bench {
         self: &Arc<Self>,
         concurrency: usize,
         done: impl Fn() + Clone + Send + 'static,
-    ) -> Result<(), Error> {
+    ) -> Result<(), Failure> {
         let next = Arc::new(AtomicUsize::new(0));
         let mut workers = JoinSet::new();
         for number in 0..concurrency {
@@ -126,11 +117,9 @@ impl Bench {
                 loop {
                     let chosen = next.fetch_add(1, Ordering::Relaxed);
                     if chosen >= bench.keys {
-                        return Ok(());
+                        return Ok::<_, Failure>(());
                     }
-                    insist(|| bench.read(chosen)).await.0?;
-                    let value = bench.values.next(&mut random);
-                    insist(|| bench.write(chosen, value.clone())).await.0?;
+                    bench.store.replace(chosen, key(chosen, bench.key_size), bench.values.next(&mut random)).await?;
                     done();
                 }
             });
@@ -215,26 +204,11 @@ impl Bench {
         Instant::now()
     }
 
-    async fn read(&self, number: usize) -> Result<(), Error> {
-        let found = self.client.get(&self.bucket, key(number, self.key_size), self.r).await?;
-        self.remember(number, found.context);
-        Ok(())
+    async fn read(&self, number: usize) -> Result<(), Miss> {
+        self.store.read(number, key(number, self.key_size)).await
     }
 
-    async fn write(&self, number: usize, value: Bytes) -> Result<u32, Error> {
-        let context = self.contexts[number].lock().expect("no holder panics").clone();
-        let key = key(number, self.key_size);
-        let put = Put { bucket: self.bucket.clone(), key, value, context, w: self.w };
-        let written = self.client.put(put).await?;
-        self.remember(number, written.context);
-        Ok(written.siblings)
-    }
-
-    fn remember(&self, number: usize, context: Bytes) {
-        // In a table the context would be a condition, and writers of one key would refuse each other.
-        if dynamo_wire::is_table_context(&context) {
-            return;
-        }
-        *self.contexts[number].lock().expect("no holder panics") = context;
+    async fn write(&self, number: usize, value: Bytes) -> Result<u32, Miss> {
+        self.store.write(number, key(number, self.key_size), value).await
     }
 }

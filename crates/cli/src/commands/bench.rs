@@ -8,17 +8,20 @@ use futures_util::future::join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
+use super::items;
 use crate::{
     args,
     bench::{
         report,
         run::Bench,
         staleness::{self, Staleness},
+        store::{Bucket, Store},
         workload::{Chooser, Distribution, Values, key_size_min},
     },
     failure::Failure,
     output,
     progress::spinner,
+    tables::{description::Description, find::ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -26,12 +29,16 @@ Examples:
   dynamo bench
   dynamo bench --read-percent 95 --distribution zipfian --duration 1m
   dynamo bench --routing server --endpoint 127.0.0.1:7400 -o json
+  dynamo bench --table Load --keys 10000
   dynamo bench --staleness
 
 Closed loop: each of --concurrency workers sends its next request when the last is answered. With --rate, open loop:
 requests start at a fixed rate, and time spent waiting for a free worker counts as latency. Writes pass the newest \
 context that the bench has seen of the key. Keys are numbers in decimal; they are written once before (--no-preload \
 leaves that out), and stay after.
+
+With --table, it calls GetItem and PutItem on all nodes. The table's key has to be of strings, and the items' keys \
+begin with bench-. Reads are consistent, unless you give -r 1.
 
 With --staleness, each trial writes a key through one node, and reads it through another one after 0, 1, 10 or 100 \
 ms. It tries each R and W, unless you give -r or -w. Its keys begin with staleness/, and are deleted at the end.";
@@ -83,6 +90,9 @@ pub struct Command {
     staleness: bool,
     #[command(flatten)]
     bucket: args::Bucket,
+    /// Measure this DynamoDB table, and no bucket
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["bucket", "staleness", "routing", "spread_gets", "w"])]
+    table: Option<String>,
     /// How many replicas have to answer a read [default: the bucket's R]
     #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]
     r: Option<u32>,
@@ -90,7 +100,7 @@ pub struct Command {
     #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]
     w: Option<u32>,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
     #[command(flatten)]
     output: args::Output,
 }
@@ -105,6 +115,32 @@ enum Route {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        items::or_table(self.measure().await, &self.endpoint, &self.bucket.bucket, "bench --table TABLE").await
+    }
+
+    async fn store(&self) -> Result<Store, Failure> {
+        if let Some(name) = &self.table {
+            let api = Box::new(self.endpoint.api_of(usize::MAX).await?);
+            let table = Description::of(&api, name).await?;
+            if table.key_names().iter().any(|key| table.type_of(key) != "S") {
+                let create = self.endpoint.command("table create Load --partition-key id:S");
+                let why = format!("nothing was written: the key of {name} is not of strings. Create a table with");
+                return Err(Failure::usage(format!("{why}\n  {create}")));
+            }
+            return Ok(Store::Table { api, table, is_consistent: self.r != Some(1) });
+        }
+        let routing = match self.routing {
+            Route::Coordinator => Routing::Coordinator,
+            Route::Server => Routing::Server,
+        };
+        let client = self.endpoint.cluster.connect_with(routing).await?;
+        let client = if self.spread_gets { client.spreading_gets() } else { client };
+        client.describe_bucket(&self.bucket.bucket).await?;
+        let contexts = (0..self.keys).map(|_| Default::default()).collect();
+        Ok(Store::Bucket(Bucket { client, name: self.bucket.bucket.clone(), r: self.r, w: self.w, contexts }))
+    }
+
+    async fn measure(&self) -> Result<(), Failure> {
         if self.staleness {
             return self.measure_staleness().await;
         }
@@ -115,18 +151,8 @@ impl Command {
                 key_size_min(keys)
             )));
         }
-        let routing = match self.routing {
-            Route::Coordinator => Routing::Coordinator,
-            Route::Server => Routing::Server,
-        };
-        let client = self.endpoint.connect_with(routing).await?;
-        let client = if self.spread_gets { client.spreading_gets() } else { client };
-        client.describe_bucket(&self.bucket.bucket).await?;
-        let values = Values::new(self.value_size as usize);
-        let chooser = Chooser::new(self.distribution, keys);
-        let bucket = self.bucket.bucket.clone();
-        let mut bench =
-            Bench::new(client, bucket, (self.r, self.w), (keys, key_size), values, chooser, self.read_percent);
+        let (values, chooser) = (Values::new(self.value_size as usize), Chooser::new(self.distribution, keys));
+        let mut bench = Bench::new(self.store().await?, (keys, key_size), values, chooser, self.read_percent);
         bench.rate = self.rate;
         let bench = Arc::new(bench);
         self.preload(&bench).await?;
@@ -145,7 +171,7 @@ impl Command {
     }
 
     async fn measure_staleness(&self) -> Result<(), Failure> {
-        let (client, bucket) = (self.endpoint.connect().await?, self.bucket.bucket.clone());
+        let (client, bucket) = (self.endpoint.cluster.connect().await?, self.bucket.bucket.clone());
         // A table always writes to a majority, and reads from one home or consistently.
         let (n, is_table) = (client.ring().homes() as u32, client.describe_bucket(&bucket).await?.is_table());
         let (reads, writes) = if is_table { (1..=n.min(2), n / 2 + 1..=n / 2 + 1) } else { (1..=n, 1..=n) };
@@ -166,9 +192,9 @@ impl Command {
     }
 
     async fn client_for_each_node(&self, client: &Client) -> Result<Vec<Client>, Failure> {
-        let config = Config { routing: Routing::Server, ..self.endpoint.config()? };
+        let config = Config { routing: Routing::Server, ..self.endpoint.cluster.config()? };
         let members = client.describe_ring().await?.members.into_iter().map(|member| member.client_address);
-        let addresses = if self.endpoint.via_endpoint { config.endpoints.clone() } else { members.collect() };
+        let addresses = if self.endpoint.cluster.via_endpoint { config.endpoints.clone() } else { members.collect() };
         let connect = |address| Client::connect(Config { endpoints: vec![address], ..config.clone() });
         let clients = Vec::from_iter(join_all(addresses.into_iter().map(connect)).await.into_iter().flatten());
         let why = "--staleness needs to reach two nodes: nothing was written; run it where the nodes' own addresses \
@@ -186,7 +212,7 @@ impl Command {
         let counted = bar.clone();
         let ended = bench.preload(self.concurrency.into(), move || counted.inc(1)).await;
         bar.finish_and_clear();
-        Ok(ended?)
+        ended
     }
 
     fn settings(&self) -> serde_json::Value {
@@ -201,7 +227,8 @@ impl Command {
             "distribution": self.distribution.name(),
             "routing": if self.routing == Route::Server { "server" } else { "coordinator" },
             "spread_gets": self.spread_gets,
-            "bucket": self.bucket.bucket,
+            "bucket": self.table.is_none().then_some(&self.bucket.bucket),
+            "table": self.table,
             "r": self.r,
             "w": self.w,
         })

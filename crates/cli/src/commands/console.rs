@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use dynamo_client::{Client, Config, Routing};
+use dynamo_client::{Client, Routing};
 use dynamo_process::signals::Stop;
-use reqwest::Url;
 
 use crate::{
     args,
     console::{self, Source},
     failure::Failure,
     local::{control, layout::Layout},
+    tables::find::{self, ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -30,20 +30,17 @@ AWS_CA_BUNDLE and --tls-ca, or without either those of the system.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
-    /// Allow changes of keys and items
+    /// Allow changes of keys, items and tables
     #[arg(long)]
     write: bool,
     /// The port on 127.0.0.1 [default: any that is free]
     #[arg(long)]
     port: Option<u16>,
-    /// The URL of the DynamoDB API, for the pages of tables [default: that of a local cluster]
-    #[arg(long, env = "DYNAMO_DYNAMODB_ENDPOINT", value_name = "URL", hide_env_values = true, value_parser = url)]
-    dynamodb_endpoint: Option<Url>,
     /// The files of a local cluster [default: .dynamo, unless an endpoint or a profile is given]
     #[arg(long, value_parser = args::path())]
     dir: Option<PathBuf>,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
 }
 
 impl Command {
@@ -64,15 +61,16 @@ impl Command {
         if let Some(dir) = &self.dir {
             return local(dir).await;
         }
-        if !self.endpoint.is_given()
-            && self.dynamodb_endpoint.is_none()
+        if !self.endpoint.cluster.is_given()
+            && self.endpoint.dynamodb_endpoint.is_none()
             && let Ok(here) = local(args::LOCAL_DIR.as_ref()).await
         {
             return Ok(here);
         }
-        let routing = if self.endpoint.via_endpoint { Routing::Server } else { Routing::Coordinator };
-        let config = Box::new(Config { routing, ..self.endpoint.config()? });
-        Ok(Source::Remote { config, dynamodb: self.dynamodb_endpoint.clone(), may_write: self.write })
+        let (config, client) = self.endpoint.cluster.reach(Routing::Coordinator).await?;
+        // The other pages work without the API.
+        let dynamodb = self.endpoint.urls_with(&client, find::NODES).await.unwrap_or_default();
+        Ok(Source::Remote { config: Box::new(config), dynamodb, may_write: self.write })
     }
 }
 
@@ -82,11 +80,4 @@ async fn local(dir: &Path) -> Result<Source, Failure> {
     let any = control::running(&layout).unwrap_or_default().pop().map(|row| row.id);
     control::ask(&layout, &control::Request::Find(any.unwrap_or_default())).await?;
     Ok(Source::Local(layout))
-}
-
-fn url(text: &str) -> Result<Url, &'static str> {
-    let is_plain = |url: &Url| {
-        ["http", "https"].contains(&url.scheme()) && url.as_str() == url.origin().ascii_serialization() + "/"
-    };
-    Url::parse(text).ok().filter(is_plain).ok_or("expected http://HOST:PORT or https://HOST:PORT")
 }

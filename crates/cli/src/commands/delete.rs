@@ -8,16 +8,21 @@ use dynamo_client::{Delete, Update, Version};
 use dynamo_version::text;
 use serde_json::json;
 
-use super::{conditional, delete_prefix};
+use super::{
+    conditional, delete_prefix,
+    items::{self, Item},
+};
 use crate::{
     args,
     failure::Failure,
     output,
+    tables::find::ApiEndpoint,
     typed::{self, Content},
 };
 
 const EXAMPLES: &str = "\
 Examples:
+  dynamo delete --table Orders alice 17        # an item, by the values of its key
   dynamo delete greeting                       # reads it first and deletes all that it has read
   dynamo delete greeting --context CONTEXT     # deletes what that get saw, and nothing newer
   dynamo delete lock --bucket jobs --if-version VERSION
@@ -25,13 +30,20 @@ Examples:
 
 Exit code 1 when the key is not there, and 4 when the condition does not hold.";
 
-/// Deletes a key, or all keys with a prefix
+/// Deletes an item of a table, or keys of a bucket
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
     /// The key; one that begins with a hyphen comes after --
     #[arg(required_unless_present = "prefix", conflicts_with_all = ["prefix", "yes", "dry_run", "patience"])]
     key: Option<OsString>,
+    /// With --table: the value of the sort key
+    #[arg(allow_negative_numbers = true)]
+    sort_key: Option<OsString>,
+    /// Delete an item of this DynamoDB table. A binary key is in base64
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["bucket", "key_base64", "prefix", "context"])]
+    #[arg(conflicts_with_all = ["if_version", "r", "w"])]
+    table: Option<String>,
     /// The key or prefix is given in base64, for keys that are not text
     #[arg(long)]
     key_base64: bool,
@@ -60,20 +72,30 @@ pub struct Command {
     #[arg(short, value_parser = clap::value_parser!(u32).range(1..), value_name = "REPLICAS")]
     w: Option<u32>,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
     #[command(flatten)]
     output: args::Output,
 }
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        if let Some(table) = &self.table {
+            let values = self.key.iter().chain(&self.sort_key).map(OsString::as_os_str);
+            return Item::new(&self.endpoint, table, values, self.output).await?.delete().await;
+        }
+        let (endpoint, bucket) = (self.endpoint.clone(), self.bucket.bucket.clone());
+        items::or_table(self.delete().await, &endpoint, &bucket, "delete --table TABLE KEY").await
+    }
+
+    async fn delete(self) -> Result<(), Failure> {
+        items::check_no_sort_key(self.sort_key.as_deref())?;
         if let Some(prefix) = &self.prefix {
             let prefix = args::key_bytes(prefix, self.key_base64)?;
-            return self.many.run(&self.bucket.bucket, prefix, &self.endpoint, self.output).await;
+            return self.many.run(&self.bucket.bucket, prefix, &self.endpoint.cluster, self.output).await;
         }
         let given = args::context(self.context.as_deref())?;
         let key = args::key_bytes(&self.key.unwrap_or_default(), self.key_base64)?;
-        let client = self.endpoint.connect().await?;
+        let client = self.endpoint.cluster.connect().await?;
         let bucket = self.bucket.bucket;
         if let Some(version) = self.if_version {
             let result = client.delete_if_version(&bucket, key.clone(), version).await?;

@@ -1,6 +1,6 @@
 //! `dynamo get`: reads a key's values, with the context that covers them (§4.1).
 
-use std::io::Write;
+use std::{ffi::OsString, io::Write};
 
 use bytes::Bytes;
 use clap::Args;
@@ -8,17 +8,24 @@ use dynamo_client::{Client, Found};
 use dynamo_version::text;
 use serde_json::Value;
 
-use super::{conditional::version_to_json, explain};
+use super::{
+    conditional::version_to_json,
+    explain,
+    items::{self, Item},
+};
 use crate::{
-    args,
+    args, called,
     failure::Exit,
     failure::Failure,
     output,
+    tables::find::ApiEndpoint,
     typed::{self, Content},
 };
 
 const EXAMPLES: &str = "\
 Examples:
+  dynamo get --table Users alice     # the item as plain JSON
+  dynamo get --table Orders alice 17 # with the value of its sort key
   dynamo get greeting
   dynamo get photo --raw > photo.jpg
   dynamo get greeting -o json        # {\"key\",\"bucket\",\"values\":[...],\"context\"}
@@ -28,15 +35,24 @@ that is no UTF-8 is {\"base64\": \"...\"}. Exit code 1 when there is no value.
 
 A set has a line for each member, and a map a line NAME=VALUE for each entry.
 
-For an item of a table, the version goes to standard error, or with -o json into \"version\". The read sees every \
+In a bucket of mode table, the version goes to standard error, or with -o json into \"version\". The read sees every \
 acknowledged write. With -r 1 it may see an older value, and needs no majority.";
 
-/// Reads a key
+/// Reads an item of a table, or a key of a bucket
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
     #[command(flatten)]
     key: args::Key,
+    /// With --table: the value of the sort key
+    #[arg(allow_negative_numbers = true)]
+    sort_key: Option<OsString>,
+    /// Read an item of this DynamoDB table. A binary key is in base64
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["bucket", "raw", "explain", "key_base64"])]
+    table: Option<String>,
+    /// With --table: print DynamoDB JSON
+    #[arg(long, requires = "table")]
+    typed: bool,
     #[command(flatten)]
     bucket: args::Bucket,
     /// How many replicas have to answer [default: the bucket's R]
@@ -49,15 +65,28 @@ pub struct Command {
     #[arg(long)]
     explain: bool,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
     #[command(flatten)]
     output: args::Output,
 }
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        let values = [Some(self.key.given()), self.sort_key.as_deref()].into_iter().flatten();
+        if let Some(table) = &self.table {
+            return Item::new(&self.endpoint, table, values, self.output)
+                .await?
+                .get(self.r != Some(1), self.typed)
+                .await;
+        }
+        let advice = format!("get --table TABLE {}", Vec::from_iter(values.map(called::word)).join(" "));
+        items::or_table(self.get().await, &self.endpoint, &self.bucket.bucket, &advice).await
+    }
+
+    async fn get(&self) -> Result<(), Failure> {
+        items::check_no_sort_key(self.sort_key.as_deref())?;
         let key = self.key.bytes()?;
-        let client = self.endpoint.connect().await?;
+        let client = self.endpoint.cluster.connect().await?;
         let bucket = &self.bucket.bucket;
         let (content, timeline) = match self.explain {
             true => self.explained(&client, &key).await?,

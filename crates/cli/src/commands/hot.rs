@@ -17,7 +17,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   dynamo hot
-  dynamo hot --duration 30s --top 25
+  dynamo hot --table Orders --duration 30s --top 25
   dynamo hot -o json | jq '.writes.keys[0]'
 
 The nodes count only while this runs. A key's true rate is at least the shown one, and at most ERROR more. For a \
@@ -36,6 +36,9 @@ pub struct Command {
     /// How many keys to name in each ranking
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=256), value_name = "KEYS")]
     top: u32,
+    /// Count only this DynamoDB table and its indexes
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -46,9 +49,17 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
         let spinner = spinner(format!("counting for {:?}", self.duration));
-        let report = client.hot_keys(self.duration, self.top).await;
+        let table = self.table.as_deref().unwrap_or_default();
+        let report = client.hot_keys_of_table(table, self.duration, self.top).await;
         spinner.finish_and_clear();
-        if self.output.json() { output::document(&document(&report?)) } else { print(&report?) }
+        let report = report?;
+        let keys = || report.rankings.iter().flat_map(|ranking| &ranking.keys);
+        if self.table.is_some() && keys().any(|key| !key.dynamodb || key.dataset != table) {
+            dynamo_output::errln!("note: some nodes have a release that can't count only one table");
+        } else if self.table.is_some() && keys().next().is_none() {
+            dynamo_output::errln!("note: no call has named the table {table}. `dynamo table list` shows the tables");
+        }
+        if self.output.json() { output::document(&document(&report)) } else { print(&report) }
     }
 }
 

@@ -6,10 +6,11 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::{
-    args,
+    args, called,
     exchange::{
         Name,
-        import::{Import, Imported, Winner},
+        definitions::Definitions,
+        import::{Import, Imported, TYPES, Winner},
     },
     failure::{Exit, Failure},
     output,
@@ -23,18 +24,18 @@ Examples:
   dynamo import carts.jsonl.gz --bucket carts-copy
   echo '{\"key\": \"greeting\", \"values\": [\"hello\"]}' | dynamo import --winner file
   dynamo import from-aws/ --partition-key customer:S --sort-key order:N
-  dynamo import orders.csv more.csv --table Orders
+  dynamo import orders.csv more.csv --table Orders --type amount:N
   aws dynamodb scan --table-name Orders | dynamo import --table Orders
 
-A table also takes items in DynamoDB JSON, answers to Scan and Query, requests to BatchWriteItem, and CSV with a \
-header. The cells of CSV become strings, except for the keys of the table and of its indexes.
+A table also takes items in plain or DynamoDB JSON, answers to Scan and Query, requests to BatchWriteItem, and CSV \
+with a header. The cells of CSV become strings, unless their column is a key or has a type.
 
 The whole file is checked before anything is written. A stream is imported up to its first bad line.
 
 A key that already has another value stays as it is, and the exit code is 1, until you choose with --winner. An import \
 deletes no keys, and it is safe to repeat. For a file of any JSON documents, use `dynamo load`.";
 
-/// Reads an export into a bucket or a DynamoDB table
+/// Writes the items of JSON or CSV files to a table, or an export to a bucket
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -49,11 +50,14 @@ pub struct Command {
     #[arg(long, value_name = "NAME", conflicts_with = "bucket")]
     table: Option<String>,
     /// Create the table with this partition key. The type is S, N or B
-    #[arg(long, value_name = "NAME:TYPE", value_parser = key_attribute, conflicts_with = "bucket")]
+    #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute, conflicts_with = "bucket")]
     partition_key: Option<(String, String)>,
     /// The new table's sort key
-    #[arg(long, value_name = "NAME:TYPE", value_parser = key_attribute, requires = "partition_key")]
+    #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute, requires = "partition_key")]
     sort_key: Option<(String, String)>,
+    /// The type of a column of CSV, such as amount:N or paid:BOOL; may be given often
+    #[arg(long = "type", value_name = "NAME:TYPE", value_parser = column_type, conflicts_with = "bucket")]
+    types: Vec<(String, String)>,
     /// What happens to a key that already has another value
     #[arg(long, value_enum)]
     winner: Option<Winner>,
@@ -83,10 +87,10 @@ pub struct Command {
     output: args::Output,
 }
 
-fn key_attribute(text: &str) -> Result<(String, String), &'static str> {
-    let attribute = text.rsplit_once(':').map(|(name, kind)| (name.to_owned(), kind.to_uppercase()));
-    let attribute = attribute.filter(|(name, kind)| !name.is_empty() && ["S", "N", "B"].contains(&kind.as_str()));
-    attribute.ok_or("give a name and a type, such as id:S for strings, id:N for numbers or id:B for binary keys")
+fn column_type(text: &str) -> Result<(String, String), String> {
+    let column = text.rsplit_once(':').map(|(name, kind)| (name.to_owned(), kind.to_uppercase()));
+    let wrong = || format!("give a name and a type, such as amount:N. The types are {}", TYPES.join(", "));
+    column.filter(|(_, kind)| TYPES.contains(&kind.as_str())).ok_or_else(wrong)
 }
 
 impl Command {
@@ -95,6 +99,8 @@ impl Command {
             paths: self.paths,
             name: Name::given(self.bucket, self.table),
             keys: self.partition_key.into_iter().chain(self.sort_key).collect(),
+            types: self.types,
+            is_one_of_several: false,
             prefix: args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?,
             winner: self.winner,
             skip_bad_lines: self.skip_bad_lines,
@@ -102,16 +108,38 @@ impl Command {
             resume: self.resume,
             concurrency: self.concurrency.into(),
         };
-        let (client, progress, started) = (self.endpoint.connect().await?, Progress::default(), Instant::now());
-        let imported = import.run(self.patience.records(&client, &progress), &progress).await;
-        progress.finish();
-        let (imported, seconds) = (imported?, started.elapsed().as_secs_f64());
-        let printed = match self.output.json() {
-            true => output::document(&document(&imported, import.dry_run, seconds)),
-            false => output::line(sentence(&imported, &import, seconds)),
-        };
-        // Missing keys decide the exit code, even if the summary could not be written.
-        verdict(imported, import.winner).and(printed)
+        let (client, progress) = (self.endpoint.connect().await?, Progress::default());
+        let (records, paths) = (self.patience.records(&client, &progress), import.paths.clone());
+        let mut ended = Ok(());
+        for import in import.for_each_table(&records, &progress).await.inspect_err(|_| progress.finish())? {
+            let started = Instant::now();
+            let imported = import.run(records.clone(), &progress).await;
+            progress.finish();
+            let imported = imported.map_err(|failure| or_definition(failure, &paths, &self.endpoint))?;
+            let seconds = started.elapsed().as_secs_f64();
+            let printed = match self.output.json() {
+                true => output::document(&document(&imported, import.dry_run, seconds)),
+                false => output::line(sentence(&imported, &import, seconds)),
+            };
+            // Missing keys decide the exit code, even if the summary could not be written.
+            ended = ended.and(verdict(imported, import.winner).and(printed));
+        }
+        ended
+    }
+}
+
+/// Names the right command if the input was refused because it defines tables.
+fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &args::Endpoint) -> Failure {
+    let defines = |path: &PathBuf| match Definitions::read(std::slice::from_ref(path), &[]) {
+        Ok(found) => !found.tables.is_empty(),
+        Err(failure) => failure.message().contains("--param"),
+    };
+    match (&failure, paths) {
+        (Failure::Told(Exit::Usage, _), [path]) if (path.is_file() || path.is_dir()) && defines(path) => {
+            let create = endpoint.command(&format!("table create --from {}", called::word(path)));
+            failure.and(&format!("The input defines tables. To create them, use\n  {create}"))
+        }
+        _ => failure,
     }
 }
 

@@ -16,6 +16,7 @@ mod export;
 mod get;
 mod hot;
 mod import;
+mod items;
 mod list;
 mod load;
 mod local;
@@ -23,7 +24,9 @@ mod node;
 mod put;
 mod ring;
 mod sandbox;
+mod sql;
 mod status;
+mod table;
 mod tasks;
 mod update;
 mod verify;
@@ -31,12 +34,16 @@ mod watch;
 
 /// The JSON of commands, which the console shows too.
 pub mod documents {
-    pub use super::{hot::document as hot, ring::status::document as progress, status::document as status};
+    pub use super::{
+        hot::document as hot, ring::status::document as progress, status::document as status, status::without_majority,
+        tasks::of_all as tasks,
+    };
 }
 
 use std::{ffi::OsString, process::ExitCode};
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use dynamo_output::help;
 
 use crate::{args, failure::Failure};
 
@@ -44,13 +51,13 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo local                        # five nodes in three zones, until Ctrl-C
   dynamo sandbox                      # a throw-away DynamoDB API on port 8000, for tests
-  dynamo put greeting hello           # prints the context of the write
-  dynamo get greeting
-  dynamo cart add alice book
+  dynamo table create --from template.yaml
+  dynamo sql 'SELECT * FROM Users'
+  dynamo get --table Users alice
+  dynamo put greeting hello           # a key of the bucket default
   dynamo status
-  dynamo console                      # the cluster and its data in a browser
   dynamo backup create --to backups   # a folder, or s3://BUCKET/PATH
-  dynamo local add-node               # and `dynamo ring status --watch` in another terminal
+  dynamo help table                   # the flags and examples of a command
 
 Exit codes:
   0  done, or found
@@ -60,7 +67,19 @@ Exit codes:
   3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now
   4  the condition of a put or delete did not hold";
 
-/// Runs a local Dynamo cluster, reads and writes keys, and manages the ring
+/// The commands, by what people come for.
+const GROUPS: &help::Groups = &[
+    ("Run a database on this machine", &["local", "sandbox"]),
+    ("Use DynamoDB tables", &["table", "sql", "watch"]),
+    ("Read and write one item or key", &["get", "put", "delete"]),
+    ("Use buckets", &["bucket", "list", "update", "cart"]),
+    ("Move and protect data", &["import", "export", "backup", "load", "verify"]),
+    ("See what a cluster does", &["status", "console", "tasks", "hot", "bench"]),
+    ("Change a cluster", &["node", "ring", "accept-loss"]),
+    ("Set up a shell", &["completion"]),
+];
+
+/// A DynamoDB-compatible database: runs it on this machine, uses its tables and buckets, and manages a cluster
 #[derive(Debug, Parser)]
 #[command(name = "dynamo", version, after_help = EXAMPLES, propagate_version = true)]
 pub struct Cli {
@@ -72,6 +91,8 @@ pub struct Cli {
 enum Command {
     Local(local::Command),
     Sandbox(sandbox::Command),
+    Table(table::Command),
+    Sql(sql::Command),
     Put(put::Command),
     Get(get::Command),
     Update(update::Command),
@@ -110,7 +131,10 @@ pub fn storage_node(args: impl Iterator<Item = OsString>) -> Option<Vec<OsString
 impl Cli {
     /// Parses the command line. If it is wrong or asks for help, this ends the process.
     pub fn read() -> Self {
-        let mut command = args::without_empty_variables(Self::command());
+        let command = args::without_empty_variables(Self::command());
+        let about = |name: &str| command.find_subcommand(name)?.get_about().map(ToString::to_string);
+        let template = help::template(GROUPS, |name| about(name).unwrap_or_default());
+        let mut command = command.help_template(template);
         let read =
             command.try_get_matches_from_mut(std::env::args_os()).and_then(|found| Self::from_arg_matches(&found));
         read.unwrap_or_else(|error| error.format(&mut command).exit())
@@ -135,6 +159,8 @@ impl Cli {
         match self.command {
             Command::Local(command) => command.run().await,
             Command::Sandbox(command) => command.run().await,
+            Command::Table(command) => command.run().await,
+            Command::Sql(command) => command.run().await,
             Command::Put(command) => command.run().await,
             Command::Get(command) => command.run().await,
             Command::Update(command) => command.run().await,
@@ -168,6 +194,11 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+        let mut grouped = Vec::from_iter(GROUPS.iter().flat_map(|(_, names)| *names).map(ToString::to_string));
+        let mut all = Vec::from_iter(Cli::command().get_subcommands().map(|command| command.get_name().to_owned()));
+        grouped.sort();
+        all.sort();
+        assert_eq!(grouped, all);
     }
 
     fn helps(command: &clap::Command, found: &mut Vec<String>) {

@@ -12,11 +12,16 @@ use dynamo_client::{Put, Version, Written};
 use dynamo_version::text;
 use serde_json::{Value, json};
 
-use super::{conditional, explain};
-use crate::{args, failure::Failure, output};
+use super::{
+    conditional, explain,
+    items::{self, Item},
+};
+use crate::{args, failure::Failure, output, tables::find::ApiEndpoint};
 
 const EXAMPLES: &str = "\
 Examples:
+  dynamo put --table Users '{\"id\": \"alice\", \"city\": \"Oslo\"}'
+  dynamo put --table Orders alice 17 '{\"total\": 41.5}'   # the key may come first
   dynamo put greeting hello
   dynamo put photo < photo.jpg
   dynamo put greeting hej --context \"$(dynamo get greeting -o json | jq -r .context)\"
@@ -24,12 +29,12 @@ Examples:
   dynamo put lock bob --bucket jobs --if-version VERSION
   dynamo put visits --bucket jobs --add 1
 
-A put without --context has read nothing: it supersedes nothing, and becomes a sibling of what is there.
+In a bucket, a put without --context has read nothing: it supersedes nothing, and becomes a sibling of what is there.
 
 In a table (`dynamo bucket create jobs --mode table`), a put replaces the value and prints the new version. Exit code \
 4 when its condition does not hold.";
 
-/// Writes a value and prints the new context
+/// Writes an item of a table, or a key of a bucket
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -39,6 +44,15 @@ pub struct Command {
     /// number, comes after --
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
+    /// With --table: the item's JSON, behind the values of both keys
+    item: Option<OsString>,
+    /// Write an item of this DynamoDB table. The last argument is its JSON, or - for standard input
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["bucket", "key_base64", "context", "if_version"])]
+    #[arg(conflicts_with_all = ["add", "w", "explain"])]
+    table: Option<String>,
+    /// With --table: the item is in DynamoDB JSON. A key in that form says the same
+    #[arg(long, requires = "table")]
+    typed: bool,
     #[command(flatten)]
     bucket: args::Bucket,
     /// Context of the get or put that this write supersedes
@@ -61,13 +75,28 @@ pub struct Command {
     #[arg(long, conflicts_with_all = ["if_absent", "if_version", "add"])]
     explain: bool,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
     #[command(flatten)]
     output: args::Output,
 }
 
 impl Command {
     pub async fn run(mut self) -> Result<(), Failure> {
+        let Some(table) = &self.table else {
+            let ended = self.put().await;
+            return items::or_table(ended, &self.endpoint, &self.bucket.bucket, "put --table TABLE JSON").await;
+        };
+        let mut values =
+            Vec::from_iter([Some(self.key.given()), self.value.as_deref(), self.item.as_deref()].into_iter().flatten());
+        let json = match values.pop().filter(|json| *json != "-") {
+            Some(json) => json.to_owned().into_vec(),
+            None => standard_input().await?,
+        };
+        Item::new(&self.endpoint, table, values, self.output).await?.put(json, self.typed, self.if_absent).await
+    }
+
+    async fn put(&mut self) -> Result<(), Failure> {
+        items::check_no_sort_key(self.item.as_deref())?;
         let context = Bytes::from(args::context(self.context.as_deref())?);
         let key = self.key.bytes()?;
         if let Some(amount) = self.add {
@@ -77,7 +106,7 @@ impl Command {
             Some(value) if value != "-" => value.into_vec(),
             _ => standard_input().await?,
         };
-        let client = self.endpoint.connect().await?;
+        let client = self.endpoint.cluster.connect().await?;
         let bucket = &self.bucket.bucket;
         let result = match self.if_version.take() {
             Some(version) => client.put_if_version(bucket, key.clone(), value, version).await?,
@@ -96,7 +125,7 @@ impl Command {
 
     async fn add(&self, key: Bytes, amount: i64) -> Result<(), Failure> {
         let bucket = &self.bucket.bucket;
-        let added = self.endpoint.connect().await?.add(bucket, key.clone(), amount).await?;
+        let added = self.endpoint.cluster.connect().await?.add(bucket, key.clone(), amount).await?;
         if self.output.json() {
             let (key, version) = (output::bytes_to_json(&key), added.version.to_string());
             return output::document(

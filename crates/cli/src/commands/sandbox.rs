@@ -2,6 +2,7 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    os::unix::process::parent_id,
     path::Path,
     time::Duration,
 };
@@ -13,18 +14,28 @@ use dynamo_node::{
     config::{self, Config, Setting},
 };
 use dynamo_process::{log, signals::Stop};
+use futures_util::future::OptionFuture;
 use serde_json::json;
 use tokio::{net::TcpListener, sync::watch, time::sleep};
 
 use crate::{
+    args,
+    console::{self, Source},
     failure::Failure,
-    local::{archiver, layout::Layout, probe},
+    local::{
+        archiver,
+        balancer::{self, Target},
+        layout::Layout,
+        probe,
+    },
     output::{self, Format},
+    tables::seed::SeedFlags,
 };
 
 const EXAMPLES: &str = "\
 Examples:
   dynamo sandbox                      # the DynamoDB API at http://127.0.0.1:8000
+  dynamo sandbox --seed template.yaml --seed items.json --console
   dynamo sandbox --port 0 -o json     # any free port; prints one line when it is ready
   dynamo sandbox --host 0.0.0.0       # in a container
 
@@ -36,7 +47,7 @@ nodes, use `dynamo local`.";
 #[command(after_help = EXAMPLES)]
 pub struct Command {
     /// Port of the DynamoDB API; 0 for any that is free
-    #[arg(long, default_value_t = 8000)]
+    #[arg(long, default_value_t = args::SANDBOX_PORT)]
     port: u16,
     /// Address to listen on; 0.0.0.0 or :: for all
     #[arg(long, value_name = "ADDRESS", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
@@ -48,6 +59,17 @@ pub struct Command {
     /// Throttles each table at the throughput in its definition, to test the retries of an application
     #[arg(long)]
     limit_tables: bool,
+    #[command(flatten)]
+    seeds: SeedFlags,
+    /// Serve the web console too, on any free port of 127.0.0.1 or on this one
+    #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "0")]
+    console: Option<u16>,
+    /// Let CreateTable define attributes that are no key, as DynamoDB Local does. AWS refuses that
+    #[arg(long)]
+    allow_unused_attributes: bool,
+    /// Stop when the process that has started the sandbox ends, also by kill -9
+    #[arg(long)]
+    exit_with_parent: bool,
     /// Any other setting of the node, as in its YAML file; may be given often
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     sets: Vec<String>,
@@ -58,14 +80,23 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
+        let (parent, seeds) = (parent_id(), self.seeds.read()?);
         let mut signals = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let dir = tempfile::Builder::new().prefix("dynamo-sandbox-").tempdir();
         let dir = dir.map_err(|error| Failure::file("nothing was started: set TMPDIR to a writable folder", &error))?;
         let layout = Layout::new(dir.path())?;
-        let (api_socket, api) = listen("--port", SocketAddr::new(self.host, self.port)).await?;
+        let (public_socket, public) = listen("--port", SocketAddr::new(self.host, self.port)).await?;
         let any = async || listen("sandbox", (Ipv4Addr::LOCALHOST, 0).into()).await;
         let ((client_socket, client), (peer_socket, peer), (http_socket, http)) =
             (any().await?, any().await?, any().await?);
+        // With seeds, the connections of applications wait at the public port until all is loaded.
+        let ((api_socket, api), front) =
+            if seeds.is_some() { (any().await?, Some(public_socket)) } else { ((public_socket, public), None) };
+        let urls = Vec::from_iter(url_of(api).parse());
+        let own = dynamo_client::Config::new(vec![client.to_string()]);
+        let source = Source::Remote { config: Box::new(own.clone()), dynamodb: urls.clone(), may_write: true };
+        let (console_url, console) =
+            if self.console.is_some() { Some(console::listen(source, self.console).await?) } else { None }.unzip();
         let config = self.config(dir.path(), [api, client, peer, http])?;
         let filter = log::filter(&config.log.level).map_err(|error| Failure::usage(format!("log.level: {error}")))?;
         log::init(log::Format::Text, filter, |panic, backtrace| dynamo_output::errln!("{panic}\n{backtrace}"));
@@ -78,18 +109,41 @@ impl Command {
             while !probe::is_ready(&http.to_string()).await {
                 sleep(Duration::from_millis(2)).await;
             }
-            self.announce(api, client);
-            archiver::run(&layout, vec![client.to_string()]).await
-        };
-        let ended = tokio::select! {
-            ended = &mut node => ended,
-            never = beside => match never {},
-            _ = signals.told() => {
-                stop.send_replace(true);
-                node.await
+            let serve = async {
+                if let Some(seeds) = &seeds {
+                    seeds.load(own, &urls, false).await?;
+                }
+                self.announce(public, client, console_url.map(|url| url + "&page=tables"));
+                let target = || vec![Target { api: api.to_string(), http: http.to_string() }];
+                tokio::select! {
+                    Some(never) = OptionFuture::from(console) => match never {},
+                    Some(never) = OptionFuture::from(front.map(|front| balancer::serve(front, target))) => match never {},
+                    () = self.until_orphaned(parent) => Ok(()),
+                }
+            };
+            tokio::select! {
+                ended = serve => ended,
+                never = archiver::run(&layout, vec![client.to_string()]) => match never {},
             }
         };
-        ended.map(drop).map_err(|error| Failure::unavailable(format!("the sandbox has ended: {error:#}")))
+        let failed = |error| Failure::unavailable(format!("the sandbox has ended: {error:#}"));
+        let ended = tokio::select! {
+            ended = &mut node => return ended.map(drop).map_err(failed),
+            ended = beside => ended,
+            _ = signals.told() => Ok(()),
+        };
+        stop.send_replace(true);
+        ended.and(node.await.map(drop).map_err(failed))
+    }
+
+    /// A process whose parent ends gets another one.
+    async fn until_orphaned(&self, parent: u32) {
+        if !self.exit_with_parent {
+            return std::future::pending().await;
+        }
+        while parent_id() == parent {
+            sleep(Duration::from_millis(100)).await;
+        }
     }
 
     fn config(&self, dir: &Path, [api, client, peer, http]: [SocketAddr; 4]) -> Result<Config, Failure> {
@@ -106,6 +160,7 @@ impl Command {
             "dynamodb": {
                 "listen": api, "auth": "none", "allowed_origins": self.allowed_origins, "volumes_encrypted": true,
                 "deliver_before_reads": true, "table_limits": if self.limit_tables { "all" } else { "ignore" },
+                "allow_unused_attributes": self.allow_unused_attributes,
             },
             "storage": {"durability": "interval", "reserve_mib": 16},
             "timeouts": {"drain_ms": 500},
@@ -122,18 +177,23 @@ impl Command {
     }
 
     /// The sandbox goes on if this can't be written.
-    fn announce(&self, api: SocketAddr, client: SocketAddr) {
-        let is_open = api.ip().is_unspecified();
-        let url = format!("http://{}", if is_open { (Ipv4Addr::LOCALHOST, api.port()).into() } else { api });
-        let others = if is_open { " and at this machine's other addresses" } else { "" };
+    fn announce(&self, api: SocketAddr, client: SocketAddr, console: Option<String>) {
+        let (url, others) =
+            (url_of(api), if api.ip().is_unspecified() { " and at this machine's other addresses" } else { "" });
         let _ = match self.output {
-            Format::Json => output::document(&json!({"dynamodb": url, "endpoint": client})),
+            Format::Json => output::document(&json!({"dynamodb": url, "endpoint": client, "console": console})),
             Format::Text => output::line(format!(
-                "Ready. The DynamoDB API is at {url}{others}, and accepts any access key.\n\
-                 Other commands reach it with --endpoint {client}. Ctrl-C stops it and deletes its data."
+                "Ready. The DynamoDB API is at {url}{others}, and accepts any access key.\n{}\
+                 Other commands reach it with --endpoint {client}. Ctrl-C stops it and deletes its data.",
+                console.map(|url| format!("The console is at {url}\n")).unwrap_or_default()
             )),
         };
     }
+}
+
+/// The URL for clients on this machine.
+fn url_of(api: SocketAddr) -> String {
+    format!("http://{}", if api.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, api.port()).into() } else { api })
 }
 
 async fn listen(what: &str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {

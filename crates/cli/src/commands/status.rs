@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
-use dynamo_client::{Client, Config};
+use dynamo_client::{Client, Config, Routing};
+use dynamo_ring::Ring;
 use dynamo_wire::v1;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -38,11 +39,14 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let config = self.endpoint.config()?;
-        let mut status = self.endpoint.connect().await?.status().await?;
-        let live = freshen(&mut status, &config).await;
+        let (config, client) = self.endpoint.reach(Routing::Coordinator).await?;
+        let mut status = client.status().await?;
+        let (live, ring) = (freshen(&mut status, &config).await, client.ring());
+        let lacking = without_majority(&ring, &status);
         if self.output.json() {
-            return output::document(&document(&status, &live));
+            let mut document = document(&status, &live);
+            document["partitions_without_majority"] = lacking.into();
+            return output::document(&document);
         }
         output::line(format!(
             "Cluster {}, ring epoch {}, as {} sees it",
@@ -51,6 +55,13 @@ impl Command {
         let rows = status.nodes.iter().map(|node| row(node, live.contains(&node.id))).collect();
         let header = ["ID", "ZONE", "STATE", "KEYS", "HINTS", "DISK", "EPOCH", "ENDPOINT"];
         output::print_table(&output::table(&header, &["KEYS", "HINTS", "EPOCH"], rows))?;
+        if lacking > 0 {
+            output::line(format!(
+                "\n{lacking} of {} partitions have no majority of their homes. There, tables and strict buckets take no \
+                 writes and no consistent reads. Start the nodes that are down.",
+                ring.partitions().get()
+            ))?;
+        }
         for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
             output::line(format!("{}: {}", node.name, node.certificate_problem))?;
         }
@@ -68,6 +79,15 @@ impl Command {
         }
         Ok(())
     }
+}
+
+/// The number of partitions in which at least half of the homes are down.
+pub fn without_majority(ring: &Ring, status: &v1::StatusResponse) -> usize {
+    let runs = status.nodes.iter().filter(|node| !["down", "unknown"].contains(&node.state.as_str()));
+    let running = BTreeSet::from_iter(runs.map(|node| &node.name));
+    let homes_up =
+        |partition| ring.walk(partition).take(ring.homes()).filter(|home| running.contains(&home.name)).count();
+    ring.partitions().iter().filter(|partition| 2 * homes_up(*partition) <= ring.homes()).count()
 }
 
 /// Asks each node for its own figures. Those of the asked node are as old as the last round of gossip. Its view of the

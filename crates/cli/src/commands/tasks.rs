@@ -33,22 +33,13 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
-        let (mut lists, mut silent) = (Vec::new(), Vec::new());
-        let ask = async |(name, address): (String, String)| (name, client.tasks(&address).await);
-        for (name, answer) in join_all(self.addresses(&client).await?.into_iter().map(ask)).await {
-            match answer {
-                Ok(Some(list)) => lists.push(list),
-                Ok(None) => silent.push((name, "its release can't list its tasks; upgrade it".to_owned())),
-                Err(error) => silent.push((name, error.message)),
-            }
-        }
+        let only = self.endpoint.via_endpoint.then(|| self.endpoint.config()).transpose()?.map(|its| its.endpoints);
+        let (lists, silent) = ask(&client, addresses(&client, only, &self.nodes).await?).await;
         if let ([], Some((name, why))) = (&lists[..], silent.first()) {
             return Err(Failure::unavailable(format!("{name} has not listed its tasks: {why}")));
         }
         if self.output.json() {
-            let silent: Vec<Value> = silent.iter().map(|(name, why)| json!({ "id": name, "error": why })).collect();
-            let nodes: Vec<Value> = lists.iter().map(document).collect();
-            return output::document(&json!({ "nodes": nodes, "not_listed": silent }));
+            return output::document(&of_nodes(&lists, &silent));
         }
         let rows = lists.iter().flat_map(|list| list.tasks.iter().map(|task| row(&list.node, task))).collect();
         output::print_table(&output::table(&["NODE", "TASK", "TABLE", "STATE", "PROGRESS"], &[], rows))?;
@@ -58,19 +49,48 @@ impl Command {
         }
         silent.iter().try_for_each(|(name, why)| output::line(format!("{name} is not listed: {why}")))
     }
+}
 
-    /// The name and the address of each node to ask.
-    async fn addresses(&self, client: &Client) -> Result<Vec<(String, String)>, Failure> {
-        if self.endpoint.via_endpoint {
-            return Ok(self.endpoint.config()?.endpoints.into_iter().map(|its| (its.clone(), its)).collect());
-        }
-        let known = client.status().await?.nodes;
-        if let Some(unknown) = self.nodes.iter().find(|name| known.iter().all(|node| node.name != **name)) {
-            return Err(Failure::usage(format!("the cluster has no node {unknown}: `dynamo status` lists its nodes")));
-        }
-        let wanted = known.into_iter().filter(|node| self.nodes.is_empty() || self.nodes.contains(&node.name));
-        Ok(wanted.map(|node| (node.name, node.client_address)).collect())
+/// The name and the address of each node to ask: the `only` endpoints, or the nodes with these names, or else all.
+async fn addresses(
+    client: &Client,
+    only: Option<Vec<String>>,
+    names: &[String],
+) -> Result<Vec<(String, String)>, Failure> {
+    if let Some(endpoints) = only {
+        return Ok(endpoints.into_iter().map(|its| (its.clone(), its)).collect());
     }
+    let known = client.status().await?.nodes;
+    if let Some(unknown) = names.iter().find(|name| known.iter().all(|node| node.name != **name)) {
+        return Err(Failure::usage(format!("the cluster has no node {unknown}: `dynamo status` lists its nodes")));
+    }
+    let wanted = known.into_iter().filter(|node| names.is_empty() || names.contains(&node.name));
+    Ok(wanted.map(|node| (node.name, node.client_address)).collect())
+}
+
+/// The lists, and the nodes that have sent none, each with the reason.
+async fn ask(client: &Client, addresses: Vec<(String, String)>) -> (Vec<ListTasksResponse>, Vec<(String, String)>) {
+    let (mut lists, mut silent) = (Vec::new(), Vec::new());
+    let ask = async |(name, address): (String, String)| (name, client.tasks(&address).await);
+    for (name, answer) in join_all(addresses.into_iter().map(ask)).await {
+        match answer {
+            Ok(Some(list)) => lists.push(list),
+            Ok(None) => silent.push((name, "its release can't list its tasks; upgrade it".to_owned())),
+            Err(error) => silent.push((name, error.message)),
+        }
+    }
+    (lists, silent)
+}
+
+/// The command's JSON, for the console.
+pub async fn of_all(client: &Client, only: Option<Vec<String>>) -> Result<Value, Failure> {
+    let (lists, silent) = ask(client, addresses(client, only, &[]).await?).await;
+    Ok(of_nodes(&lists, &silent))
+}
+
+fn of_nodes(lists: &[ListTasksResponse], silent: &[(String, String)]) -> Value {
+    let silent = Value::from_iter(silent.iter().map(|(name, why)| json!({ "id": name, "error": why })));
+    json!({ "nodes": Value::from_iter(lists.iter().map(document)), "not_listed": silent })
 }
 
 fn row(node: &str, task: &Task) -> Vec<String> {

@@ -151,8 +151,8 @@ impl Command {
         let table = &self.table;
         match problem {
             StreamProblem::NoStream => Failure::usage(format!(
-                "the table {table} has no stream. Switch one on with: aws dynamodb update-table --table-name {table} \
-                 --stream-specification StreamEnabled=true,StreamViewType=NEW_AND_OLD_IMAGES"
+                "the table {table} has no stream. Switch one on with\n  {}",
+                self.endpoint.command(&format!("table update {table} --stream"))
             )),
             StreamProblem::Missed => Failure::not_found(format!(
                 "the stream of {table} has deleted old records that were not printed yet. Export the table to see its \

@@ -8,11 +8,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_client::{Client, Delete, Put, Update};
+use dynamo_client::{Client, Delete, Put, Routing, Update};
 use dynamo_json::{Changes, Data};
 use dynamo_ring::{Position, Ring};
 use dynamo_version::text;
-use dynamo_wire::v1::{Bucket, BucketMode};
+use dynamo_wire::v1::{Bucket, BucketMode, NodeLoad, Traffic};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{process::Command, sync::Mutex};
@@ -46,6 +46,10 @@ pub enum Call {
     Cluster {
         epoch: Option<u64>,
     },
+    Loads,
+    /// How many partitions lack one.
+    Majority,
+    Tasks,
     Buckets,
     Keys {
         bucket: String,
@@ -93,6 +97,9 @@ impl Call {
         match self {
             Self::About
             | Self::Cluster { .. }
+            | Self::Loads
+            | Self::Majority
+            | Self::Tasks
             | Self::Buckets
             | Self::Keys { .. }
             | Self::Get { .. }
@@ -124,6 +131,16 @@ impl Console {
                 "local_nodes": Value::from_iter(self.source.local_nodes()?.into_iter().map(|row| row.id)),
             }),
             Call::Cluster { epoch } => cluster(&self.client().await?, epoch).await?,
+            Call::Loads => self.client().await?.load().await?.iter().map(load).collect(),
+            Call::Majority => {
+                let client = self.client().await?;
+                documents::without_majority(&present_ring(&client).await?, &client.status().await?).into()
+            }
+            Call::Tasks => {
+                let config = self.source.config()?;
+                documents::tasks(&self.client().await?, (config.routing == Routing::Server).then_some(config.endpoints))
+                    .await?
+            }
             Call::Buckets => self.client().await?.list_buckets().await?.iter().map(dynamo_json::bucket).collect(),
             Call::Keys { bucket, prefix, cursor } => {
                 keys(&self.client().await?, &bucket, prefix, context_of(&cursor.unwrap_or_default())?).await?
@@ -185,10 +202,7 @@ async fn cluster(client: &Client, epoch: Option<u64>) -> Result<Value, Failure> 
     let status = status?;
     let mut document = documents::status(&status, &BTreeSet::new());
     document["progress"] = progress.as_ref().map(documents::progress).unwrap_or_default();
-    let loads = loads.unwrap_or_default().into_iter();
-    document["loads"] = loads
-        .map(|its| json!({ "id": its.name, "requests": its.requests, "clock_ms": its.clock_ms, "hints": its.hints }))
-        .collect();
+    document["loads"] = loads.unwrap_or_default().iter().map(load).collect();
     if epoch != Some(status.ring_epoch) {
         let ring = present_ring(client).await?;
         let members = Value::from_iter(ring.members().iter().map(|its| json!({ "id": its.name, "zone": its.zone })));
@@ -196,6 +210,13 @@ async fn cluster(client: &Client, epoch: Option<u64>) -> Result<Value, Failure> 
         document["ring"] = json!({ "epoch": ring.epoch(), "members": members, "homes": homes });
     }
     Ok(document)
+}
+
+fn load(NodeLoad { name, requests, clock_ms, hints, traffic }: &NodeLoad) -> Value {
+    let traffic = traffic.as_ref().map(|Traffic { calls_by_latency, failed, rejected, throttled }| {
+        json!({ "calls": calls_by_latency, "failed": failed, "rejected": rejected, "throttled": throttled })
+    });
+    json!({ "id": name, "requests": requests, "clock_ms": clock_ms, "hints": hints, "traffic": traffic })
 }
 
 async fn keys(client: &Client, bucket: &str, prefix: String, cursor: Bytes) -> Result<Value, Failure> {

@@ -31,8 +31,8 @@ pub enum Source {
     Remote {
         /// Reaches the clients' port.
         config: Box<Config>,
-        /// The DynamoDB API.
-        dynamodb: Option<Url>,
+        /// The nodes' DynamoDB API, as far as it is known.
+        dynamodb: Vec<Url>,
         /// Whether the console may change data.
         may_write: bool,
     },
@@ -58,7 +58,7 @@ impl Source {
     fn dynamodb(&self) -> Result<Vec<Url>, Failure> {
         Ok(match self {
             Self::Local(_) => self.local_nodes()?.into_iter().filter_map(|row| row.dynamodb?.parse().ok()).collect(),
-            Self::Remote { dynamodb, .. } => dynamodb.iter().cloned().collect(),
+            Self::Remote { dynamodb, .. } => dynamodb.clone(),
         })
     }
 

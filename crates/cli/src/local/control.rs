@@ -61,6 +61,9 @@ pub struct Row {
     /// The URL of its DynamoDB API, unless that is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dynamodb: Option<String>,
+    /// Its address for metrics and probes.
+    #[serde(default)]
+    pub http: String,
     /// Its directory.
     pub dir: String,
 }

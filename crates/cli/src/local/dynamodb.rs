@@ -61,6 +61,11 @@ impl Endpoint {
         Some(Self { url, any_key: section["auth"] == "none", local_authority: tls && !own_certificate })
     }
 
+    /// The same behind the balancer at this address.
+    pub fn behind(&self, address: &str) -> Self {
+        Self { url: format!("{}://{address}", self.url.split(':').next().unwrap_or_default()), ..self.clone() }
+    }
+
     /// Tells the user how to connect.
     pub fn advice(&self, layout: &Layout) -> String {
         let url = &self.url;
@@ -70,7 +75,7 @@ impl Endpoint {
         };
         let verify = if self.local_authority { format!(", verify={:?}", layout.ca()) } else { String::new() };
         format!(
-            "The DynamoDB API is at {url}, and accepts {accepts}. In Python:\n  \
+            "The DynamoDB API is at {url}, whichever nodes run, and accepts {accepts}. In Python:\n  \
              boto3.resource(\"dynamodb\", endpoint_url=\"{url}\", region_name=\"us-east-1\"{keys}{verify})"
         )
     }

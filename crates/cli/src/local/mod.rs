@@ -4,6 +4,7 @@
 //! - [`roster`]: the nodes of the cluster
 //! - [`layout`]: the files and ports
 //! - [`dynamodb`]: the ports of the DynamoDB API
+//! - [`balancer`]: one address for applications
 //! - [`node_process`]: the process of one node
 //! - [`supervisor`]: all processes
 //! - [`control`]: how `restart-node` and similar commands reach the supervisor
@@ -14,6 +15,7 @@
 
 pub mod archiver;
 pub mod authority;
+pub mod balancer;
 pub mod control;
 pub mod dynamodb;
 pub mod layout;

@@ -12,7 +12,7 @@ use super::{
     layout::{NodePlan, check_ports, is_free},
     roster::{Replacing, id_of, kept_as},
     settings::Settings,
-    supervisor::{Event, Node, STOP_WITHIN, Supervisor, Then, message},
+    supervisor::{Event, Node, STOP_WITHIN, Supervisor, Then},
 };
 use crate::{called, failure::Failure};
 
@@ -126,7 +126,7 @@ impl Supervisor {
                 let id = self.settings.joining().map(|added| id_of(added.number)).expect("it was just added");
                 self.go_on_with(&id, reply);
             }
-            Err(failure) => tell(reply, Reply::Refused(message(failure))),
+            Err(failure) => tell(reply, Reply::Refused(failure.message().to_owned())),
         }
     }
 
@@ -136,7 +136,10 @@ impl Supervisor {
             let (row, plan, mut process) = (node.row(), node.plan.clone(), node.process.clone());
             tokio::spawn(async move {
                 let ended = process.ready(&plan).await;
-                tell(reply, ended.map_or_else(|failure| Reply::Failed(message(failure)), |()| Reply::Done(row)));
+                tell(
+                    reply,
+                    ended.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Done(row)),
+                );
             });
             return;
         }
@@ -144,7 +147,7 @@ impl Supervisor {
         let plan = plan.expect("it is recorded");
         match check_ports(std::slice::from_ref(&plan)) {
             Ok(()) => self.launch_for(plan, reply),
-            Err(failure) => tell(reply, Reply::Failed(message(failure))),
+            Err(failure) => tell(reply, Reply::Failed(failure.message().to_owned())),
         }
     }
 
@@ -167,7 +170,7 @@ impl Supervisor {
     fn launch_for(&mut self, plan: NodePlan, reply: Answer) {
         let id = plan.id.clone();
         if let Err(failure) = self.launch(plan.clone()) {
-            return tell(reply, Reply::Failed(message(failure)));
+            return tell(reply, Reply::Failed(failure.message().to_owned()));
         }
         let (mut process, sender) = (self.known(&id).process.clone(), self.sender.clone());
         tokio::spawn(async move {
@@ -192,7 +195,7 @@ impl Supervisor {
                 dynamo_output::errln!("{id} serves, pid {}", row.pid);
                 Reply::Done(row)
             }
-            Err(failure) => Reply::Failed(message(failure) + &self.way_out(id)),
+            Err(failure) => Reply::Failed(failure.message().to_owned() + &self.way_out(id)),
         };
         if let Some(node) = self.nodes.iter().find(|node| ready && node.plan.id == id) {
             self.watch(node);
@@ -245,7 +248,7 @@ impl Supervisor {
         let moved = self.save(settings).and_then(|()| self.settings.tidy(&self.layout));
         if let Err(failure) = moved {
             self.known(id).stopping = false;
-            return tell(reply, Reply::Failed(message(failure)));
+            return tell(reply, Reply::Failed(failure.message().to_owned()));
         }
         let path = path.display().to_string();
         match then {
@@ -253,7 +256,10 @@ impl Supervisor {
                 self.nodes.retain(|node| node.plan.id != id);
                 dynamo_output::errln!("{id} has left; its files are in {path}");
                 let written = self.write_cluster_file();
-                tell(reply, written.map_or_else(|failure| Reply::Failed(message(failure)), |()| Reply::Left(path)));
+                tell(
+                    reply,
+                    written.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Left(path)),
+                );
             }
             Then::Replace => {
                 dynamo_output::errln!("{id} begins anew with an empty disk; its files are in {path}");
@@ -266,7 +272,7 @@ impl Supervisor {
     fn record(&mut self, settings: Settings, id: &str, reply: Answer) {
         let row = self.known(id).row();
         let saved = self.save(settings);
-        tell(reply, saved.map_or_else(|failure| Reply::Failed(message(failure)), |()| Reply::Done(row)));
+        tell(reply, saved.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Done(row)));
     }
 
     /// Saves the settings to disk before they take effect.

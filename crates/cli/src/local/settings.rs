@@ -267,6 +267,8 @@ pub struct Flags {
     pub durability: String,
     /// `--dynamodb-port`
     pub dynamodb_port: Option<u16>,
+    /// The address of the balancer.
+    pub balancer: String,
     /// `--allow-origin`
     pub allowed_origins: Vec<String>,
     /// `--set`: `section.key=value`

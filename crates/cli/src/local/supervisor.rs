@@ -60,6 +60,7 @@ impl Node {
             pid: self.process.pid,
             endpoint: self.plan.client(),
             dynamodb: self.dynamodb.as_ref().map(|endpoint| endpoint.url.clone()),
+            http: self.plan.http(),
             dir: self.plan.dir.display().to_string(),
         }
     }
@@ -141,7 +142,7 @@ impl Supervisor {
         self.nodes.iter_mut().find(|node| node.plan.id == id)
     }
 
-    /// Waits until all nodes are ready, then writes `cluster.json` and watches the nodes. In a cluster with data, a
+    /// Waits until all nodes are ready, then watches them. In a cluster with data, a
     /// node may be missing, for example because its disk is damaged. The other nodes have its data and serve in its
     /// place.
     ///
@@ -177,7 +178,7 @@ impl Supervisor {
         }
         missing.into_iter().for_each(|(id, failure)| self.missing(&id, failure));
         self.nodes.iter().filter(|node| node.serves).for_each(|node| self.watch(node));
-        self.write_cluster_file()
+        Ok(())
     }
 
     /// Reports a node that can't be started.
@@ -186,7 +187,7 @@ impl Supervisor {
             node.process.signal(Signal::KILL);
         }
         let (dynamo, dir) = (called::program(), self.layout.to_copy());
-        dynamo_output::errln!("{id} is missing: {}", message(failure));
+        dynamo_output::errln!("{id} is missing: {}", failure.message());
         if self.settings.joining().is_some_and(|added| id_of(added.number) == id) {
             return dynamo_output::errln!(
                 "The others run. It was being added: try it again, or take it away, with\n  \
@@ -207,9 +208,9 @@ impl Supervisor {
         self.nodes.iter().filter(|node| node.serves).map(Node::row).collect()
     }
 
-    /// The DynamoDB API of the first node that serves.
-    pub fn dynamodb(&self) -> Option<&Endpoint> {
-        self.nodes.iter().find(|node| node.serves)?.dynamodb.as_ref()
+    /// The DynamoDB API for applications.
+    pub fn dynamodb(&self) -> Option<Endpoint> {
+        Some(self.nodes.iter().find(|node| node.serves)?.dynamodb.as_ref()?.behind(&self.flags.balancer))
     }
 
     /// Reports nodes that end, and handles requests, for ever.
@@ -265,10 +266,11 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn write_cluster_file(&self) -> Result<(), Failure> {
+    /// Writes `cluster.json`, which tells other programs that the cluster is ready.
+    pub fn write_cluster_file(&self) -> Result<(), Failure> {
         let rows = self.rows();
         let endpoint = rows.first().map(|row| row.endpoint.as_str());
-        let document = json!({ "endpoint": endpoint, "nodes": rows });
+        let document = json!({ "endpoint": endpoint, "dynamodb": self.dynamodb().map(|its| its.url), "nodes": rows });
         let text = serde_json::to_string_pretty(&document).expect("plain data can be written") + "\n";
         let write = |path: PathBuf, text: String| {
             write_atomically(&path, text.as_bytes(), Readers::All)
@@ -280,13 +282,6 @@ impl Supervisor {
             write(self.layout.profile_file(), format!("{:#}\n", self.layout.profile(&endpoints)))?;
         }
         Ok(())
-    }
-}
-
-pub(super) fn message(failure: Failure) -> String {
-    match failure {
-        Failure::Told(_, message) => message,
-        Failure::Silent(_) | Failure::BrokenPipe => String::new(),
     }
 }
 

@@ -7,6 +7,7 @@
 //! that serves must not: it calls [`in_background`] when it starts, and [`finish`] when it ends.
 
 mod background;
+pub mod help;
 mod stream;
 
 use std::{

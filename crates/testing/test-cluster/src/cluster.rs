@@ -130,13 +130,17 @@ impl Cluster {
     /// Kills everything with `kill -9`, the supervisor too. Then another program starts the cluster in the same
     /// folder.
     pub fn crash_and_start_as(&mut self, program: &Path) {
+        self.crash_and_start_with(Command::new(program), &[]);
+    }
+
+    /// The same with a prepared command, and with further flags of `dynamo local`.
+    pub fn crash_and_start_with(&mut self, mut command: Command, extra: &[&str]) {
         let before = self.described()["nodes"].as_array().unwrap().clone();
         let pids = before.iter().map(|node| node["pid"].as_u64().unwrap() as u32);
         kill_all(&pids.chain([self.supervisor.id()]).collect::<Vec<_>>());
         self.supervisor.wait().unwrap();
         let log = File::options().append(true).open(self.dir.path().join("supervisor.log")).unwrap();
-        let mut command = Command::new(program);
-        command.arg("local").arg("--dir").arg(self.dir()).stdin(Stdio::null());
+        command.arg("local").arg("--dir").arg(self.dir()).args(extra).stdin(Stdio::null());
         self.supervisor = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         let until = Instant::now() + PATIENCE;
         let file = self.dir().join("cluster.json");

@@ -5,7 +5,7 @@ mod members;
 mod remove_node;
 mod replace_node;
 
-use std::{path::PathBuf, time::Duration};
+use std::{fs, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, ValueEnum};
 use dynamo_client::{Client, Config};
@@ -20,12 +20,14 @@ use crate::{
     failure::Failure,
     local::{
         archiver,
+        balancer::{self, Target},
         control::{self, Control, Request},
         layout::{Layout, check_ports},
         settings::{Asked, Flags, REPLICAS_DEFAULT, Settings},
         supervisor::Supervisor,
     },
     output,
+    tables::seed::{SeedFlags, Seeds},
 };
 
 /// How long to wait until the homes of a new cluster are complete. The nodes serve requests in any case.
@@ -34,6 +36,7 @@ const FOUNDED_WITHIN: Duration = Duration::from_secs(15);
 const EXAMPLES: &str = "\
 Examples:
   dynamo local                                  # five nodes in three zones, data in .dynamo
+  dynamo local --seed template.yaml --seed items.json
   dynamo local --nodes 3 --dir /tmp/small --port 7500
   dynamo local --durability interval --set limits.value_bytes=65536
   dynamo local --set dynamodb.keys_dir=keys     # the DynamoDB API accepts only these access keys
@@ -43,6 +46,8 @@ Examples:
   dynamo local remove-node node-1               # it leaves the ring, and stops
   dynamo local --tls --dir /tmp/safe            # with an authority of its own
   dynamo get k --profile /tmp/safe/profile.json
+
+Applications call the DynamoDB API at 127.0.0.1:65500, which passes each connection to a node that runs.
 
 Every node is a process of its own on 127.0.0.1, with four ports: for clients from --port on, for its peers 1000 \
     above, \
@@ -67,6 +72,11 @@ pub struct Command {
     /// Client port of the first node [default: 7400, or as DIR was made]
     #[arg(long)]
     port: Option<u16>,
+    /// Port of the DynamoDB API for applications, which outlives any node [default: 65500, or one above with --port]
+    #[arg(long, value_name = "PORT")]
+    api_port: Option<u16>,
+    #[command(flatten)]
+    seeds: SeedFlags,
     /// Port of the first node's DynamoDB API [default: 61400, or another one above 61000 with --port]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     dynamodb_port: Option<u16>,
@@ -170,6 +180,7 @@ impl Command {
 
     async fn serve(self) -> Result<(), Failure> {
         dynamo_output::in_background();
+        let seeds = self.seeds.read()?;
         let layout = Layout::new(&self.dir.dir)?;
         let _lock = layout.lock()?;
         let asked = Asked {
@@ -184,10 +195,13 @@ impl Command {
         let settings = Settings::open(&layout, &asked)?;
         let (url, console) = console::listen(Source::Local(layout.clone()), self.console_port).await?;
         check_ports(&settings.present(&layout))?;
+        let front = balancer::listen(self.api_port, settings.port).await?;
+        let balancer = front.local_addr().map_err(|error| Failure::file("can't listen for applications", &error))?;
         settings.save(&layout)?;
         let flags = Flags {
             durability: self.durability.name().to_owned(),
             dynamodb_port: self.dynamodb_port,
+            balancer: balancer.to_string(),
             allowed_origins: self.allowed_origins,
             sets: self.sets,
         };
@@ -201,14 +215,23 @@ impl Command {
             ended = async {
                 let _control = Control::listen(&layout, sender)?;
                 supervisor.ready(is_new).await?;
+                let mut archiver = Box::pin(archiver::run(&layout, supervisor.rows().into_iter().map(|row| row.endpoint).collect()));
+                if let Some(seeds) = &seeds {
+                    // A seed may switch recovery on, which needs the archiver.
+                    tokio::select! {
+                        seeded = seed(seeds, &supervisor, &layout) => seeded?,
+                        never = &mut archiver => match never {},
+                    }
+                }
+                supervisor.write_cluster_file()?;
                 if is_new {
                     founded(&supervisor, &layout).await;
                 }
                 show(&supervisor, &layout, port, replicas, &url);
-                let archiver = archiver::run(&layout, supervisor.rows().into_iter().map(|row| row.endpoint).collect());
                 tokio::select! {
                     never = supervisor.supervise(&mut requests) => match never {},
                     never = archiver => match never {},
+                    never = balancer::serve(front, || targets(&layout)) => match never {},
                     never = console => match never {},
                 }
             } => ended,
@@ -217,6 +240,22 @@ impl Command {
         supervisor.stop().await;
         ended
     }
+}
+
+fn targets(layout: &Layout) -> Vec<Target> {
+    let target =
+        |row: control::Row| Some(Target { api: row.dynamodb?.split_once("://")?.1.to_owned(), http: row.http });
+    control::running(layout).unwrap_or_default().into_iter().filter_map(target).collect()
+}
+
+/// The file DIR/seeded says that the last start has loaded its seeds to their end.
+async fn seed(seeds: &Seeds, supervisor: &Supervisor, layout: &Layout) -> Result<(), Failure> {
+    let (rows, mark) = (supervisor.rows(), layout.dir().join("seeded"));
+    let urls = Vec::from_iter(rows.iter().filter_map(|row| row.dynamodb.as_ref()?.parse().ok()));
+    let config = Config { tls: layout.caller(), ..Config::new(rows.into_iter().map(|row| row.endpoint).collect()) };
+    let was_seeded = fs::remove_file(&mark).is_ok();
+    seeds.load(config, &urls, was_seeded).await?;
+    fs::write(&mark, "").map_err(|error| Failure::file(format!("can't write {}", mark.display()), &error))
 }
 
 /// Waits until the homes of a new cluster have compared their empty disks. Before that, the nodes do not know that no
@@ -265,6 +304,7 @@ fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8, conso
     let (dynamo, dir) = (called::program(), layout.to_copy());
     dynamo_output::outln!(
         "\nReady. Ctrl-C stops all nodes; their data stays in {dir}.\n\nIn another terminal, try:\n  \
+         {dynamo} table list{endpoint}\n  \
          {dynamo} put greeting hello{endpoint}\n  \
          {dynamo} get greeting{endpoint}\n  \
          {dynamo} local kill-node {victim} --dir {dir}"

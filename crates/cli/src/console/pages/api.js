@@ -54,6 +54,14 @@ export function keyHref(bucket, key) {
   return href(["buckets", bucket, "key"], typeof key === "string" ? { key } : key);
 }
 
+/** What the user has typed into the present view. The console asks before it leaves a changed one. */
+export const draft = {
+  isChanged: () => false,
+  forget() {
+    draft.isChanged = () => false;
+  },
+};
+
 /**
  * Opens a view. If it is the present one, it is read again.
  * @type {(url: string) => void}

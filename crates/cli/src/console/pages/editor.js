@@ -1,45 +1,29 @@
-// Edits one item as DynamoDB's typed JSON, which keeps all digits, sets and binary values. A save writes only the
-// changed attributes, and only if they are still as they were read.
+// Edits one item as plain JSON, or as DynamoDB's typed JSON. A save writes only the changed attributes, and only if
+// they are still as they were read.
 
-import { dynamodb, go, href } from "./api.js";
-import { action, card, empty, h, heading, muted, toast } from "./dom.js";
+import { draft, dynamodb, go, href } from "./api.js";
+import { action, card, empty, failure, field, fill, h, heading, muted, row, select, toast } from "./dom.js";
 import { compare, line } from "./format.js";
 import { attribute, brief, itemHref, keyNames, pick, typeOf } from "./items.js";
+import { isPlain, parsePlain, parseTyped, printPlain, printTyped } from "./plain.js";
 
 /**
  * @typedef {import("./items.js").Item} Item
  * @typedef {import("./items.js").Table} Table
  */
 
-/**
- * JSON with each short value on one line.
- * @type {(value: any, indent?: string) => string}
- */
-function print(value, indent = "") {
-  if (typeof value !== "object") return JSON.stringify(value);
-  const [isList, entries] = [Array.isArray(value), Object.entries(value)];
-  const isWrapper = indent && !isList && entries.length === 1;
-  const [[open, close], deeper] = [isList ? "[]" : "{}", isWrapper ? indent : `${indent}  `];
-  const parts = entries.map(([name, inner]) => (isList ? "" : `${JSON.stringify(name)}: `) + print(inner, deeper));
-  const flat = parts.join(", ");
-  if (isWrapper || (indent && flat.length < 80)) return open + flat + close;
-  return `${open}\n${deeper}${parts.join(`,\n${deeper}`)}\n${indent}${close}`;
-}
-
-/** @type {(text: string) => Item} */
-function parse(text) {
-  try {
-    const item = JSON.parse(text, (_, value) => {
-      if (typeof value === "number") throw new Error('write a number in quotes, as in {"N": "1"}');
-      return value;
-    });
-    const isObject = (/** @type {unknown} */ its) => its && typeof its === "object" && !Array.isArray(its);
-    if (isObject(item) && Object.values(item).every(isObject)) return item;
-    throw new Error('give each attribute its type, as in {"name": {"S": "text"}}');
-  } catch (cause) {
-    throw new Error(`nothing was written: ${/** @type {Error} */ (cause).message}`, { cause });
-  }
-}
+const FORMS = {
+  plain: {
+    print: printPlain,
+    parse: parsePlain,
+    help: 'Numbers keep all their digits. A set is {"$set": ["a", "b"]}, and a binary value {"$binary": "BASE64"}.',
+  },
+  typed: {
+    print: printTyped,
+    parse: parseTyped,
+    help: "S is a string, N a number in quotes, B base64, L a list and M a map. SS, NS and BS are sets.",
+  },
+};
 
 /**
  * Writes if the named attributes are as in `read`. The API's older parameters have no limit on their number.
@@ -91,25 +75,49 @@ export async function itemView({ name: TableName, query, about, signal }) {
   const top = heading(title, { above: [["Tables", href(["tables"])], [TableName, back]] }, again);
   if (Key && !read) return [top, card("", empty("No item has this key", "It may be deleted. Search the table again."))];
 
-  const blank = Object.fromEntries(keys.map((name) => [name, { [typeOf(table, name)]: "" }]));
-  const value = print(read ? pick(read, [...keys, ...Object.keys(read).sort(compare)]) : blank);
+  const blankOf = (/** @type {string} */ type) => ({ [type]: type === "N" ? "0" : "" });
+  const blank = Object.fromEntries(keys.map((name) => [name, blankOf(typeOf(table, name))]));
+  const first = read ? pick(read, [...keys, ...Object.keys(read).sort(compare)]) : blank;
+  const wanted = isPlain(first) && localStorage.getItem("form") !== "typed" ? "plain" : "typed";
+  const [choice, help] = [select(["plain", "typed"], wanted, ["Plain JSON", "DynamoDB JSON"]), muted()];
+  let form = FORMS[wanted];
+  const value = form.print(first);
   const rows = Math.min(Math.max(value.split("\n").length + 2, value.length / 150, 12), 28);
   const input = h("textarea", { value, rows, spellcheck: false, readOnly: !about.may_write, ariaLabel: "Item" });
-  if (!about.may_write) return [top, card("", input, muted("To edit items, start the console with --write."))];
+  const explain = () => fill(help, about.may_write ? form.help : "To edit items, start the console with --write.");
+  choice.onchange = () => {
+    try {
+      const [item, next] = [form.parse(input.value), choice.value === "plain" ? FORMS.plain : FORMS.typed];
+      if (next === FORMS.plain && !isPlain(item)) throw new Error("this item has no exact form in plain JSON");
+      [input.value, form] = [next.print(item), next];
+      localStorage.setItem("form", choice.value);
+      fill(report);
+      explain();
+    } catch (error) {
+      choice.value = form === FORMS.plain ? "plain" : "typed";
+      fill(report, failure(error));
+    }
+  };
+  const parts = [row(field("Form", choice)), input, explain(), report];
+  if (!about.may_write) return [top, card("", ...parts)];
 
+  if (!signal.aborted) draft.isChanged = () => input.value !== form.print(first);
   const store = async () => {
-    const edited = parse(input.value);
+    const edited = form.parse(input.value);
     toast(await save(table, read, edited));
-    if (!signal.aborted) go(itemHref(table, edited));
+    if (signal.aborted) return;
+    draft.forget();
+    go(itemHref(table, edited));
   };
   const remove = async () => {
     if (!read || !confirm("Delete this item?")) return;
     const conflict = "another client has changed the item: nothing was deleted. Read it again";
     await writeIf("DeleteItem", { TableName, Key }, read, Object.keys(read), conflict);
     toast("Deleted");
-    if (!signal.aborted) go(back);
+    if (signal.aborted) return;
+    draft.forget();
+    go(back);
   };
-  const help = "S is a string, N a number in quotes, B base64, L a list and M a map. SS, NS and BS are sets.";
   const buttons = [action("Save", report, store, "primary"), read && action("Delete", report, remove, "bad")];
-  return [top, card("", input, muted(help), report, h("div", "row apart", ...buttons))];
+  return [top, card("", ...parts, h("div", "row apart", ...buttons))];
 }

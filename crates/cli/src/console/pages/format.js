@@ -26,5 +26,8 @@ export function line(data) {
   return short.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (found) => `\\u{${found.charCodeAt(0).toString(16)}}`);
 }
 
+/** @type {(word: string) => string} A constant of the API, such as NEW_IMAGE. */
+export const words = (word) => word.toLowerCase().replaceAll("_", " ");
+
 /** Sorts node-2 before node-10. */
 export const compare = new Intl.Collator("en", { numeric: true }).compare;

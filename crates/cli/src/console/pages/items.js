@@ -1,8 +1,8 @@
 // Items of DynamoDB tables in a grid. Numbers stay strings, so they keep all their digits.
 
 import { href } from "./api.js";
-import { code, h, muted, table } from "./dom.js";
-import { compare, counted, line } from "./format.js";
+import { fill, h, row, table } from "./dom.js";
+import { compare, line } from "./format.js";
 
 /**
  * @typedef {Record<string, any>} Typed A value in DynamoDB's JSON, such as {"N": "1"}.
@@ -25,9 +25,20 @@ import { compare, counted, line } from "./format.js";
  * @property {Index[]} [LocalSecondaryIndexes]
  * @property {{StreamEnabled: boolean, StreamViewType: string}} [StreamSpecification]
  * @property {string} [LatestStreamArn]
+ * @property {boolean} [CountsAreIncomplete]
+ * @property {boolean} [DeletionProtectionEnabled]
+ * @property {{ReadCapacityUnits: number}} ProvisionedThroughput
  */
 
-const COLUMNS_MAX = 24;
+export const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
+const TYPE_NAMES = new Map(
+  Object.entries({ S: "string", N: "number", B: "binary", BOOL: "boolean", NULL: "null", L: "list", M: "map" }),
+);
+/** Items get a column for each attribute if they fill this share of the cells, and have few attributes. */
+const [DENSE, COLUMNS_MAX] = [0.6, 12];
+
+/** @type {boolean | undefined} The user's choice. */
+let wantsColumns;
 
 /** @type {(table: Table) => Index[]} */
 export const indexesOf = (table) => [...(table.GlobalSecondaryIndexes ?? []), ...(table.LocalSecondaryIndexes ?? [])];
@@ -65,24 +76,56 @@ export function brief(value, isNested = false) {
   if (type === "L") return `[${some(inner, (its) => brief(its, true))}]`;
   if (Array.isArray(inner)) return `<<${some(inner, (its) => brief({ [type[0]]: its }, true))}>>`;
   if (type === "B") return `base64:${inner}`;
-  if (type === "S" && (isNested || !inner)) return JSON.stringify(inner);
+  const isUnclear = () => /^$|^[\s"{[<]|\s$|^base64:|^(true|false|null)$/.test(inner) || NUMBER.test(inner);
+  if (type === "S" && (isNested || isUnclear())) return JSON.stringify(inner);
   return type === "NULL" ? "null" : String(inner);
 }
 
+/** @type {(value: Typed) => HTMLElement} Its colour and its tooltip show the type. */
+function shown(value) {
+  const [type] = Object.keys(value);
+  const title = TYPE_NAMES.get(type) ?? `set of type ${TYPE_NAMES.get(type[0])}`;
+  return h("code", { className: `type-${type}`, title }, line(brief(value)));
+}
+
 /**
- * With a table, its keys come first, and lead to the editor.
+ * The table's keys come first, and lead to the editor. Then come the attributes that most items have. Items of several
+ * kinds share few attributes, so each of them gets its own list instead of empty cells.
  * @type {(items: Item[], of?: Table) => HTMLElement}
  */
 export function grid(items, of) {
-  const keys = of ? keyNames(of) : [];
-  const all = [...new Set([...keys, ...[...new Set(items.flatMap(Object.keys))].sort(compare)])];
-  const names = all.slice(0, COLUMNS_MAX);
+  /** @type {Map<string, number>} */
+  const uses = new Map();
+  for (const name of items.flatMap(Object.keys)) uses.set(name, (uses.get(name) ?? 0) + 1);
+  const ownKeys = of ? keyNames(of) : [];
+  const keys = ownKeys.filter((name) => uses.has(name));
+  const others = [...uses.keys()].filter((name) => !keys.includes(name));
+  others.sort((one, other) => Number(uses.get(other)) - Number(uses.get(one)) || compare(one, other));
+  const filled = others.reduce((sum, name) => sum + Number(uses.get(name)), 0);
+  const isDense = filled >= DENSE * others.length * items.length && others.length <= COLUMNS_MAX;
+
   /** @type {(item: Item, name: string) => import("./dom.js").Child} */
   const cell = (item, name) => {
     const value = attribute(item, name);
-    const text = value && code(line(brief(value)));
-    return of && name === keys.at(-1) ? h("a", { href: itemHref(of, item) }, text) : text;
+    const isLink = of && name === ownKeys.at(-1) && ownKeys.every((key) => attribute(item, key));
+    return value && (isLink ? h("a", { href: itemHref(of, item) }, shown(value)) : shown(value));
   };
-  const rest = all.length > names.length && muted(`Not shown: ${counted(all.length - names.length, "attribute")}.`);
-  return h("div", "stack items", table(names.map(line), items.map((it) => names.map((name) => cell(it, name)))), rest);
+  /** @type {(item: Item) => HTMLElement} */
+  const list = (item) => {
+    const pair = (/** @type {string} */ name) => h("span", {}, h("span", "muted", line(name)), " ", cell(item, name));
+    return h("div", "attributes", ...others.filter((name) => attribute(item, name)).map(pair));
+  };
+  const element = h("div", "stack items");
+  const draw = () => {
+    const hasColumns = wantsColumns ?? isDense;
+    const names = hasColumns ? [...keys, ...others] : keys;
+    const rows = items.map((item) => [...names.map((name) => cell(item, name)), ...(hasColumns ? [] : [list(item)])]);
+    const onclick = () => {
+      wantsColumns = !hasColumns;
+      draw().querySelector("button")?.focus();
+    };
+    const turn = h("button", { onclick }, hasColumns ? "Show as lists" : `Show as ${uses.size} columns`);
+    return fill(element, table([...names.map(line), ...(hasColumns ? [] : ["Attributes"])], rows), row(turn));
+  };
+  return draw();
 }

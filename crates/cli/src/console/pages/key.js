@@ -1,7 +1,7 @@
 // One key of a bucket: its homes, its siblings side by side, and an editor. A save passes the context of the read, so
 // it replaces exactly the shown values.
 
-import { call, go, href } from "./api.js";
+import { call, draft, go, href } from "./api.js";
 import { action, card, empty, facts, failure, h, heading, muted, notice, row, select } from "./dom.js";
 import { statePill, toast } from "./dom.js";
 import { bytes, line } from "./format.js";
@@ -58,11 +58,15 @@ function editor(bucket, key, { values = [], context }) {
     input.focus();
   };
   take((merges ? union(values) : values[0]) ?? "");
+  const first = input.value;
+  draft.isChanged = () => input.isConnected && input.value !== first;
   /** @type {(name: string, done: string, value?: Data) => Promise<void>} */
   const write = async (name, done, value) => {
     const answer = await call(name, { bucket, key, context, value });
     toast(answer?.siblings > 1 ? "Saved beside a concurrent write" : done);
-    if (location.hash === here) go(here);
+    if (location.hash !== here) return;
+    draft.forget();
+    go(here);
   };
   const save = () =>
     (input.value || confirm("Save an empty value?")) &&

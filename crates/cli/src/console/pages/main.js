@@ -1,6 +1,7 @@
 // Shows the view that the URL names, and keeps the token and the theme.
 
-import { call } from "./api.js";
+import { activityView, record } from "./activity.js";
+import { call, draft } from "./api.js";
 import { bucketView, bucketsView } from "./buckets.js";
 import { clusterView } from "./cluster.js";
 import { byId, failure, fill, h, heading, pill, row } from "./dom.js";
@@ -21,10 +22,11 @@ const VIEWS = new Map([
   ["buckets", [bucketsView, bucketView, keyView]],
   ["tables", [tablesView, tableView, itemView]],
   ["partiql", [partiqlView]],
+  ["activity", [activityView]],
   ["hot", [hotView]],
 ]);
 
-let shown = { path: "", leaving: new AbortController() };
+let shown = { path: "", hash: "", leaving: new AbortController() };
 
 /** @type {(path: string, query: URLSearchParams, signal: AbortSignal) => ReturnType<View>} */
 async function render(path, query, signal) {
@@ -39,13 +41,19 @@ async function render(path, query, signal) {
 }
 
 async function show() {
+  if (draft.isChanged() && !confirm("Your changes are not saved. Discard them?")) {
+    if (location.hash !== shown.hash) history.pushState(null, "", shown.hash);
+    return;
+  }
+  draft.forget();
   // The token leaves the address bar, so that a view's URL can be shared.
-  if (location.hash.startsWith("#token=")) localStorage.setItem("token", location.hash.slice("#token=".length));
-  if (!/^#\/./.test(location.hash)) history.replaceState(null, "", "#/cluster");
+  const given = new URLSearchParams(location.hash.startsWith("#token=") ? location.hash.slice(1) : "");
+  if (given.has("token")) localStorage.setItem("token", given.get("token") ?? "");
+  if (!/^#\/./.test(location.hash)) history.replaceState(null, "", `#/${given.get("page") ?? "cluster"}`);
   const [path] = location.hash.slice(2).split("?");
   const [main, leaving, isSamePath] = [byId("view"), new AbortController(), path === shown.path];
   shown.leaving.abort();
-  shown = { path, leaving };
+  shown = { path, hash: location.hash, leaving };
   main.ariaBusy = "true";
   const query = new URLSearchParams(location.hash.slice(2 + path.length));
   const children = await render(path, query, leaving.signal).catch((error) => [
@@ -67,4 +75,6 @@ const theme = /** @type {HTMLSelectElement} */ (byId("theme"));
 document.documentElement.dataset.theme = theme.value = localStorage.getItem("theme") ?? "";
 theme.onchange = () => localStorage.setItem("theme", (document.documentElement.dataset.theme = theme.value));
 addEventListener("hashchange", show);
+addEventListener("beforeunload", (event) => draft.isChanged() && event.preventDefault());
 show();
+record();

@@ -5,6 +5,15 @@ import { action, card, empty, fill, h, heading, muted, notice, paged, row } from
 import { counted } from "./format.js";
 import { grid } from "./items.js";
 
+/**
+ * The table only orders and links the items, so a failure is no error.
+ * @type {(statement: string, signal: AbortSignal) => Promise<import("./items.js").Table | undefined>}
+ */
+async function tableOf(statement, signal) {
+  const [, quoted, bare] = /\b(?:from|update)\s*(?:"([^"]+)"|\s(\w+))/i.exec(statement) ?? [];
+  return (await dynamodb("DescribeTable", { TableName: quoted ?? bare }, signal).catch(() => ({}))).Table;
+}
+
 /** @type {import("./main.js").View} */
 export async function partiqlView({ query, about, signal }) {
   const [value, placeholder] = [query.get("statement") ?? "", `SELECT * FROM "Users" WHERE id = 'alice'`];
@@ -23,7 +32,8 @@ export async function partiqlView({ query, about, signal }) {
     const more = NextToken && action("Read on", result, () => run(Statement, NextToken));
     const top = h("div", "row apart", muted(counted(Items.length, from ? "further item" : "item")), more);
     const none = empty("No items", more ? "The table has more to read." : "Try a wider condition.");
-    fill(result, card("", top, Items.length ? paged(Items, grid) : none));
+    const table = Items.length ? await tableOf(Statement, signal) : undefined;
+    fill(result, card("", top, Items.length ? paged(Items, (some) => grid(some, table)) : none));
     if (from && more) more.focus();
   }
 

@@ -3,11 +3,11 @@
 import { dynamodb, go, href } from "./api.js";
 import { card, empty, failure, field, fill, form, h, muted, row, select } from "./dom.js";
 import { counted, number } from "./format.js";
-import { grid, indexesOf, keyNames, pick, typeOf } from "./items.js";
+import { NUMBER, grid, indexesOf, keyNames, pick, typeOf } from "./items.js";
 
 /**
  * @typedef {import("./items.js").Table} Table
- * @typedef {string[]} Condition An attribute, an operator, a type, and up to two values.
+ * @typedef {string[]} Condition An attribute, an operator, a type or none, and up to two values.
  */
 
 const PAGE_ITEMS = 25;
@@ -37,18 +37,56 @@ class Expressions {
     return placeholder;
   }
 
-  /** @param {Condition[]} conditions */
-  all(conditions) {
-    const each = conditions.map(([attribute, operator, type, first, second]) => {
-      const [name, word] = [`#n${this.#count++}`, operator.replace(" ", "_")];
-      (this.placeholders.ExpressionAttributeNames ??= {})[name] = attribute;
-      if (operator.endsWith("exists")) return `attribute_${word}(${name})`;
-      const value = this.#value(type, first);
-      if (operator === "between") return `${name} BETWEEN ${value} AND ${this.#value(type, second)}`;
-      return /\w/.test(operator) ? `${word}(${name}, ${value})` : `${name} ${operator} ${value}`;
+  /** @type {(text: string) => string} */
+  #name(text) {
+    const placeholder = `#n${this.#count++}`;
+    (this.placeholders.ExpressionAttributeNames ??= {})[placeholder] = text;
+    return placeholder;
+  }
+
+  /** @type {(attribute: string) => string[]} `address.city` may be a name, or a path. */
+  #paths(attribute) {
+    const steps = attribute.split(".").map((step) => /^([^[\]]+)((?:\[\d+\])*)$/.exec(step));
+    const isPath = /[.[]/.test(attribute) && steps.every(Boolean);
+    const path = () => steps.map((step) => this.#name(step?.[1] ?? "") + step?.[2]).join(".");
+    return [this.#name(attribute), ...(isPath ? [path()] : [])];
+  }
+
+  /**
+   * In a filter, a condition holds if it does for any meaning of its attribute and its value.
+   * @param {Condition[]} conditions
+   */
+  all(conditions, isFilter = false) {
+    const each = conditions.map(([attribute, operator, given, first, second]) => {
+      const [paths, word] = [isFilter ? this.#paths(attribute) : [this.#name(attribute)], operator.replace(" ", "_")];
+      /** @type {(path: string, type: string) => string} */
+      const test = (path, type) => {
+        if (operator.endsWith("exists")) return `attribute_${word}(${path})`;
+        const value = this.#value(type, first);
+        if (operator === "between") return `${path} BETWEEN ${value} AND ${this.#value(type, second)}`;
+        return /\w/.test(operator) ? `${word}(${path}, ${value})` : `${path} ${operator} ${value}`;
+      };
+      const types = given ? [given] : possibleTypes(operator, first, second);
+      const tests = paths.flatMap((path) => types.map((type) => test(path, type)));
+      const joint = ["<>", "not exists"].includes(operator) ? " AND " : " OR ";
+      return tests.length > 1 ? `(${tests.join(joint)})` : tests[0];
     });
     return each.join(" AND ") || undefined;
   }
+}
+
+/**
+ * The types that a value may have. The API refuses a range whose ends are in the wrong order for their type.
+ * @type {(operator: string, first: string, second: string) => string[]}
+ */
+function possibleTypes(operator, first, second) {
+  if (operator.endsWith("exists") || operator === "begins with") return ["S"];
+  if (operator === "between") {
+    const isNumeric = NUMBER.test(first) && NUMBER.test(second) && Number(first) <= Number(second);
+    return isNumeric ? ["N", ...(first <= second ? ["S"] : [])] : ["S"];
+  }
+  const isBoolean = ["true", "false"].includes(first) && ["=", "<>"].includes(operator);
+  return ["S", ...(NUMBER.test(first) && first.length <= 38 ? ["N"] : []), ...(isBoolean ? ["BOOL"] : [])];
 }
 
 /**
@@ -59,7 +97,7 @@ async function results(table, query, signal) {
   const [target, expressions] = [targetOf(table, query.get("index")), new Expressions()];
   const isQuery = query.get("run") === "Query";
   const keys = keyNames(target, "HASH").map((name, at) => [name, "=", typeOf(table, name), query.getAll("key")[at]]);
-  const FilterExpression = expressions.all(conditionsIn(query, "filter"));
+  const FilterExpression = expressions.all(conditionsIn(query, "filter"), true);
   const parameters = {
     TableName: table.TableName,
     IndexName: query.get("index") || undefined,
@@ -87,7 +125,8 @@ async function results(table, query, signal) {
   const count = counted(items.length, "item") + (FilterExpression ? ` of ${number(read)} read` : "");
   const [first, further] = [turn("First page", []), turn("Next page", [["after", JSON.stringify(next)]])];
   const pager = row(query.has("after") && first, next && further);
-  const none = next ? empty("No match so far", "The next page reads on.") : empty("No items", "Try a wider search.");
+  const advice = isQuery || FilterExpression ? "Try a wider search." : "There are none yet.";
+  const none = next ? empty("No match so far", "The next page reads on.") : empty("No items", advice);
   const top = h("div", "row apart", muted(count, !next && ". This is the last page."), pager);
   return h("div", "stack", top, items.length ? grid(items, table) : none);
 }
@@ -112,8 +151,8 @@ function comparison([forOperator, forValue], operators, [, chosen, , ...values] 
 
 /** @type {(given?: Condition) => Fields} */
 function filterFields(given = []) {
-  const name = h("input", { value: given[0] ?? "", required: true });
-  const type = select(["S", "N", "B", "BOOL"], given[2], ["string", "number", "base64", "boolean"]);
+  const name = h("input", { value: given[0] ?? "", required: true, placeholder: "address.city" });
+  const type = select(["", "S", "N", "B", "BOOL"], given[2], ["any", "string", "number", "base64", "boolean"]);
   const { fields, read } = comparison(["Condition", "Value"], FOR_FILTERS, given);
   const element = row(field("Attribute", name), ...fields, field("Type", type));
   element.append(h("button", { type: "button", onclick: () => element.remove() }, "Remove"));
@@ -161,8 +200,6 @@ export async function searchCard(table, query, signal) {
     go(href(["tables", table.TableName], [["run", kind.value], ["index", index.value], ...parts]));
   };
   const adding = h("button", { type: "button", onclick: addFilter }, "Add a filter");
-  const buttons = row(h("button", "primary", "Run"), adding);
-  const controls = form(run, row(field("Read by", kind), field("From", index), adapt()), filterSlot, buttons);
-  const idle = muted("A scan reads all items, page by page. A query reads those of one partition key, in order.");
-  return card("Items", controls, query.has("run") ? await results(table, query, signal).catch(failure) : idle);
+  const source = row(field("Read by", kind), field("From", index), adapt(), adding, h("button", "primary", "Run"));
+  return card("Items", form(run, source, filterSlot), await results(table, query, signal).catch(failure));
 }

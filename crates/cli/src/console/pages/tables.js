@@ -1,16 +1,16 @@
-// The page Tables, and one DynamoDB table with its indexes, stream and tags. The list has only names, because a
-// description asks every partition for its count.
+// The page Tables, and one DynamoDB table. The list has only names, because a description asks every partition for its
+// count.
 
-import { dynamodb, href } from "./api.js";
-import { card, code, empty, facts, finder, h, heading, muted, statePill, table } from "./dom.js";
-import { bytes, counted, line, number } from "./format.js";
-import { indexesOf, keyNames, typeOf } from "./items.js";
+import { call, dynamodb, href } from "./api.js";
+import { newTableCard } from "./define.js";
+import { card, code, empty, facts, finder, h, heading, notice, pill, statePill, table } from "./dom.js";
+import { bytes, counted, number, words } from "./format.js";
 import { searchCard } from "./search.js";
-
-/** @typedef {import("./items.js").Table} Table */
+import { keyText, settingsCards } from "./settings.js";
 
 /** @type {import("./main.js").View} */
-export async function tablesView({ query, signal }) {
+export async function tablesView({ query, about, signal }) {
+  if (query.has("new")) return [heading("New table", { above: [["Tables", href(["tables"])]] }), newTableCard()];
   /** @type {string[]} */
   const names = [];
   let ExclusiveStartTableName;
@@ -20,63 +20,40 @@ export async function tablesView({ query, signal }) {
     ExclusiveStartTableName = page.LastEvaluatedTableName;
   } while (ExclusiveStartTableName);
   const cells = (/** @type {string} */ name) => [h("a", { href: href(["tables", name]) }, name)];
-  const advice = ["Create one with an AWS SDK, with ", code("aws dynamodb create-table"), ", or as a DynamoTable."];
+  const advice = ["Load those of your application with ", code("dynamo table create --from template.yaml"), "."];
   const list = names.length > 0 && finder(names, query, (some) => table(["Name"], some.map(cells)));
   const below = `${counted(names.length, "DynamoDB table")} that your access key may see`;
-  return [heading("Tables", { below }), list || card("", empty("No tables yet", ...advice))];
+  const create = about.may_write && h("a", { className: "button", href: href(["tables"], { new: "" }) }, "New table");
+  return [heading("Tables", { below }, create), list || card("", empty("No tables yet", ...advice))];
 }
 
-/** @type {(word: string) => string} */
-const plain = (word) => word.toLowerCase().replaceAll("_", " ");
-
-/** @type {(owner: Table, of: Table | import("./items.js").Index, kind: string) => string} */
-const keyText = (owner, of, kind) => keyNames(of, kind).map((it) => `${it} (${typeOf(owner, it)})`).join(", ") || "–";
-
-/** @type {(owner: Table) => HTMLElement} */
-function indexCard(owner) {
-  const rows = indexesOf(owner).map((index) => [
-    h("a", { href: href(["tables", owner.TableName], { index: index.IndexName }) }, index.IndexName),
-    index.IndexStatus ? "global" : "local",
-    keyText(owner, index, "HASH"),
-    keyText(owner, index, "RANGE"),
-    index.Projection.NonKeyAttributes?.join(", ") ?? plain(index.Projection.ProjectionType),
-    statePill(plain(index.IndexStatus ?? "ACTIVE")),
-  ]);
-  const columns = ["Name", "Kind", "Partition key", "Sort key", "Attributes", "State"];
-  return card("Indexes", rows.length ? table(columns, rows) : muted("None. UpdateTable adds a global index."));
-}
-
-/** @type {(owner: Table) => HTMLElement} */
-function streamCard({ TableName, StreamSpecification: stream, LatestStreamArn = "" }) {
-  if (!stream?.StreamEnabled) return card("Stream", muted("Off. UpdateTable switches it on."));
-  const [records, watch] = [plain(stream.StreamViewType), code(`dynamo watch --table ${TableName}`)];
-  return card("Stream", facts([["Records have", records], ["Follow it with", watch], ["ARN", code(LatestStreamArn)]]));
+/** @type {(lacking: number, isIncomplete?: boolean) => import("./dom.js").Child} */
+function outage(lacking, isIncomplete) {
+  const majority = `There is no majority in ${counted(lacking, "partition")}, so their items take no writes. `;
+  const count = "Some partitions do not answer, so the table may have more items than this page shows. ";
+  const link = h("a", { href: href(["cluster"]) }, "See the cluster");
+  return (lacking > 0 || isIncomplete) && notice("bad", lacking > 0 && majority, isIncomplete && count, link, ".");
 }
 
 /** @type {import("./main.js").View} */
 export async function tableView({ name: TableName, query, about, signal }) {
-  /** @type {Table} */
+  /** @type {import("./items.js").Table} */
   const own = (await dynamodb("DescribeTable", { TableName }, signal)).Table;
-  const [search, { TimeToLiveDescription: expiry }, { Tags = [] }] = await Promise.all([
+  const [search, settings, lacking] = await Promise.all([
     searchCard(own, query, signal),
-    dynamodb("DescribeTimeToLive", { TableName }, signal),
-    dynamodb("ListTagsOfResource", { ResourceArn: own.TableArn }, signal),
+    settingsCards(own, about.may_write, signal),
+    call("majority", {}, signal).catch(() => 0),
   ]);
-  const tags = Tags.map((/** @type {{Key: string, Value: string}} */ tag) => [line(tag.Key), line(tag.Value)]);
+  const [trouble, least] = [outage(lacking, own.CountsAreIncomplete), own.CountsAreIncomplete ? "at least " : ""];
   const create = h("a", { className: "button", href: href(["tables", TableName, "item"]) }, "New item");
+  const down = h("button", { onclick: () => settings[0].scrollIntoView() }, "Indexes and settings");
   const summary = facts([
-    ["State", statePill(plain(own.TableStatus))],
+    ["State", trouble ? pill("partly unavailable", "bad") : statePill(words(own.TableStatus))],
     ["Partition key", keyText(own, own, "HASH")],
     ["Sort key", keyText(own, own, "RANGE")],
-    ["Items", number(own.ItemCount)],
-    ["Size", bytes(own.TableSizeBytes)],
-    ["Items expire by", expiry.AttributeName ?? "–"],
+    ["Items", least + number(own.ItemCount)],
+    ["Size", least + bytes(own.TableSizeBytes)],
   ]);
-  return [
-    heading(TableName, { above: [["Tables", href(["tables"])]] }, about.may_write && create),
-    card("", summary),
-    search,
-    indexCard(own),
-    h("div", "columns", streamCard(own), card("Tags", tags.length ? facts(tags) : muted("None."))),
-  ];
+  const top = heading(TableName, { above: [["Tables", href(["tables"])]] }, down, about.may_write && create);
+  return [top, trouble, card("", summary), search, ...settings];
 }

@@ -12,13 +12,14 @@ use dynamo_client::Records;
 use dynamo_output::{errln, outln};
 use jiff::Timestamp;
 
-use self::{outcome::Outcome, to_time::Moment};
+use self::outcome::Outcome;
 use super::{
     Datasets,
     report::{Report, ReportFile},
     session::Access,
     warn,
 };
+use crate::moment::{self, Moment};
 use crate::{
     args,
     failure::{Exit, Failure},
@@ -53,7 +54,7 @@ pub struct Command {
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
     /// Restore DynamoDB tables from the archive as they were at this time, which needs a zone, or at `latest`
-    #[arg(long, value_name = "TIME", value_parser = to_time::moment)]
+    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     #[arg(conflicts_with_all = ["buckets", "skip_damaged"])]
     at: Option<Moment>,
     /// Which history of the archive [default: the newest that has the time]

@@ -8,7 +8,7 @@ use dynamo_backup::{
 };
 use dynamo_output::outln;
 use indicatif::HumanCount;
-use jiff::{Timestamp, civil};
+use jiff::Timestamp;
 use serde_json::json;
 
 use super::{Command, Side, UNTOUCHED};
@@ -19,26 +19,12 @@ use crate::{
         time, warn, with_state,
     },
     failure::Failure,
+    moment::Moment,
     output::{self, bytes_for_people},
     progress::counted,
 };
 
 const UNFINISHED: &str = "The tables are not whole yet. Run the command again with --winner backup to finish";
-
-/// A time, or `None` for the latest one.
-#[derive(Debug, Clone, Copy)]
-pub struct Moment(Option<Timestamp>);
-
-pub fn moment(text: &str) -> Result<Moment, String> {
-    match text.trim().parse() {
-        Ok(time) => Ok(Moment(Some(time))),
-        Err(_) if text == "latest" => Ok(Moment(None)),
-        Err(_) if text.trim().parse::<civil::DateTime>().is_ok() => {
-            Err("give the time with its zone: add Z for UTC, or an offset such as +01:00".to_owned())
-        }
-        Err(_) => Err("give a time such as 2027-01-15T08:00:00Z, or latest".to_owned()),
-    }
-}
 
 struct Outcome {
     plan: RecoveryPlan,

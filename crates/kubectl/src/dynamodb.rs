@@ -1,4 +1,4 @@
-//! Gives `dynamo console` a way to the DynamoDB API: a second forwarded port, and an access key.
+//! Gives `dynamo` a way to the DynamoDB API: a second forwarded port, and an access key.
 
 use dynamo_crd::{TlsMode, names};
 use k8s_openapi::api::core::v1::Secret;
@@ -20,6 +20,8 @@ const ACCESS_KEY: [(&str, &str); 2] =
 /// Sets the child's variables, unless the user has. `None` if the cluster does not serve the API.
 pub async fn prepare(target: &Target, child: &mut Command) -> Result<Option<Forwarded>, Failure> {
     let spec = &target.cluster.spec;
+    // The user's own value may name another cluster.
+    child.env_remove("DYNAMO_DYNAMODB_ENDPOINT");
     let Some(dynamodb) = &spec.dynamodb else { return Ok(None) };
     let forwarded = forward::begin(target, 0, DYNAMODB_PORT).await?;
     let is_plain = spec.tls.mode == TlsMode::Plaintext && dynamodb.certificate_secret_name.is_none();
@@ -35,7 +37,7 @@ pub async fn prepare(target: &Target, child: &mut Command) -> Result<Option<Forw
         let found = ACCESS_KEY.map(|(variable, key)| Some((variable, str::from_utf8(&data.get(key)?.0).ok()?)));
         if found.contains(&None) {
             dynamo_output::errln!(
-                "note: no access key can be read from the Secret {name}. To see tables, set AWS_ACCESS_KEY_ID and \
+                "note: no access key can be read from the Secret {name}. To use tables, set AWS_ACCESS_KEY_ID and \
                  AWS_SECRET_ACCESS_KEY"
             );
         }

@@ -1,0 +1,140 @@
+//! `get`, `put` and `delete` with `--table`: one item of a DynamoDB table.
+
+use std::ffi::OsStr;
+
+use dynamo_client::Code;
+use dynamo_dynamodb::Operation;
+use serde_json::{Value, json};
+
+use crate::{
+    args, called,
+    exchange::plain,
+    failure::{Exit, Failure},
+    output,
+    tables::{
+        api::Api,
+        cells::{self, inert},
+        description::Description,
+        find::ApiEndpoint,
+    },
+};
+
+/// A table, and the values that the user has given for its key.
+pub struct Item {
+    api: Api,
+    table: Description,
+    values: Vec<String>,
+    output: args::Output,
+}
+
+impl Item {
+    pub async fn new<'a>(
+        endpoint: &ApiEndpoint,
+        table: &str,
+        values: impl IntoIterator<Item = &'a OsStr>,
+        output: args::Output,
+    ) -> Result<Self, Failure> {
+        let values = values.into_iter().map(|value| value.to_str().map(str::to_owned)).collect::<Option<_>>();
+        let values = values.ok_or_else(|| Failure::usage("a key is no UTF-8: give a binary key in base64"))?;
+        let api = endpoint.api().await?;
+        Ok(Self { table: Description::of(&api, table).await?, api, values, output })
+    }
+
+    pub async fn get(&self, is_consistent: bool, is_typed: bool) -> Result<(), Failure> {
+        let (name, key) = (self.table.name(), self.table.whole_key(&self.values)?);
+        let get = json!({ "TableName": name, "Key": key, "ConsistentRead": is_consistent });
+        match self.api.call(Operation::GetItem, &get).await?.get("Item") {
+            Some(item) => output::line(cells::json(item, &self.table.key_names(), is_typed)),
+            None => Err(Failure::not_found(format!("the table {name} has no item {}", self.shown(&key)))),
+        }
+    }
+
+    /// `json` has the attributes, also those of the key that were not given apart.
+    pub async fn put(&self, json: Vec<u8>, is_typed: bool, if_absent: bool) -> Result<(), Failure> {
+        let bad = |why: String| Failure::usage(format!("nothing was written: {why}"));
+        let (names, json) = (self.table.key_names(), dynamo_text::decode(json).map_err(|why| bad(why.to_string()))?);
+        if self.values.len() > names.len() {
+            return self.table.whole_key(&self.values).map(drop);
+        }
+        let example =
+            format!("give the item as one JSON object, as in '{{\"{}\": \"a\", \"city\": \"Oslo\"}}'", names[0]);
+        let as_plain = plain::item(json.as_bytes(), |name| self.table.type_of(name) == "B");
+        let mut item = as_plain.map_err(|why| bad(format!("{why}: {example}")))?;
+        let as_given: Value = json.parse().unwrap_or_default();
+        if is_typed || plain::is_typed(&as_given[&names[0]]) {
+            item = as_given;
+        }
+        for (name, value) in self.table.key_with(&self.values) {
+            if item.get(&name).is_some_and(|own| *own != value) {
+                return Err(bad(format!("the item has another {name} than the key before it")));
+            }
+            item[name] = value;
+        }
+        let mut put = json!({ "TableName": self.table.name(), "Item": item });
+        if if_absent {
+            put["Expected"] = json!({ &names[0]: { "Exists": false } });
+        }
+        let key: Value = names.iter().map(|name| (name, item[name].clone())).collect();
+        match self.api.call(Operation::PutItem, &put).await {
+            Err(error) if error.is("ConditionalCheckFailedException") => Err(Failure::Told(
+                Exit::ConditionFailed,
+                format!("the item {} exists. Nothing was changed", self.shown(&key)),
+            )),
+            ended => ended.map_err(Failure::from).and_then(|_| self.report("wrote", &key)),
+        }
+    }
+
+    pub async fn delete(&self) -> Result<(), Failure> {
+        let (name, key) = (self.table.name(), self.table.whole_key(&self.values)?);
+        let delete = json!({ "TableName": name, "Key": key, "ReturnValues": "ALL_OLD" });
+        match self.api.call(Operation::DeleteItem, &delete).await?.get("Attributes") {
+            Some(_) => self.report("deleted", &key),
+            None => {
+                Err(Failure::not_found(format!("the table {name} has no item {}; nothing to delete", self.shown(&key))))
+            }
+        }
+    }
+
+    fn shown(&self, key: &Value) -> String {
+        cells::json(key, &self.table.key_names(), false)
+    }
+
+    fn report(&self, verb: &str, key: &Value) -> Result<(), Failure> {
+        match self.output.json() {
+            true => output::line(format!("{{\"table\":{},\"key\":{}}}", json!(self.table.name()), self.shown(key))),
+            false => output::line(format!("{verb} {}", self.shown(key))),
+        }
+    }
+}
+
+/// Refuses a word too many for a bucket.
+pub fn check_no_sort_key(given: Option<&OsStr>) -> Result<(), Failure> {
+    let why = |word| {
+        format!("unexpected argument {}: only a DynamoDB table has a sort key, and needs --table", called::word(word))
+    };
+    given.map_or(Ok(()), |word| Err(Failure::usage(why(word))))
+}
+
+/// Names the right command if one has failed because its bucket is a DynamoDB table. `advice` is that command, with
+/// `TABLE` in the place of the name.
+pub async fn or_table(
+    ended: Result<(), Failure>,
+    endpoint: &ApiEndpoint,
+    bucket: &str,
+    advice: &str,
+) -> Result<(), Failure> {
+    let is_table = async {
+        let client = endpoint.cluster.connect().await.ok()?;
+        client.describe_bucket(bucket).await.err().filter(|error| error.code == Code::UnknownBucket)?;
+        Description::of(&endpoint.api().await.ok()?, bucket).await.ok()
+    };
+    let is_refused = matches!(ended, Err(Failure::Told(Exit::Usage, _))) && bucket != dynamo_wire::DEFAULT_BUCKET;
+    if !is_refused || Box::pin(is_table).await.is_none() {
+        return ended;
+    }
+    let command = endpoint.command(&advice.replace("TABLE", &called::word(bucket)));
+    Err(Failure::usage(format!(
+        "{} is a DynamoDB table, and no bucket: nothing was read or written. Use\n  {command}",
+        inert(bucket)
+    )))
+}

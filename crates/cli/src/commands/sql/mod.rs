@@ -1,0 +1,143 @@
+//! `dynamo sql`: runs statements of PartiQL, and follows their pages.
+
+mod printer;
+mod prompt;
+mod statements;
+
+use std::{
+    io::{self, IsTerminal, Read},
+    time::Duration,
+};
+
+use clap::Args;
+use dynamo_dynamodb::Operation;
+use serde_json::{Value, json};
+
+use self::printer::{Format, Printer};
+use crate::{
+    confirm,
+    exchange::plain,
+    failure::Failure,
+    progress::counted,
+    tables::{
+        api::{self, Api, CallError},
+        description::{Description, list},
+        find::ApiEndpoint,
+    },
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo sql                                     # a prompt with history
+  dynamo sql \"INSERT INTO Users VALUE {'id': 'alice', 'city': 'Oslo'}\"
+  dynamo sql 'SELECT * FROM Users WHERE id = ?' --value '\"alice\"'
+  dynamo sql 'SELECT * FROM \"orders-dev\".\"by_state\"' -o csv > orders.csv
+  dynamo sql < statements.sql                    # ends at the first that fails
+
+Without the partition key in its WHERE, a SELECT scans the table. A name with a hyphen or a dot needs double quotes.
+
+In CSV, a string that a spreadsheet would take for a formula gets an apostrophe in front. JSON has each value exactly, \
+and with --typed it also tells sets from lists.";
+
+/// The prompt asks after this many items whether to go on.
+const SCREEN_ITEMS: u64 = 100;
+/// A description is slow while partitions are away, and it only orders the columns.
+const DESCRIBED_WITHIN: Duration = Duration::from_secs(1);
+
+/// Runs PartiQL on DynamoDB tables, or opens a prompt
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// One statement, or several with semicolons [default: a prompt, or standard input]
+    statement: Option<String>,
+    /// The value for a ? of the statement, in JSON; one for each
+    #[arg(long = "value", value_name = "JSON", value_parser = plain::value, requires = "statement")]
+    #[arg(allow_negative_numbers = true)]
+    values: Vec<Value>,
+    /// Print at most so many items of each statement
+    #[arg(long, value_name = "ITEMS", value_parser = clap::value_parser!(u64).range(1..))]
+    limit: Option<u64>,
+    /// Read from any replica. That needs no majority, and may miss the latest writes
+    #[arg(long)]
+    eventual: bool,
+    /// For people, programs or spreadsheets
+    #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
+    output: Format,
+    /// Print DynamoDB JSON; this implies -o json
+    #[arg(long)]
+    typed: bool,
+    #[command(flatten)]
+    endpoint: ApiEndpoint,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let api = self.endpoint.api().await?;
+        let script = match &self.statement {
+            Some(statement) => statement.clone(),
+            None if io::stdin().is_terminal() => return prompt::run(&self, &api).await,
+            None => {
+                let mut bytes = Vec::new();
+                io::stdin()
+                    .read_to_end(&mut bytes)
+                    .map_err(|error| Failure::file("can't read standard input", &error))?;
+                dynamo_text::decode(bytes).map_err(|why| Failure::usage(format!("standard input: {why}")))?
+            }
+        };
+        let (mut all, unfinished) = statements::split(&script);
+        all.extend(unfinished);
+        for (done, statement) in all.iter().enumerate() {
+            let place = format!("This was statement {} of {}, and only those before it have run", done + 1, all.len());
+            self.execute(&api, statement, false)
+                .await
+                .map_err(|its| if all.len() > 1 { its.and(&place) } else { its })?;
+        }
+        if all.is_empty() { Err(Failure::usage("nothing was done: there is no statement")) } else { Ok(()) }
+    }
+
+    /// With `may_ask`, it pauses after each screen of items.
+    async fn execute(&self, api: &Api, statement: &str, may_ask: bool) -> Result<(), Failure> {
+        let mut call =
+            json!({ "Statement": statement, "Parameters": Some(&self.values).filter(|its| !its.is_empty()) });
+        let is_select = api::only_reads(Operation::ExecuteStatement, &call);
+        let (table, is_of_index) = statements::table(statement);
+        let described = tokio::time::timeout(DESCRIBED_WITHIN, Description::of(api, &table));
+        let described = if is_select { described.await.ok().and_then(Result::ok) } else { None };
+        let first = statements::columns(statement).or(described.map(|its| its.key_names())).unwrap_or_default();
+        let mut printer = Printer::new(if self.typed { Format::Json } else { self.output }, self.typed, first)?;
+        call["ConsistentRead"] = (is_select && !is_of_index && !self.eventual).then_some(true).into();
+        let (most, mut printed, mut asked_at) = (self.limit.unwrap_or(u64::MAX), 0, SCREEN_ITEMS);
+        let has_more = loop {
+            let mut page = api.call(Operation::ExecuteStatement, &call).await.map_err(|error| match error {
+                CallError::Refused { name, message } if message.ends_with("not found") && is_select => {
+                    CallError::Refused { name, message: format!("{message}: {table}") }
+                }
+                other => other,
+            })?;
+            call["NextToken"] = page["NextToken"].take();
+            let mut items = list(&page["Items"]).peekable();
+            while printed < most && items.peek().is_some() {
+                if may_ask && printed == asked_at {
+                    printer.flush()?;
+                    if !confirm::is_yes(&confirm::answer(&format!("{printed} items so far. More? [y/N] "), "")?) {
+                        return printer.finish();
+                    }
+                    asked_at += SCREEN_ITEMS;
+                }
+                printed += items.next().map(|item| printer.add(item)).transpose()?.map_or(0, |()| 1);
+            }
+            if printed == most || call["NextToken"].is_null() {
+                break items.peek().is_some() || !call["NextToken"].is_null();
+            }
+        };
+        let is_for_people = self.output == Format::Text && !self.typed;
+        printer.finish()?;
+        match (has_more, is_select) {
+            (true, _) => dynamo_output::errln!("{}, and there may be more", counted(printed, "item")),
+            (false, true) if is_for_people => dynamo_output::errln!("{}", counted(printed, "item")),
+            (false, false) if is_for_people => dynamo_output::errln!("done"),
+            _ => {}
+        }
+        Ok(())
+    }
+}

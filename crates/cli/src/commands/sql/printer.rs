@@ -1,0 +1,149 @@
+//! Prints the items of one statement in bounded memory. Each may have other attributes, and no attribute is left out.
+
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io::{self, BufRead, BufReader, BufWriter, IsTerminal, Seek, Write},
+};
+
+use clap::ValueEnum;
+use serde_json::Value;
+
+use crate::{
+    failure::Failure,
+    output,
+    tables::cells::{self, inert},
+};
+
+/// A table for people begins again, with its own columns, after this many items or bytes.
+const TABLE_ITEMS: usize = 1000;
+const TABLE_BYTES: usize = 4 << 20;
+
+/// For whom the output is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Default)]
+pub enum Format {
+    /// A table, or each item by itself if the terminal is too narrow
+    #[default]
+    #[value(alias = "table")]
+    Text,
+    /// A JSON array for each statement
+    Json,
+    /// A header, and a row for each item
+    Csv,
+}
+
+pub struct Printer {
+    /// The attributes that come first.
+    first: Vec<String>,
+    /// The attributes of the items that wait.
+    names: BTreeSet<String>,
+    waiting: Waiting,
+}
+
+enum Waiting {
+    Text {
+        items: Vec<Value>,
+        bytes: usize,
+    },
+    Json {
+        is_typed: bool,
+        has_begun: bool,
+    },
+    /// The header needs the attributes of all items, so these wait in a file.
+    Csv(BufWriter<File>),
+}
+
+fn spooling(error: io::Error) -> Failure {
+    Failure::file("can't use a temporary file for the CSV; set TMPDIR", &error)
+}
+
+impl Printer {
+    pub fn new(format: Format, is_typed: bool, first: Vec<String>) -> Result<Self, Failure> {
+        let waiting = match format {
+            Format::Text => Waiting::Text { items: Vec::new(), bytes: 0 },
+            Format::Json => Waiting::Json { is_typed, has_begun: false },
+            Format::Csv => Waiting::Csv(BufWriter::new(tempfile::tempfile().map_err(spooling)?)),
+        };
+        Ok(Self { first, names: BTreeSet::new(), waiting })
+    }
+
+    pub fn add(&mut self, item: &Value) -> Result<(), Failure> {
+        if let Waiting::Json { is_typed, has_begun } = &mut self.waiting {
+            let before = if std::mem::replace(has_begun, true) { ",\n" } else { "[\n" };
+            return output::raw(format!("{before}{}", cells::json(item, &self.first, *is_typed)).as_bytes());
+        }
+        self.names.extend(item.as_object().into_iter().flat_map(|its| its.keys().cloned()));
+        match &mut self.waiting {
+            Waiting::Csv(file) => writeln!(file, "{item}").map_err(spooling),
+            Waiting::Text { items, bytes } => {
+                items.push(item.clone());
+                *bytes += item.to_string().len();
+                if items.len() >= TABLE_ITEMS || *bytes >= TABLE_BYTES { self.flush() } else { Ok(()) }
+            }
+            Waiting::Json { .. } => Ok(()),
+        }
+    }
+
+    fn columns(&self) -> Vec<String> {
+        let mut columns = Vec::from_iter(self.names.iter().cloned());
+        columns.sort_by_key(|name| self.first.iter().position(|own| own == name).unwrap_or(self.first.len()));
+        columns
+    }
+
+    /// Prints the table of the items that wait.
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        let columns = self.columns();
+        let Waiting::Text { items, bytes } = &mut self.waiting else { return Ok(()) };
+        let row = |item: Value| {
+            Vec::from_iter(columns.iter().map(|name| item.get(name).map(cells::for_terminal).unwrap_or_default()))
+        };
+        let rows = Vec::from_iter(items.drain(..).map(row));
+        (*bytes, self.names) = (0, BTreeSet::new());
+        let header = Vec::from_iter(columns.iter().map(|name| inert(name)));
+        let header = Vec::from_iter(header.iter().map(AsRef::as_ref));
+        let table = output::table(&header, &[], rows.clone());
+        let width = table.column_max_content_widths().iter().map(|width| usize::from(*width) + 2).sum::<usize>();
+        // Padding all rows to one long cell would multiply the output.
+        if table.width().map_or(width <= 2000, |terminal| width <= usize::from(terminal) + 2) {
+            return if columns.is_empty() { Ok(()) } else { output::print_table(&table) };
+        }
+        rows.iter().try_for_each(|row| {
+            let cells = || header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
+            let width = cells().map(|(name, _)| name.chars().count()).max().unwrap_or(0).min(40);
+            output::line(String::from_iter(cells().map(|(name, cell)| format!("{name:width$}  {cell}\n"))))
+        })
+    }
+
+    pub fn finish(mut self) -> Result<(), Failure> {
+        let columns = self.columns();
+        match self.waiting {
+            Waiting::Text { .. } => self.flush(),
+            Waiting::Json { has_begun, .. } => output::line(if has_begun { "\n]" } else { "[]" }),
+            Waiting::Csv(_) if columns.is_empty() => Ok(()),
+            Waiting::Csv(file) => {
+                let mut file = file.into_inner().map_err(|error| spooling(error.into_error()))?;
+                file.rewind().map_err(spooling)?;
+                print_csv(columns.iter().map(|name| cells::no_formula(name)))?;
+                BufReader::new(file).lines().try_for_each(|line| {
+                    let item: Value =
+                        line.map_err(spooling)?.parse().map_err(|error| spooling(io::Error::other(error)))?;
+                    print_csv(columns.iter().map(|name| item.get(name).map(cells::for_spreadsheet).unwrap_or_default()))
+                })
+            }
+        }
+    }
+}
+
+/// Quotes each cell with a separator of any locale, so that no spreadsheet begins a cell within it.
+fn print_csv(row: impl Iterator<Item = String>) -> Result<(), Failure> {
+    let is_terminal = io::stdout().is_terminal();
+    let cell = |text: String| {
+        let text = if is_terminal { inert(&text).into_owned() } else { text };
+        if text.contains([',', ';', '\t', '"', '\r', '\n']) {
+            format!("\"{}\"", text.replace('"', "\"\""))
+        } else {
+            text
+        }
+    };
+    output::line(Vec::from_iter(row.map(cell)).join(","))
+}

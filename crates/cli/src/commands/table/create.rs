@@ -1,0 +1,168 @@
+//! `dynamo table create`: from flags, or from the files that people have.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::features::{self, Features};
+use crate::{
+    args,
+    exchange::definitions::{Definitions, TableDefinition},
+    failure::Failure,
+    output,
+    progress::{Progress, counted},
+    tables::{
+        cells::inert,
+        create::{self, Parameters},
+        description::Description,
+        find::ApiEndpoint,
+    },
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo table create Orders --partition-key user:S --sort-key time:N --index by_state=state:S
+  dynamo table create --from template.yaml --param Stage=dev
+  dynamo table create --from serverless.yml --manifest shop | kubectl apply -f -
+  dynamo table describe Orders -o json | dynamo table create Orders2 --from -
+
+--from reads the input of CreateTable, the output of describe-table, templates of CloudFormation, SAM and Serverless, \
+models of NoSQL Workbench, folders of dynamodump, and DynamoTable manifests. Items that these have are written, too.
+
+All files are checked before anything is created. A table that exists with the same key stays as it is.";
+
+/// Creates a table, or the tables of a template or data model
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// The table's name. With --from, it replaces that of the only table
+    #[arg(required_unless_present = "from")]
+    name: Option<String>,
+    /// The partition key. The type is S, N or B
+    #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute, required_unless_present = "from")]
+    partition_key: Option<(String, String)>,
+    /// The sort key
+    #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute)]
+    sort_key: Option<(String, String)>,
+    #[command(flatten)]
+    features: Features,
+    /// A file or a folder with definitions, or - for standard input; may be given often
+    #[arg(long, value_name = "PATH", value_parser = args::path())]
+    #[arg(conflicts_with_all = ["partition_key", "sort_key", "features"])]
+    from: Vec<PathBuf>,
+    #[command(flatten)]
+    parameters: Parameters,
+    /// Leave out the items that the files have
+    #[arg(long, requires = "from")]
+    no_items: bool,
+    /// Create nothing, and print a DynamoTable for the DynamoCluster of this name
+    #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["output", "dry_run"])]
+    manifest: Option<String>,
+    /// Only check the files, and show their tables. This needs no cluster
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    endpoint: ApiEndpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let (definitions, progress) = (self.definitions()?, Progress::default());
+        definitions.notes.iter().for_each(|note| progress.note(format_args!("note: {}", inert(note))));
+        if let Some(cluster) = &self.manifest {
+            let manifests = Vec::from_iter(definitions.tables.iter().map(|table| table.manifest(cluster)));
+            return output::raw(manifests.join("---\n").as_bytes());
+        }
+        let results = self.create(&definitions.tables, &progress).await;
+        progress.finish();
+        let results = results?;
+        if self.output.json() {
+            output::document(&json!({ "tables": results, "dry_run": self.dry_run }))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn definitions(&self) -> Result<Definitions, Failure> {
+        let refusal = |why: String| Failure::usage(format!("nothing was created: {why}"));
+        let mut found = Definitions::read(&self.from, &self.parameters.parameters)?;
+        let mut settings = match (&self.name, &found.tables[..]) {
+            _ if self.from.is_empty() => self.settings(),
+            (_, []) => {
+                let advice = "`dynamo table create --help` lists the kinds of files. For items, use `dynamo import`";
+                return Err(refusal(format!(
+                    "the files define no table{}. {advice}",
+                    String::from_iter(found.notes.iter().map(|its| format!(". {its}")))
+                )));
+            }
+            (None, _) => return Ok(found),
+            (Some(_), [only]) => only.settings.clone(),
+            (Some(_), all) => {
+                return Err(refusal(format!("the files define {} tables: leave out the name", all.len())));
+            }
+        };
+        settings["TableName"] = self.name.clone().into();
+        let items = found.tables.pop().map(|only| only.items).unwrap_or_default();
+        found.tables.push(TableDefinition {
+            items,
+            ..TableDefinition::of(&settings, None, &mut found.notes).map_err(refusal)?
+        });
+        Ok(found)
+    }
+
+    fn settings(&self) -> Value {
+        let (keys, indexes) =
+            (Vec::from_iter(self.partition_key.iter().chain(&self.sort_key).cloned()), &self.features.indexes);
+        let mut settings = self.features.settings();
+        settings["AttributeDefinitions"] = features::attributes(indexes.iter().flat_map(|its| &its.keys).chain(&keys));
+        settings["KeySchema"] = features::key_schema(&keys);
+        settings["GlobalSecondaryIndexes"] = indexes.iter().map(features::Index::definition).collect();
+        settings
+    }
+
+    async fn create(&self, tables: &[TableDefinition], progress: &Progress) -> Result<Vec<Value>, Failure> {
+        let has_items = |table: &TableDefinition| !self.no_items && !table.items.is_empty();
+        for table in tables.iter().filter(|table| has_items(table)) {
+            create::check_items(table, progress).await?;
+        }
+        let api = if self.dry_run { None } else { Some(self.endpoint.api().await?) };
+        let new = match &api {
+            Some(api) => create::missing(api, tables, progress).await?,
+            None => tables.iter().collect(),
+        };
+        let mut results = Vec::new();
+        for table in tables {
+            let (name, is_new, mut items) = (&table.name, new.iter().any(|its| its.name == table.name), 0);
+            if let Some(api) = api.as_ref().filter(|_| is_new) {
+                create::create(api, table, progress).await?;
+                items = if has_items(table) { create::fill(api, table, progress).await? } else { 0 };
+            }
+            progress.finish();
+            let sentence = match (is_new, self.dry_run) {
+                (false, _) if has_items(table) => format!("the table {name} exists, and gets no items"),
+                (false, _) => format!("the table {name} exists"),
+                (true, true) => format!("would create the table {name}: {}", summary(table, items)),
+                (true, false) => format!("created the table {name}: {}", summary(table, items)),
+            };
+            (!self.output.json()).then(|| output::line(inert(&sentence))).transpose()?;
+            results.push(json!({ "table": name, "created": is_new && !self.dry_run, "items": items, "definition": table.settings }));
+        }
+        Ok(results)
+    }
+}
+
+fn summary(table: &TableDefinition, items: u64) -> String {
+    let (wanted, has) = (Description(table.settings.clone()), |setting| table.settings.get(setting).is_some());
+    let indexes = wanted.indexes().count();
+    let parts = [
+        Some(format!("key {}", wanted.key_of(&wanted.0))),
+        (indexes > 0).then(|| format!("{indexes} {}", if indexes == 1 { "index" } else { "indexes" })),
+        has("StreamSpecification").then(|| "stream".to_owned()),
+        has("TimeToLiveSpecification").then(|| "TTL".to_owned()),
+        (items > 0).then(|| counted(items, "item")),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join("; ")
+}

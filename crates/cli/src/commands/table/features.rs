@@ -1,0 +1,88 @@
+//! The flags that switch a table's features on, for `create` and `update`.
+
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+
+use crate::args;
+
+/// What a table has besides its key.
+#[derive(Debug, Args)]
+#[group(id = "features", multiple = true)]
+pub struct Features {
+    /// A global index with all attributes, such as by_city=city:S or by_time=user:S,time:N; may be given often
+    #[arg(long = "index", value_name = "NAME=KEY[,KEY]", value_parser = index)]
+    pub indexes: Vec<Index>,
+    /// A stream of changes, with these records
+    #[arg(long, value_enum, value_name = "RECORDS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "new-and-old-images")]
+    stream: Option<View>,
+    /// Delete each item at the time in this attribute, in seconds since 1970
+    #[arg(long, value_name = "ATTRIBUTE")]
+    ttl: Option<String>,
+    /// Keep the table's history, for `dynamo table restore`
+    #[arg(long)]
+    recovery: bool,
+    /// Refuse to delete the table
+    #[arg(long)]
+    protect: bool,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum View {
+    KeysOnly,
+    NewImage,
+    OldImage,
+    NewAndOldImages,
+}
+
+/// A name, and the names and types of its keys.
+#[derive(Debug, Clone)]
+pub struct Index {
+    name: String,
+    pub keys: Vec<(String, String)>,
+}
+
+fn index(text: &str) -> Result<Index, &'static str> {
+    let (name, keys) = text.split_once('=').ok_or("give a name and a key, such as by_city=city:S")?;
+    let keys = keys.split(',').map(|key| args::key_attribute(key.trim())).collect::<Result<Vec<_>, _>>()?;
+    if keys.len() > 2 {
+        Err("give a partition key, and at most one sort key")
+    } else {
+        Ok(Index { name: name.to_owned(), keys })
+    }
+}
+
+impl Index {
+    pub fn definition(&self) -> Value {
+        json!({ "IndexName": self.name, "KeySchema": key_schema(&self.keys), "Projection": { "ProjectionType": "ALL" } })
+    }
+}
+
+pub fn key_schema(keys: &[(String, String)]) -> Value {
+    keys.iter()
+        .zip(["HASH", "RANGE"])
+        .map(|((name, _), role)| json!({ "AttributeName": name, "KeyType": role }))
+        .collect()
+}
+
+/// Each attribute once.
+pub fn attributes<'a>(keys: impl IntoIterator<Item = &'a (String, String)>) -> Value {
+    let keys = std::collections::BTreeSet::from_iter(keys);
+    keys.into_iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind })).collect()
+}
+
+impl Features {
+    /// All but the indexes, in the words of a definition. What is not given is null.
+    pub fn settings(&self) -> Value {
+        let view = self
+            .stream
+            .and_then(|view| view.to_possible_value())
+            .map(|its| its.get_name().to_uppercase().replace('-', "_"));
+        json!({
+            "StreamSpecification": view.map(|view| json!({ "StreamEnabled": true, "StreamViewType": view })),
+            "TimeToLiveSpecification": self.ttl.as_ref().map(|name| json!({ "Enabled": true, "AttributeName": name })),
+            "PointInTimeRecoverySpecification": self.recovery.then(|| json!({ "PointInTimeRecoveryEnabled": true })),
+            "DeletionProtectionEnabled": self.protect.then_some(true),
+        })
+    }
+}

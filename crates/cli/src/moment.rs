@@ -1,0 +1,64 @@
+//! Times on the command line, as `date`, `git`, Go's logs and the AWS CLI print them.
+
+use jiff::{SignedDuration, Timestamp, civil};
+
+/// A time, or `None` for the latest one.
+#[derive(Debug, Clone, Copy)]
+pub struct Moment(pub Option<Timestamp>);
+
+/// A time needs its zone, because the user's and the cluster's may differ.
+pub fn parse(text: &str) -> Result<Moment, String> {
+    let text = text.trim().to_uppercase();
+    let (rest, is_utc) = match [" UTC", " GMT", "UTC", " Z"].iter().find_map(|zone| text.strip_suffix(zone)) {
+        Some(rest) => (rest, true),
+        None => (text.as_str(), false),
+    };
+    let joined = rest.replace(" +", "+").replace(" -", "-");
+    let in_utc = || format!("{joined}Z").parse().ok().filter(|_| is_utc);
+    match joined.parse().ok().or_else(in_utc).or_else(|| since_1970(&text)) {
+        Some(time) => Ok(Moment(Some(time))),
+        None if text == "LATEST" => Ok(Moment(None)),
+        None if text.parse::<civil::DateTime>().is_ok() => {
+            Err("give the time with its zone: add Z for UTC, or an offset such as +01:00".to_owned())
+        }
+        None => Err("give a time such as 2027-01-15T08:00:00Z, seconds since 1970, or latest".to_owned()),
+    }
+}
+
+/// Ten digits are seconds, and thirteen are milliseconds. Any other number may be a date.
+fn since_1970(text: &str) -> Option<Timestamp> {
+    let number = text.trim_start_matches('@');
+    let unit = match number.split('.').next()?.len() {
+        10 => "s",
+        13 => "ms",
+        _ => return None,
+    };
+    Timestamp::from_duration(format!("{number}{unit}").parse::<SignedDuration>().ok()?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_taken_in_each_form_that_has_a_zone() {
+        let time = |text: &str| parse(text).map(|Moment(time)| time.map(|time| time.to_string()));
+        for text in [
+            "2026-01-02T13:10:52Z",
+            "2026-01-02 15:10:52 +0200",
+            "2026-01-02 08:10:52 -05:00",
+            "2026-01-02T15:10:52.000000+02:00",
+            "2026-01-02 13:10:52 utc",
+            "2026-01-02 13:10:52 +0000 UTC",
+            "1767359452",
+            "@1767359452.0",
+            "1767359452000",
+        ] {
+            assert_eq!(time(text), Ok(Some("2026-01-02T13:10:52Z".to_owned())), "{text}");
+        }
+        assert_eq!(time("latest"), Ok(None));
+        for text in ["2026-01-02 15:10:52", "2026-01-02 15:10:52 CET", "20260102", "20260102131052", "", "UTC"] {
+            assert!(time(text).is_err(), "{text}");
+        }
+    }
+}

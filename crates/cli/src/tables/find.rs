@@ -1,0 +1,108 @@
+//! Finds a cluster's DynamoDB API by its clients' port, and the other way round. So `--endpoint` takes either.
+
+use std::time::Duration;
+
+use clap::Args;
+use dynamo_client::{Client, Config};
+use futures_util::future::join_all;
+use reqwest::{Url, redirect::Policy};
+use tokio::time::timeout;
+
+use super::api::Api;
+use crate::{args, failure::Failure};
+
+/// What to tell a user whose cluster shows no API.
+pub const UNKNOWN: &str = "no DynamoDB API of this cluster is known: nothing was read or written. Give its URL with \
+    --dynamodb-endpoint. In Kubernetes, the cluster needs spec.dynamodb";
+/// A command knows this many nodes, so that it gets past a lost one.
+pub const NODES: usize = 3;
+/// How long to wait for an answer without which the command can go on.
+const GLANCE: Duration = Duration::from_secs(1);
+
+/// Which cluster to ask, for a command that may use the DynamoDB API.
+#[derive(Debug, Clone, Args)]
+pub struct ApiEndpoint {
+    /// The URL of the DynamoDB API [default: the one that the cluster names]
+    #[arg(long, env = "DYNAMO_DYNAMODB_ENDPOINT", value_name = "URL", hide_env_values = true, value_parser = url)]
+    pub dynamodb_endpoint: Option<Url>,
+    #[command(flatten)]
+    pub cluster: args::Endpoint,
+}
+
+impl ApiEndpoint {
+    /// A client of the API.
+    pub async fn api(&self) -> Result<Api, Failure> {
+        self.api_of(NODES).await
+    }
+
+    /// The same with up to so many nodes.
+    pub async fn api_of(&self, nodes: usize) -> Result<Api, Failure> {
+        let config = self.cluster.config()?;
+        let given = match &self.dynamodb_endpoint {
+            None if self.cluster.is_given() => api_port(&config).await.map(|port| port.url),
+            given => given.clone(),
+        };
+        let urls = match given {
+            Some(url) => vec![url],
+            None => self.urls_with(&self.cluster.connect().await?, nodes).await?,
+        };
+        Api::new(&urls, config.tls.as_ref())
+    }
+
+    /// The given URL, or else those of up to so many nodes of the client's cluster.
+    pub async fn urls_with(&self, client: &Client, nodes: usize) -> Result<Vec<Url>, Failure> {
+        match &self.dynamodb_endpoint {
+            // The nodes' own addresses may belong to another cluster where a port is forwarded.
+            None if !self.cluster.via_endpoint => urls_of(client, nodes).await,
+            given => Ok(given.iter().cloned().collect()),
+        }
+    }
+
+    /// As [`args::Endpoint::command`].
+    pub fn command(&self, command: &str) -> String {
+        let is_flag = std::env::var_os("DYNAMO_DYNAMODB_ENDPOINT").is_none_or(|value| value.is_empty());
+        let flag = self.dynamodb_endpoint.as_ref().filter(|_| is_flag).map(|url| format!(" --dynamodb-endpoint {url}"));
+        self.cluster.command(command) + &flag.unwrap_or_default()
+    }
+}
+
+async fn urls_of(client: &Client, nodes: usize) -> Result<Vec<Url>, Failure> {
+    let status = client.status().await?;
+    let others = status.nodes.iter().filter(|node| node.state == "up" && node.name != status.asked);
+    let others = join_all(others.take(nodes - 1).map(|node| timeout(GLANCE, client.status_at(&node.client_address))));
+    let others = others.await.into_iter().flatten().flatten().map(|status| status.dynamodb_url);
+    Ok([status.dynamodb_url.clone()].into_iter().chain(others).filter_map(|text| url(&text).ok()).collect())
+}
+
+/// A port of the DynamoDB API.
+pub struct ApiPort {
+    /// Its URL.
+    pub url: Url,
+    /// The clients' port of its node. Only a node on loopback names it.
+    pub endpoint: Option<String>,
+}
+
+/// What answers at the only endpoint, if that is a DynamoDB API. An `https://` endpoint is taken for one, because the
+/// clients' port needs `--tls-ca`.
+pub async fn api_port(config: &Config) -> Option<ApiPort> {
+    let ([address], None) = (&config.endpoints[..], &config.tls) else { return None };
+    if config.wants_tls {
+        return Some(ApiPort { url: url(&format!("https://{address}")).ok()?, endpoint: None });
+    }
+    let builder = reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]).timeout(GLANCE);
+    let url = url(address).ok()?;
+    let answer = builder.build().ok()?.get(url.clone()).send().await.ok()?;
+    let is_near = answer.remote_addr().is_some_and(|node| node.ip().is_loopback());
+    let named = answer.headers().get(dynamo_wire::ENDPOINT_HEADER).and_then(|address| address.to_str().ok());
+    let endpoint = named.filter(|address| is_near && address.starts_with("127.0.0.1:")).map(str::to_owned);
+    answer.headers().contains_key("x-amzn-requestid").then_some(ApiPort { url, endpoint })
+}
+
+/// Without a scheme, it is plaintext.
+fn url(text: &str) -> Result<Url, &'static str> {
+    let is_plain = |url: &Url| {
+        ["http", "https"].contains(&url.scheme()) && url.as_str() == url.origin().ascii_serialization() + "/"
+    };
+    let whole = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
+    Url::parse(&whole).ok().filter(is_plain).ok_or("expected http://HOST:PORT or https://HOST:PORT")
+}

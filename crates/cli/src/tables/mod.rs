@@ -1,0 +1,16 @@
+//! What the commands and the console need for DynamoDB tables. They are clients of the DynamoDB API, as an application
+//! is, so they have the rights of an access key.
+//!
+//! - [`api`]: signs and sends calls
+//! - [`find`]: where the API is
+//! - [`description`]: reads a table's description
+//! - [`create`]: creates the tables of files, with their items
+//! - [`seed`]: the same for `--seed`
+//! - [`cells`]: prints items so that they stay text
+
+pub mod api;
+pub mod cells;
+pub mod create;
+pub mod description;
+pub mod find;
+pub mod seed;

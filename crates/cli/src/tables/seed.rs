@@ -1,0 +1,146 @@
+//! The flag `--seed` of `dynamo sandbox` and `dynamo local`: tables and items that are there before any client is.
+//!
+//! Items go through an import, so a table's limits do not slow them down.
+
+use std::{
+    ffi::OsStr,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use dynamo_client::{Client, Config};
+use reqwest::Url;
+
+use super::{
+    api::Api,
+    create::{self, Parameters},
+    description,
+};
+use crate::{
+    args, called,
+    exchange::{Name, definitions::Definitions, import::Import},
+    failure::Failure,
+    progress::{Progress, counted},
+};
+
+/// What to load.
+#[derive(Debug, Clone, Args)]
+pub struct SeedFlags {
+    /// Load this first: a template, data model or other definition of tables, a file of items, or a folder of such
+    /// files. TABLE=PATH names the table for items. May be given often
+    #[arg(long = "seed", value_name = "PATH", value_parser = args::path())]
+    seeds: Vec<PathBuf>,
+    #[command(flatten)]
+    parameters: Parameters,
+}
+
+/// Seeds whose definitions are checked.
+pub struct Seeds {
+    definitions: Definitions,
+    /// The files for which the user has named a table.
+    named: Vec<(String, PathBuf)>,
+}
+
+impl SeedFlags {
+    /// Reads the definitions, so that a bad one starts no node. `None` if there are no seeds.
+    pub fn read(&self) -> Result<Option<Seeds>, Failure> {
+        let with_table = |path: &Path| {
+            let (table, file) = path.to_str().filter(|_| !path.exists())?.split_once('=')?;
+            Some((table.to_owned(), PathBuf::from(file)))
+        };
+        let paths = Vec::from_iter(self.seeds.iter().filter(|path| with_table(path).is_none()).cloned());
+        let definitions = Definitions::read(&paths, &self.parameters.parameters)?;
+        definitions.notes.iter().for_each(|note| dynamo_output::errln!("note: {note}"));
+        let named = Vec::from_iter(self.seeds.iter().filter_map(|path| with_table(path)));
+        if !self.seeds.is_empty() && definitions.tables.is_empty() && definitions.others.is_empty() && named.is_empty()
+        {
+            return Err(Failure::usage("nothing was started: the files of --seed have no tables and no items"));
+        }
+        Ok((!self.seeds.is_empty()).then_some(Seeds { definitions, named }))
+    }
+}
+
+impl Seeds {
+    /// Creates the missing tables, and imports the items. If `was_seeded`, only the new tables get theirs, so that a
+    /// restart brings no deleted item back.
+    pub async fn load(&self, config: Config, urls: &[Url], was_seeded: bool) -> Result<(), Failure> {
+        let progress = Progress::default();
+        let loaded = Box::pin(self.load_with(config, urls, was_seeded, &progress)).await;
+        progress.finish();
+        loaded
+    }
+
+    async fn load_with(
+        &self,
+        config: Config,
+        urls: &[Url],
+        was_seeded: bool,
+        progress: &Progress,
+    ) -> Result<(), Failure> {
+        let (api, records) = (Api::new(urls, config.tls.as_ref())?, Client::connect(config).await?.records());
+        let new = create::missing(&api, &self.definitions.tables, progress).await?;
+        for table in &new {
+            create::create(&api, table, progress).await?;
+            progress.note(format_args!("created the table {}", table.name));
+        }
+        let is_new = |import: &Import| new.iter().any(|table| import.name == Some(Name::Table(table.name.clone())));
+        for import in self.imports(&description::names(&api).await?).await? {
+            for import in import.for_each_table(&records, progress).await? {
+                if was_seeded && !is_new(&import) {
+                    continue;
+                }
+                let imported = import.run(records.clone(), progress).await?;
+                let (name, counts) = imported.ended.map(|()| (imported.name, imported.counts))?;
+                if counts.failures > 0 {
+                    return Err(Failure::usage(format!("the {name} has refused {}", counted(counts.failures, "item"))));
+                }
+                progress.note(format_args!("seeded the {name} with {}", counted(counts.keys, "item")));
+            }
+        }
+        Ok(())
+    }
+
+    /// A file of items that names no table belongs to the one with the file's name, or to the only one.
+    async fn imports(&self, tables: &[String]) -> Result<Vec<Import>, Failure> {
+        let into = |name: &String, paths: &[PathBuf]| Import::of_seed(paths.to_vec(), Some(Name::Table(name.clone())));
+        let defined = || self.definitions.tables.iter();
+        let mut imports =
+            Vec::from_iter(defined().filter(|its| !its.items.is_empty()).map(|its| into(&its.name, &its.items)));
+        // A table is meant by its name in any letter case, or by its resource in a template.
+        let find = |given: &OsStr| {
+            let is_meant = |name: &String| given.eq_ignore_ascii_case(name);
+            let by_resource = || defined().find(|its| its.resource.as_ref().is_some_and(is_meant)).map(|its| &its.name);
+            tables
+                .iter()
+                .find(|name| given == name.as_str())
+                .or_else(|| tables.iter().find(|its| is_meant(its)))
+                .or_else(by_resource)
+        };
+        let advice = |path: &Path| match tables {
+            [] => "Give its table's definition with another --seed".to_owned(),
+            _ => format!("Name one of {} as in --seed TABLE={}", tables.join(", "), called::word(path)),
+        };
+        for (table, path) in &self.named {
+            let unknown =
+                || Failure::usage(format!("there is no table {table} for {}. {}", path.display(), advice(path)));
+            imports.push(into(find(table.as_ref()).ok_or_else(unknown)?, std::slice::from_ref(path)));
+        }
+        for path in &self.definitions.others {
+            let import = Import::of_seed(vec![path.clone()], None);
+            if import.is_named_by_input().await? {
+                imports.push(import);
+                continue;
+            }
+            let table = path.file_prefix().and_then(find).or(tables.first().filter(|_| tables.len() == 1));
+            let unclear = || {
+                Failure::usage(format!(
+                    "{} defines no table, and names none for its items. {}",
+                    path.display(),
+                    advice(path)
+                ))
+            };
+            imports.push(into(table.ok_or_else(unclear)?, &import.paths));
+        }
+        Ok(imports)
+    }
+}

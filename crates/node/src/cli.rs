@@ -28,7 +28,7 @@ use crate::{
 /// Without a command it runs the node.
 ///
 /// Configuration comes from defaults, then the file, then DYNAMO_NODE__SECTION__KEY variables, then flags. See
-/// docs/operating/CONFIGURATION.md for every key.
+/// docs/reference/CONFIGURATION.md for every key.
 #[derive(Debug, Parser)]
 #[command(name = "dynamo-node", version, no_binary_name = true, args_conflicts_with_subcommands = true)]
 struct Args {
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn each_common_key_has_a_flag_whose_help_and_documentation_name_key_and_default() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating/CONFIGURATION.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/CONFIGURATION.md");
         let page = std::fs::read_to_string(page).unwrap();
         let defaults: serde_yaml::Value = serde_yaml::to_value(Config::default()).unwrap();
         let command = Args::command();
@@ -325,7 +325,7 @@ mod tests {
                 default => format!("[default: {default}]"),
             };
             assert!(help.contains(&format!("({key}")) && help.contains(&says), "{flag}: {help}");
-            assert!(page.contains(&format!("| `{flag}` | `{key}` |")), "docs/operating/CONFIGURATION.md lacks {flag}");
+            assert!(page.contains(&format!("| `{flag}` | `{key}` |")), "docs/reference/CONFIGURATION.md lacks {flag}");
         }
     }
 

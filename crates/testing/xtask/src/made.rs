@@ -37,9 +37,9 @@ pub fn all() -> Vec<Made> {
         Made { path: "crds/dynamotables.dynamo-k8s.io.yaml", text: yaml(&table) },
         Made { path: "crds/dynamoaccesskeys.dynamo-k8s.io.yaml", text: yaml(&key) },
         Made { path: "crds/kustomization.yaml", text: kustomization(&files) },
-        Made { path: "docs/operating/DYNAMOCLUSTER.md", text: reference::page(&definition) },
-        Made { path: "docs/operating/DYNAMOBACKUP.md", text: reference::backup_page(&[&backup, &schedule]) },
-        Made { path: "docs/operating/DYNAMOTABLE.md", text: reference::declared_page(&[&table, &key]) },
+        Made { path: "docs/reference/DYNAMOCLUSTER.md", text: reference::page(&definition) },
+        Made { path: "docs/reference/DYNAMOBACKUP.md", text: reference::backup_page(&[&backup, &schedule]) },
+        Made { path: "docs/reference/DYNAMOTABLE.md", text: reference::declared_page(&[&table, &key]) },
         Made { path: "charts/dynamo-operator/templates/crds.yaml", text: charts::definition_template(&all) },
         Made { path: "charts/dynamo-cluster/values.schema.json", text: charts::cluster_values(&definition) },
     ]

@@ -21,7 +21,7 @@ const BACKUP_HEAD: &str = "\
 # DynamoBackup and DynamoBackupSchedule
 
 `dynamo-k8s.io/v1alpha1`, short `dbk` and `dbs`. Both need `cluster` and `destination`, and a schedule also needs
-`schedule`. [Backups in Kubernetes](tasks/BACKUP-SCHEDULES.md) shows how to use them.
+`schedule`. [Backups in Kubernetes](../operating/BACKUP.md#schedules) shows how to use them.
 ";
 
 const DECLARED_HEAD: &str = "\

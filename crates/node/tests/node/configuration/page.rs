@@ -1,4 +1,4 @@
-//! Checks that `docs/operating/CONFIGURATION.md` has every key with its default, and no others.
+//! Checks that `docs/reference/CONFIGURATION.md` has every key with its default, and no others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use serde_yaml::Value;
 use super::{flag, keys, variable};
 
 fn page() -> String {
-    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating/CONFIGURATION.md")).unwrap()
+    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/CONFIGURATION.md")).unwrap()
 }
 
 /// The cells of the table rows that begin with a word in backticks, by that word.
@@ -43,7 +43,7 @@ fn every_key_is_there_with_its_variable_default_and_bounds_and_no_other() {
     let bounds: BTreeMap<_, _> =
         Config::default().numbers().into_iter().map(|(key, _, bounds)| (key, bounds)).collect();
     for (key, default) in keys() {
-        let cells = rows.remove(&key).unwrap_or_else(|| panic!("docs/operating/CONFIGURATION.md lacks {key}"));
+        let cells = rows.remove(&key).unwrap_or_else(|| panic!("docs/reference/CONFIGURATION.md lacks {key}"));
         let required = problems.iter().any(|problem| problem.starts_with(&format!("{key}:")));
         let bounds = bounds.get(key.as_str()).map(|bounds| format!("{} to {}", bounds.start(), bounds.end()));
         let [name, written, unit, range, meaning] = cells.as_slice() else { panic!("{key}: {cells:?}") };
@@ -53,7 +53,7 @@ fn every_key_is_there_with_its_variable_default_and_bounds_and_no_other() {
         assert_eq!(unit.is_empty(), !default.is_number(), "{key} has the unit {unit:?}");
         assert!(meaning.len() > 10, "{key}: {meaning:?}");
     }
-    assert!(rows.is_empty(), "docs/operating/CONFIGURATION.md has keys that there are not: {:?}", rows.keys());
+    assert!(rows.is_empty(), "docs/reference/CONFIGURATION.md has keys that there are not: {:?}", rows.keys());
 }
 
 #[test]
@@ -67,12 +67,12 @@ fn every_key_of_a_member_is_there_and_no_other() {
     for (key, default) in keys {
         let key = key.as_str().unwrap();
         let cells =
-            rows.remove(key).unwrap_or_else(|| panic!("docs/operating/CONFIGURATION.md lacks {key} of a member"));
+            rows.remove(key).unwrap_or_else(|| panic!("docs/reference/CONFIGURATION.md lacks {key} of a member"));
         assert_eq!(cells[0], shown(&default, member.contains(&format!("{key}:"))), "{key}");
     }
     assert!(
         rows.is_empty(),
-        "docs/operating/CONFIGURATION.md has keys of members that there are not: {:?}",
+        "docs/reference/CONFIGURATION.md has keys of members that there are not: {:?}",
         rows.keys()
     );
 }

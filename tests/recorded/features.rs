@@ -179,7 +179,7 @@ async fn the_calls_of_0_2_0_take_no_map(nodes: &Nodes) {
     let put = PutRequest { bucket: "maps".into(), key: "k".into(), value: "v".into(), ..PutRequest::default() };
     let refusal = KvClient::new(channel.clone()).put(put).await.unwrap_err();
     assert!(refusal.message().contains("the mode map"), "{refusal}");
-    // A node of 0.2.0 would create a bucket with siblings (rule 13 of docs/internals/TYPES.md).
+    // A node of 0.2.0 would create a bucket with siblings (rule 13 of docs/internals/BUCKETS.md).
     let create = CreateBucketRequest { bucket: Some(DataType::Map.bucket("bad")) };
     assert_eq!(AdminClient::new(channel).create_bucket(create).await.unwrap_err().code(), tonic::Code::InvalidArgument);
 }

@@ -1,7 +1,7 @@
 //! Backups in a folder or in S3: their format, and how to create, list, verify, prune and restore them.
 //! [`archive`] adds the changes between backups.
 //!
-//! Start at [`Repository`]. docs/internals/BACKUP-FORMAT.md describes the objects, and why commands can run beside
+//! Start at [`Repository`]. docs/internals/FORMATS.md describes the objects, and why commands can run beside
 //! each other. This crate prints nothing and retries no failed request: [`location`] and the client library do that.
 
 pub mod archive;

@@ -1,4 +1,4 @@
-//! The operator's part in possible losses. The nodes find, store and report them (docs/internals/LOSSES.md).
+//! The operator's part in possible losses. The nodes find, store and report them (docs/internals/RING.md).
 //!
 //! Nodes that have lost all their disks would take themselves for a new cluster. So the operator records when the
 //! cluster was founded, and each node gets that time when it starts.

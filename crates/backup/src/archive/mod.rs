@@ -1,7 +1,8 @@
 //! The archive: the changes of DynamoDB tables, from which they can be restored to any time.
 //!
 //! It is the folder `archive` of a location. That is a [`Repository`] of its own, so its backups do not count among the
-//! location's, and earlier releases ignore it. docs/internals/ARCHIVE.md has its rules and its format.
+//! location's, and earlier releases ignore it. docs/internals/CHANGE-LOG.md has its rules, and
+//! docs/internals/FORMATS.md its format.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! The stored format, without I/O. It is released: see docs/internals/BACKUP-FORMAT.md before you change it.
+//! The stored format, without I/O. It is released: see docs/internals/FORMATS.md before you change it.
 //!
 //! Its messages are apart from those of `dynamo-wire`, so that a change of the protocol can't change backups.
 

@@ -135,7 +135,7 @@ async fn the_keys_of_a_wholly_lost_part_are_counted_and_never_deleted_as_new() {
     assert_eq!(cluster.content().len(), 70);
 }
 
-/// Changes a manifest's body and gives it the right checksums, as BACKUP-FORMAT.md describes them.
+/// Changes a manifest's body and gives it the right checksums, as FORMATS.md describes them.
 fn rewrite(manifest: &mut Vec<u8>, change: impl FnOnce(&mut Vec<u8>)) {
     let sha256 =
         |bytes: &[u8]| String::from_iter(digest(&SHA256, bytes).as_ref().iter().map(|own| format!("{own:02x}")));

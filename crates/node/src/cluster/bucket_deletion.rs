@@ -1,4 +1,4 @@
-//! Takes all members through the steps of a bucket's deletion (docs/internals/PROTOCOL.md, "Deleting a bucket").
+//! Takes all members through the steps of a bucket's deletion (docs/internals/BUCKETS.md, "Deleting a bucket").
 //!
 //! [`BucketTable`] has the rules. The bucket's keys are not deleted here: the client does that between the two
 //! steps, or `records::deletion` if the client has left.

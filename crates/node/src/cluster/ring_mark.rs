@@ -1,5 +1,5 @@
 //! Detects two nodes with different rings of one epoch. There is only one ring for each epoch
-//! (docs/internals/PROTOCOL.md). If two nodes disagree, their configurations describe different first rings, or they
+//! (docs/internals/RING.md). If two nodes disagree, their configurations describe different first rings, or they
 //! belong to two clusters with one name. Each would keep keys where the other does not look for them.
 //!
 //! So the headers of a stream name the sender's ring, and such a stream is refused. Rings of different epochs can't be

@@ -1,4 +1,4 @@
-//! The memory for the requests of buckets, of scans and of peers: `limits.memory_mib` (docs/internals/MEMORY.md). The
+//! The memory for the requests of buckets, of scans and of peers: `limits.memory_mib` (docs/internals/ENGINE.md). The
 //! two HTTP APIs have a [`Budget`](crate::net::budget::Budget) each for their bodies and answers.
 //!
 //! The memory is divided into pools, by what makes it come back. A request may hold memory of one pool while it waits

@@ -4,7 +4,7 @@
 //! after a client has replaced the first one.
 //!
 //! What is sent again must not bring back a key that was deleted and whose tombstone was collected in between. For each
-//! collection the ring makes one epoch switch that keeps all homes (docs/internals/PROTOCOL.md). That switch tells the
+//! collection the ring makes one epoch switch that keeps all homes (docs/internals/BUCKETS.md). That switch tells the
 //! coordinator what is still safe to send.
 
 use bytes::Bytes;

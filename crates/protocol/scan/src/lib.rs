@@ -1,5 +1,5 @@
 //! Scans: reads a range of a partition from so many nodes that no acknowledged write is missing. Listings, exports and
-//! backups are made of such pages. `docs/internals/PROTOCOL.md` has the promise, its proof and its limits.
+//! backups are made of such pages. docs/internals/BUCKETS.md ("Scans") has the promise, its proof and its limits.
 //!
 //! | to do this | the driver uses |
 //! | --- | --- |

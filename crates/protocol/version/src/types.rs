@@ -1,4 +1,4 @@
-//! Sets, maps and counters: values that replicas merge without the client's help (docs/internals/TYPES.md).
+//! Sets, maps and counters: values that replicas merge without the client's help (docs/internals/BUCKETS.md).
 //!
 //! Each entry is a sibling with a dot of its own, so [`SiblingSet::merge`] is the merge of all three types. A set is a
 //! map with empty values. A counter is a base, which is an entry, plus one share for each actor.

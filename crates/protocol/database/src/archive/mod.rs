@@ -1,4 +1,4 @@
-//! Point-in-time recovery, without the storage of the archive. docs/internals/ARCHIVE.md has the rules.
+//! Point-in-time recovery, without the storage of the archive. docs/internals/CHANGE-LOG.md has the rules.
 //!
 //! | module | who runs it | subject |
 //! | --- | --- | --- |

@@ -1,5 +1,5 @@
 //! Delivers the logs of tables to their global indexes and [streams](crate::streams), and keeps the indexes equal to
-//! their tables. docs/internals/INDEXES.md has the rules.
+//! their tables. docs/internals/CHANGE-LOG.md has the rules.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! The streams of tables. docs/internals/STREAMS.md has the rules.
+//! The streams of tables. docs/internals/CHANGE-LOG.md has the rules.
 //!
 //! A stream is a consumer of its table's logs, so the [sender](crate::indexes) delivers the changes to its shards.
 //!

@@ -1,4 +1,4 @@
-//! Transactions over the items of any DynamoDB tables. docs/internals/TRANSACTIONS.md has the rules.
+//! Transactions over the items of any DynamoDB tables. docs/internals/TABLES.md has the rules.
 //!
 //! | module | subject |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! The leader's part of the archive (docs/internals/ARCHIVE.md).
+//! The leader's part of the archive (docs/internals/CHANGE-LOG.md, "The archive").
 //!
 //! A *span* is an unbroken part of a table's history. It has a cursor in each of the table's logs. The archiver asks
 //! for the entries itself, so no sender knows these cursors.

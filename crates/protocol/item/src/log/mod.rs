@@ -1,4 +1,4 @@
-//! The change log of a table in one partition: its records, and the requests about it (docs/internals/INDEXES.md).
+//! The change log of a table in one partition: its records, and the requests about it (docs/internals/CHANGE-LOG.md).
 //!
 //! The leader appends an *entry* in the write that changes an item. A *consumer*, such as a global index or a stream,
 //! reads the entries in order. Its *cursor* says how far it has come, and the log keeps an entry until all cursors have

@@ -1,4 +1,4 @@
-//! The shards of a stream: their records, and the requests about them (docs/internals/STREAMS.md).
+//! The shards of a stream: their records, and the requests about them (docs/internals/CHANGE-LOG.md, "Streams").
 //!
 //! A *shard* lies in one partition, and takes the changes from the logs of a range of partitions. It numbers them by
 //! *position*, from 1 on. The changes of one write share a [`Chunk`].

@@ -1,4 +1,4 @@
-//! The records of transactions, and the requests about them (docs/internals/TRANSACTIONS.md).
+//! The records of transactions, and the requests about them (docs/internals/TABLES.md, "Transactions").
 //!
 //! A [`Lock`] is an item of the table [`TableId::locks`], under the key of the item that it locks. The item itself does
 //! not change until the unlock. A transaction's [`Decided`] is an item of [`TableId::DECISIONS`], under its name.

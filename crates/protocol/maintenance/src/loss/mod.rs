@@ -1,5 +1,5 @@
 //! Possible losses: finds out that more disks were lost than the replicas can bear, and keeps that until an
-//! administrator accepts it. docs/internals/LOSSES.md has the rules and their reasons.
+//! administrator accepts it. docs/internals/RING.md ("Possible losses") has the rules and their reasons.
 //!
 //! A disk that replaces a member's earlier one is *refilling* until it has its records and items back. Writes may be
 //! lost in a partition if a majority of its homes are refilling at the same time, or if an old copy of a disk has

@@ -1,5 +1,5 @@
 //! Stale-disk quarantine: limits a node whose records may be older than what was collected since
-//! (docs/internals/PROTOCOL.md). An older state of a key that was deleted and collected would bring the key back. A
+//! (docs/internals/RING.md). An older state of a key that was deleted and collected would bring the key back. A
 //! disk is *quarantined* if a new incarnation began on it while it had records of an earlier one.
 //!
 //! Such a disk is harmless as long as no *barrier* was passed since it was written, because everything that was

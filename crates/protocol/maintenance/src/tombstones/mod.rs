@@ -11,7 +11,7 @@
 //!    than what the homes agreed on.
 //! 5. The owners have the homes remove what they agreed on, at any later time (`removal.rs`).
 //!
-//! The proof is in docs/internals/PROTOCOL.md.
+//! The proof is in docs/internals/BUCKETS.md, "Tombstones".
 //!
 //! No answer in a round is stored on disk. If a member restarts, it is another process, and the round is void.
 

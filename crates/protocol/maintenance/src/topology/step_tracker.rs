@@ -7,7 +7,7 @@
 //! *When a step may switch the epoch.* For every affected partition, each gaining node must have everything from
 //! `needed` old homes that are complete, copied after they sealed. A write that W old homes acknowledged reached one of
 //! these, so the gaining node has it. The old homes that have not sealed are too few for R or W. (The proof is in
-//! docs/internals/PROTOCOL.md.) While too few old homes are complete, the driver asks none to seal. So requests go on,
+//! docs/internals/RING.md.) While too few old homes are complete, the driver asks none to seal. So requests go on,
 //! and homes that are being filled can finish.
 
 use std::collections::{BTreeMap, BTreeSet};

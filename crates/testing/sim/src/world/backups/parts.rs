@@ -132,7 +132,8 @@ impl Backup {
         }
     }
 
-    /// The writes for which the limits in PROTOCOL.md apply: of a sloppy bucket's W copies, fewer may be left.
+    /// The writes for which the limits in docs/internals/BUCKETS.md apply: of a sloppy bucket's W copies, fewer may be
+    /// left.
     fn excused(&self, key: u16, kernel: &Kernel) -> Vec<WriteId> {
         let (shape, partition) = (&kernel.shape, kernel.shape.partition(key));
         let loses_disk = |what: &Fault| matches!(what, Fault::Wipe { .. } | Fault::RollBack { .. });

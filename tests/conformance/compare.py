@@ -148,7 +148,7 @@ def dynoxide(program):
 
 
 def remove_known_differences(request: Json, ours: Json, theirs: Json) -> None:
-    """Changes the answers to a transaction. docs/using/DYNAMODB-SUPPORT.md lists these differences."""
+    """Changes the answers to a transaction. dynoxide_differences.txt lists these differences."""
     for item, there in zip(request.get("TransactItems", []), theirs.get("Responses", [])):
         if "ProjectionExpression" in item["Get"]:
             # dynoxide adds the key to each projection.

@@ -33,6 +33,6 @@ def review(errors, file):
     for reason, count in collections.Counter(reason for reason, _ in expected.values()).most_common():
         print(f"{count:4} {reason}")
     problems = list(surprises(errors, expected))
-    if summary not in (HERE / "../../docs/using/DYNAMODB-SUPPORT.md").read_text():
-        problems.append(f"docs/using/DYNAMODB-SUPPORT.md does not say '{summary}'")
+    if summary not in (HERE / "../../docs/using/DIFFERENCES.md").read_text():
+        problems.append(f"docs/using/DIFFERENCES.md does not say '{summary}'")
     return problems

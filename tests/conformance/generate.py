@@ -1,6 +1,6 @@
 """Random requests for a table. Few names and values are used, so that requests often meet each other's items.
 
-The generator avoids the cases in which dynoxide differs from DynamoDB. docs/using/DYNAMODB-SUPPORT.md lists them, and
+The generator avoids the cases in which dynoxide differs from DynamoDB. dynoxide_differences.txt lists them, and
 crates/dynamodb tests them.
 """
 

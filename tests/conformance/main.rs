@@ -1,5 +1,5 @@
 //! Compares the API with what others have seen of DynamoDB: the tests of moto and guregu/dynamo, and the emulator
-//! dynoxide. All come from their registries at the first run. docs/using/DYNAMODB-SUPPORT.md has the results.
+//! dynoxide. All come from their registries at the first run. docs/using/DIFFERENCES.md has the results.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 

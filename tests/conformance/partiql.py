@@ -1,6 +1,6 @@
 """Random PartiQL requests for the tables of generate.py. The invalid statements are in partiql_faults.txt.
 
-The statements avoid what dynoxide lacks. docs/using/DYNAMODB-SUPPORT.md lists these cases.
+The statements avoid what dynoxide lacks. dynoxide_differences.txt lists these cases.
 """
 
 import pathlib

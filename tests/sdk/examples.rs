@@ -1,4 +1,4 @@
-//! Runs the examples and the commands of docs/using/DYNAMODB.md as they are written.
+//! Runs the examples and the AWS CLI's commands in docs/using as they are written.
 
 use std::{
     env, fs,
@@ -51,18 +51,15 @@ fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
     let commands = blocks("docs/using/DYNAMODB.md", "sh aws");
     let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
     assert!(["ACTIVE", "So What", r#""N": "1""#].iter().all(|part| printed.contains(part)), "{printed}");
-    let commands = blocks("docs/using/GLOBAL-INDEXES.md", "sh aws");
+    let commands = blocks("docs/using/INDEXES-AND-STREAMS.md", "sh aws");
     let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
-    assert!(printed.contains(r#""Count": 1"#), "{printed}");
-    let commands = blocks("docs/using/PARTIQL.md", "sh aws");
-    let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
-    assert_eq!(printed, blocks("docs/using/PARTIQL.md", "text"));
-    let commands = blocks("docs/using/TRANSACTIONS.md", "sh aws");
+    assert!([r#""Count": 1"#, r#""StreamLabel""#].iter().all(|part| printed.contains(part)), "{printed}");
+    let commands = blocks("docs/using/TRANSACTIONS-AND-PARTIQL.md", "sh aws");
     let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
     assert!([r#""N": "70""#, r#""N": "30""#].iter().all(|part| printed.contains(part)), "{printed}");
-    let commands = blocks("docs/using/STREAMS.md", "sh aws");
-    let printed = ok(client("bash", endpoint).env("PATH", &path).args(["-euc", &commands]));
-    assert!(printed.contains(r#""StreamLabel""#), "{printed}");
+    // The transactions print JSON. What follows it is from PartiQL.
+    let (_, statements) = printed.rsplit_once("}\n").unwrap();
+    assert_eq!(statements, blocks("docs/using/TRANSACTIONS-AND-PARTIQL.md", "text"));
 
     let said = || fs::read_to_string(cluster.dir().with_file_name("supervisor.log")).unwrap();
     cluster.until("the cluster says that it is ready", || said().contains("Ready."));

@@ -181,9 +181,9 @@ def slow_clients():
 
 def pages():
     """Runs the examples as they are written, and compares what they print with the block that follows them."""
-    programs = {"sh": ["bash", "-ec"], "python": [sys.executable, "-c"], "js": ["node", "--input-type=module", "-e"]}
+    programs = {"sh": ["bash", "-ec"], "python": [sys.executable, "-c"]}
     os.environ["PATH"] = f"{Path(os.environ['DYNAMO']).parent}:{os.environ['PATH']}"
-    text = "".join(Path(f"../../docs/using/{page}.md").read_text() for page in ["HTTP", "TYPES"])
+    text = Path("../../docs/using/BUCKETS.md").read_text()
     examples = re.findall(r"```(\w+)\n((?:(?!```).)*)```\n\n```text\n(.*?)```", text, re.DOTALL)
     assert {language for language, _, _ in examples} == set(programs)
     for language, code, expected in examples:

@@ -96,7 +96,7 @@ fn reasons(path: &str) -> BTreeSet<String> {
 
 #[test]
 fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
-    let page = text("docs/operating/SIGNALS.md");
+    let page = text("docs/reference/CONDITIONS.md");
     let why = text("crates/operator-planner/src/why.rs");
     let (_, variants) = why.split_once("pub enum Why {\n").expect("the waits");
     let (variants, _) = variants.split_once("\n}\n").expect("their end");
@@ -116,5 +116,5 @@ fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     let unsaid = ["True", "False", "Unknown", "Succeeded", "NotHeardYet"];
     let missing: Vec<_> =
         names.iter().filter(|name| !unsaid.contains(&name.as_str()) && !page.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "docs/operating/SIGNALS.md does not say what {missing:?} mean");
+    assert!(missing.is_empty(), "docs/reference/CONDITIONS.md does not say what {missing:?} mean");
 }

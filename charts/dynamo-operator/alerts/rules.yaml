@@ -1,5 +1,5 @@
 # Prometheus rules. The chart makes a PrometheusRule of them (metrics.prometheusRule.create), and any
-# Prometheus reads this file as it is. docs/operating/SIGNALS.md says what to do about each alert.
+# Prometheus reads this file as it is. docs/operating/ALERTS.md says what to do about each alert.
 groups:
   # Alerts on the operator's metrics. A gauge disappears five minutes after it was last set.
   - name: dynamo-clusters
@@ -11,6 +11,7 @@ groups:
           or label_replace(dynamo_possible_loss, "cluster", "$1", "dynamo_k8s_io_cluster", "(.+)")) == 1
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamopossibleloss
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has lost more disks than its replicas can bear"
           description: >-
             Acknowledged writes may be missing, and backups wait. `kubectl dynamo why` says which disks, and what to do.
@@ -19,6 +20,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamokeysunavailable
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: some keys can't be read or written"
           description: >-
             Too few replicas of some keys answer. `kubectl dynamo why` names the nodes that are missing.
@@ -27,6 +29,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocopiesmissing
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: some keys have fewer copies than they should"
           description: >-
             A node is down or is being filled. Another failure may make keys unavailable. `kubectl dynamo why`
@@ -36,6 +39,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoclusterdegraded
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} needs a person"
           description: >-
             The operator can't go on by itself. The condition Degraded of the DynamoCluster says why, and what to do.
@@ -44,6 +48,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamochangeblocked
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: a change of the ring does not go on"
           description: >-
             Nodes join or leave, and one that is needed for it does not answer. `kubectl dynamo why` names it.
@@ -52,6 +57,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamorotationblocked
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: a node has not loaded the new certificates"
           description: >-
             The change to another certificate authority waits for that node. No node is cut off meanwhile.
@@ -60,6 +66,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamonodesmissing
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has {{ $value }} nodes up, fewer than it should"
           description: >-
             `kubectl dynamo why` names those that are missing, and why.
@@ -68,6 +75,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoresourceblocked
           summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} needs a person"
           description: >-
             It is not as its spec says. `kubectl dynamo why` says why, and what to do.
@@ -78,6 +86,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamobackupoverdue
           summary: >-
             {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} has no recent backup
           description: >-
@@ -87,6 +96,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamobackupfailed
           summary: >-
             {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} reports a failed backup
           description: >-
@@ -96,6 +106,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodrillfailed
           summary: >-
             {{ $labels.namespace }}/{{ $labels.cluster }}: schedule {{ $labels.schedule }} failed its restore drill
           description: >-
@@ -105,10 +116,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoarchiverfailed
           summary: >-
             {{ $labels.namespace }}/{{ $labels.cluster }}: the archiver of schedule {{ $labels.schedule }} does not run
           description: >-
-            The condition Archiving of the schedule says why. See docs/operating/tasks/RECOVERY.md.
+            The condition Archiving of the schedule says why.
   - name: dynamo-operator
     rules:
       - alert: DynamoOperatorFailing
@@ -116,6 +128,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamooperatorfailing
           summary: "The operator in {{ $labels.namespace }} fails again and again"
           description: >-
             dynamo_operator_errors_total names the kind of failure, and the condition Degraded of the clusters
@@ -128,6 +141,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamooperatorabsent
           summary: "No operator tends the DynamoClusters"
           description: >-
             The nodes serve without it. Nothing is resized, replaced or upgraded, and nodes get no new certificates.
@@ -136,6 +150,7 @@ groups:
         expr: sum by (namespace, outcome) (increase(dynamo_operator_signed_total{outcome!="signed"}[1h])) > 10
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamosignerrefuses
           summary: "The operator refuses to sign certificates: {{ $labels.outcome }}"
           description: >-
             A node without a certificate does not start. The log of the operator says which pod was refused, and why.
@@ -147,10 +162,10 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamopartitionswithoutleader
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} knows no leader for {{ $value }} partitions of tables"
           description: >-
             Writes and consistent reads of their items fail at this node. It reaches too few of their replicas.
-            See docs/operating/tasks/TABLES.md.
       # Other errors are the client's own, such as a wrong key or a missing table.
       - alert: DynamoApiCallsFail
         expr: >-
@@ -160,11 +175,11 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoapicallsfail
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }} fails {{ $value | humanizePercentage }} of its DynamoDB calls
           description: >-
             Clients get HTTP 500 or 503: replicas are missing, or disks are full or damaged.
-            See docs/operating/tasks/TABLES.md.
       - alert: DynamoApiCallsThrottled
         expr: >-
           sum by (namespace, pod) (rate(dynamo_dynamodb_throttled_total[3m]))
@@ -172,11 +187,12 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoapicallsthrottled
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }} throttles {{ $value | humanizePercentage }} of its DynamoDB calls
           description: >-
             The node is overloaded or lacks memory, a table is at its limit, or its indexes are too far behind.
-            These calls wrote nothing, and SDKs repeat them. See docs/operating/tasks/TABLES.md.
+            These calls wrote nothing, and SDKs repeat them.
       - alert: DynamoCallerThrottled
         expr: >-
           sum by (namespace, dynamo_k8s_io_cluster, caller, dataset, reason)
@@ -184,12 +200,13 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocallerthrottled
           summary: >-
             {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }} throttles {{ $labels.caller }} at
             {{ $labels.dataset }} ({{ $labels.reason }})
           description: >-
             It asks for more than its share of an overloaded cluster, or more than the limit of its key or table.
-            These calls wrote nothing. See docs/operating/LIMITS.md.
+            These calls wrote nothing.
       # A new leader counts the lag from 0. The window and the maximum over the nodes keep the alert up meanwhile.
       - alert: DynamoIndexesBehind
         expr: >-
@@ -197,45 +214,49 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexesbehind
           summary: >-
             {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: an index or the stream of {{ $labels.table }}
             is at least {{ $value | humanizeDuration }} behind
           description: >-
             Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its log
-            holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+            holds 64 MiB in a partition.
       - alert: DynamoArchiveBehind
         expr: max by (namespace, dynamo_k8s_io_cluster) (max_over_time(dynamo_dynamodb_archive_age_seconds[2m])) > 300
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoarchivebehind
           summary: >-
             {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: the archive is
             {{ $value | humanizeDuration }} behind
           description: >-
             Tables can't be restored to a later time. The cluster keeps the changes for 23 hours, or until they take a
-            tenth of a disk. See docs/operating/tasks/RECOVERY.md.
+            tenth of a disk.
       - alert: DynamoArchiveAhead
         expr: max by (namespace, dynamo_k8s_io_cluster) (dynamo_dynamodb_archive_ahead_seconds) > 2
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoarchiveahead
           summary: >-
             {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: the archive's time is
             {{ $value | humanizeDuration }} ahead of the clocks
           description: >-
             Tables can be restored to their latest state, but not to the present time. Correct the clocks, and let the
-            archiver run. See docs/operating/tasks/CLOCKS.md.
+            archiver run.
       - alert: DynamoClockSkew
         expr: abs(dynamo_clock_skew_seconds) > 2
         for: 2m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoclockskew
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }}: the clock is {{ $value | humanizeDuration }} from the cluster's
             time
           description: >-
             One wrong clock deletes nothing. If most are wrong for 10 minutes, items may expire early. Correct the
-            machine's clock. See docs/operating/tasks/CLOCKS.md.
+            machine's clock.
       # One repair is enough. The second half finds repairs before a series' first scrape, which increase() misses.
       - alert: DynamoIndexRepaired
         expr: >-
@@ -244,12 +265,12 @@ groups:
           unless last_over_time(dynamo_dynamodb_index_repairs_total[1h] offset 1h)))
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexrepaired
           summary: >-
             {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: a global index of {{ $labels.table }} had
             wrong entries
           description: >-
             The cluster has repaired them from the table. Reads of the index may have returned wrong items until then.
-            See docs/operating/tasks/TABLES.md.
       - alert: DynamoStreamDroppedRecords
         expr: >-
           count by (namespace, dynamo_k8s_io_cluster, table)
@@ -258,20 +279,21 @@ groups:
           unless last_over_time(dynamo_dynamodb_stream_dropped_records_total[1h] offset 1h)))
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamostreamdroppedrecords
           summary: >-
             {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: the stream of {{ $labels.table }} has lost its
             oldest records
           description: >-
             They have made room for deletions on full disks. A reader that was far behind has missed them.
-            See docs/operating/tasks/DISKS.md.
       - alert: DynamoTasksFail
         expr: dynamo_tasks_failing > 0
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotasksfail
           summary: "{{ $labels.namespace }}/{{ $labels.pod }}: background tasks keep failing"
           description: >-
-            The node keeps trying. `dynamo tasks` names the tasks and the reasons. See docs/operating/tasks/TABLES.md.
+            The node keeps trying. `dynamo tasks` names the tasks and the reasons.
   # Alerts on the nodes' metrics.
   - name: dynamo-nodes
     rules:
@@ -281,6 +303,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodiskfillsup
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanize1024 }}B left on its disk"
           description: >-
             The node will soon refuse writes, to keep room for compactions. Raise spec.storage.size, or delete data.
@@ -289,22 +312,24 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocompactionhasnoroom
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has too little free space to compact its files"
           description: >-
             Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
-            See docs/operating/tasks/DISKS.md.
       - alert: DynamoConnectionsShed
         expr: sum by (namespace, pod) (increase(dynamo_connections_shed_total[10m])) > 0
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoconnectionsshed
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} was nearly out of memory, and has closed connections"
           description: >-
-            Raise spec.resources.limits.memory, or let clients open fewer connections. See docs/operating/SIZING.md.
+            Raise spec.resources.limits.memory, or let clients open fewer connections.
       - alert: DynamoHintsPileUp
         expr: dynamo_hints_held > 0
         for: 1h
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamohintspileup
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} holds {{ $value }} writes for a node that is away"
           description: >-
             It hands them over when that node is back. Until then that node's copies are old.
@@ -312,6 +337,7 @@ groups:
         expr: increase(dynamo_hints_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamohintslost
           summary: "{{ $labels.namespace }}/{{ $labels.pod }}: no node could keep a write for a replica that was away"
           description: >-
             The replica misses the write until the nodes compare their copies. The write itself is on the other
@@ -320,6 +346,7 @@ groups:
         expr: increase(dynamo_corrupt_records[10m]) > 0 or increase(dynamo_engine_errors_total[10m]) > 0
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodatadamaged
           summary: "{{ $labels.namespace }}/{{ $labels.pod }}: its disk returns damaged records or errors"
           description: >-
             The other replicas have the data. If it goes on, give the node another disk: `kubectl dynamo replace`.
@@ -330,6 +357,7 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamomemoryoutgrown
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} reads a third of its records or more from the disk"
           description: >-
             A larger memory limit, or storage.records_mib, makes reads and writes cheaper.
@@ -337,6 +365,7 @@ groups:
         expr: dynamo_anti_entropy_stalest_seconds > 86400
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoreplicasnotcompared
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }}: some replicas were not compared for {{ $value |
             humanizeDuration }}
@@ -347,6 +376,7 @@ groups:
         expr: dynamo_tls_certificate_not_after_seconds - time() < 20 * 86400
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocertificateends
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }}: its certificate ends in {{ $value | humanizeDuration }}
           description: >-
@@ -356,6 +386,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocertificateproblem
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} can't use its new certificate"
           description: >-
             It goes on with the last good one. certificate_problem in `dynamo status -o json` says what is wrong.
@@ -364,9 +395,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamorequestsrefused
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses requests: {{ $labels.code }}"
           description: >-
-            Clients get this code as an error. docs/internals/PROTOCOL.md has all codes.
+            Clients get this code as an error. The runbook explains each code.
       # 50 ms is the default of spec.slo.p99Ms. With another one, disable this alert and write your own.
       - alert: DynamoRequestsSlow
         expr: >-
@@ -375,6 +407,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamorequestsslow
           summary: >-
             {{ $labels.namespace }}/{{ $labels.pod }}: one {{ $labels.operation }} in a hundred takes over 50 ms
           description: >-

@@ -16,6 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamopossibleloss
               summary: >-
                 prod/shop has lost more disks than its replicas can bear
               description: >-
@@ -32,6 +33,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, kind: DynamoTable, name: orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoresourceblocked
               summary: DynamoTable prod/orders needs a person
               description: >-
                 It is not as its spec says. `kubectl dynamo why` says why, and what to do.
@@ -46,6 +48,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, condition: Available, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamokeysunavailable
               summary: >-
                 prod/shop: some keys can't be read or written
               description: >-
@@ -61,6 +64,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, condition: DataSafe, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocopiesmissing
               summary: >-
                 prod/shop: some keys have fewer copies than they should
               description: >-
@@ -77,6 +81,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, condition: Degraded, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoclusterdegraded
               summary: >-
                 prod/shop needs a person
               description: >-
@@ -93,6 +98,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, reason: ChangeBlocked, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamochangeblocked
               summary: >-
                 prod/shop: a change of the ring does not go on
               description: >-
@@ -109,6 +115,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, reason: CertificatesNotLoaded, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamorotationblocked
               summary: >-
                 prod/shop: a node has not loaded the new certificates
               description: >-
@@ -126,6 +133,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamonodesmissing
               summary: >-
                 prod/shop has 2 nodes up, fewer than it should
               description: >-
@@ -143,6 +151,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: dynamo-system, pod: operator-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamooperatorfailing
               summary: >-
                 The operator in dynamo-system fails again and again
               description: >-
@@ -159,6 +168,7 @@ tests:
         exp_alerts: &absent
           - exp_labels: {severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamooperatorabsent
               summary: >-
                 No operator tends the DynamoClusters
               description: >-
@@ -194,6 +204,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: dynamo-system, outcome: refused, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamosignerrefuses
               summary: >-
                 The operator refuses to sign certificates: refused
               description: >-
@@ -215,11 +226,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamopartitionswithoutleader
               summary: >-
                 prod/shop-a-0 knows no leader for 64 partitions of tables
               description: >-
                 Writes and consistent reads of their items fail at this node. It reaches too few of their replicas.
-                See docs/operating/tasks/TABLES.md.
   - name: DynamoApiCallsFail
     interval: 1m
     input_series:
@@ -246,11 +257,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoapicallsfail
               summary: >-
                 prod/shop-a-0 fails 25% of its DynamoDB calls
               description: >-
                 Clients get HTTP 500 or 503: replicas are missing, or disks are full or damaged.
-                See docs/operating/tasks/TABLES.md.
   - name: DynamoApiCallsThrottled
     interval: 1m
     input_series:
@@ -273,11 +284,12 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoapicallsthrottled
               summary: >-
                 prod/shop-a-0 throttles 10% of its DynamoDB calls
               description: >-
                 The node is overloaded or lacks memory, a table is at its limit, or its indexes are too far behind.
-                These calls wrote nothing, and SDKs repeat them. See docs/operating/tasks/TABLES.md.
+                These calls wrote nothing, and SDKs repeat them.
   - name: DynamoCallerThrottled
     interval: 1m
     input_series:
@@ -297,11 +309,12 @@ tests:
               {namespace: prod, dynamo_k8s_io_cluster: shop, caller: 'key:job', dataset: Orders, reason: key,
                severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocallerthrottled
               summary: >-
                 prod/shop throttles key:job at Orders (key)
               description: >-
                 It asks for more than its share of an overloaded cluster, or more than the limit of its key or table.
-                These calls wrote nothing. See docs/operating/LIMITS.md.
+                These calls wrote nothing.
   - name: DynamoIndexesBehind
     interval: 1m
     input_series:
@@ -328,11 +341,12 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexesbehind
               summary: >-
                 prod/shop: an index or the stream of Orders is at least 6m 0s behind
               description: >-
                 Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its
-                log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+                log holds 64 MiB in a partition.
   - name: a new leader neither delays nor ends DynamoIndexesBehind
     interval: 1m
     input_series:
@@ -350,21 +364,23 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexesbehind
               summary: >-
                 prod/shop: an index or the stream of Orders is at least 2m 5s behind
               description: >-
                 Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its
-                log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+                log holds 64 MiB in a partition.
       - eval_time: 10m
         alertname: DynamoIndexesBehind
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexesbehind
               summary: >-
                 prod/shop: an index or the stream of Orders is at least 2m 5s behind
               description: >-
                 Their readers miss recent writes. Nothing is lost, but writes to the table are throttled once its
-                log holds 64 MiB in a partition. See docs/operating/tasks/TABLES.md.
+                log holds 64 MiB in a partition.
       - {eval_time: 13m, alertname: DynamoIndexesBehind, exp_alerts: []}
   - name: DynamoIndexRepaired
     interval: 1m
@@ -384,21 +400,23 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexrepaired
               summary: >-
                 prod/shop: a global index of Orders had wrong entries
               description: >-
                 The cluster has repaired them from the table. Reads of the index may have returned wrong items until
-                then. See docs/operating/tasks/TABLES.md.
+                then.
       - eval_time: 185m
         alertname: DynamoIndexRepaired
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexrepaired
               summary: >-
                 prod/shop: a global index of Orders had wrong entries
               description: >-
                 The cluster has repaired them from the table. Reads of the index may have returned wrong items until
-                then. See docs/operating/tasks/TABLES.md.
+                then.
       - {eval_time: 195m, alertname: DynamoIndexRepaired, exp_alerts: []}
   - name: a repair before the first scrape fires DynamoIndexRepaired
     interval: 1m
@@ -417,11 +435,12 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoindexrepaired
               summary: >-
                 prod/shop: a global index of Orders had wrong entries
               description: >-
                 The cluster has repaired them from the table. Reads of the index may have returned wrong items until
-                then. See docs/operating/tasks/TABLES.md.
+                then.
       - {eval_time: 75m, alertname: DynamoIndexRepaired, exp_alerts: []}
   - name: DynamoStreamDroppedRecords
     interval: 1m
@@ -437,11 +456,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: Orders, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamostreamdroppedrecords
               summary: >-
                 prod/shop: the stream of Orders has lost its oldest records
               description: >-
                 They have made room for deletions on full disks. A reader that was far behind has missed them.
-                See docs/operating/tasks/DISKS.md.
       - {eval_time: 195m, alertname: DynamoStreamDroppedRecords, exp_alerts: []}
   - name: DynamoTasksFail
     interval: 1m
@@ -456,11 +475,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotasksfail
               summary: >-
                 prod/shop-a-0: background tasks keep failing
               description: >-
                 The node keeps trying. `dynamo tasks` names the tasks and the reasons.
-                See docs/operating/tasks/TABLES.md.
   - name: DynamoDiskFillsUp
     interval: 1m
     input_series:
@@ -475,12 +494,14 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodiskfillsup
               summary: >-
                 prod/shop-a-0 has 953.7MiB left on its disk
               description: >-
                 The node will soon refuse writes, to keep room for compactions. Raise spec.storage.size, or delete data.
           - exp_labels: {namespace: prod, pod: shop-c-0, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodiskfillsup
               summary: >-
                 prod/shop-c-0 has 7.451GiB left on its disk
               description: >-
@@ -498,11 +519,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, phase: no-room, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocompactionhasnoroom
               summary: >-
                 prod/shop-a-0 has too little free space to compact its files
               description: >-
                 Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
-                See docs/operating/tasks/DISKS.md.
   - name: DynamoConnectionsShed
     interval: 1m
     input_series:
@@ -514,10 +535,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoconnectionsshed
               summary: >-
                 prod/shop-a-0 was nearly out of memory, and has closed connections
               description: >-
-                Raise spec.resources.limits.memory, or let clients open fewer connections. See docs/operating/SIZING.md.
+                Raise spec.resources.limits.memory, or let clients open fewer connections.
       - {eval_time: 21m, alertname: DynamoConnectionsShed, exp_alerts: []}
   - name: DynamoHintsPileUp
     interval: 1m
@@ -530,6 +552,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamohintspileup
               summary: >-
                 prod/shop-a-0 holds 7 writes for a node that is away
               description: >-
@@ -545,6 +568,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamohintslost
               summary: >-
                 prod/shop-a-0: no node could keep a write for a replica that was away
               description: >-
@@ -561,6 +585,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodatadamaged
               summary: >-
                 prod/shop-a-0: its disk returns damaged records or errors
               description: >-
@@ -579,6 +604,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: info}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamomemoryoutgrown
               summary: >-
                 prod/shop-a-0 reads a third of its records or more from the disk
               description: >-
@@ -594,6 +620,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoreplicasnotcompared
               summary: >-
                 prod/shop-a-0: some replicas were not compared for 1d 1h 0m 0s
               description: >-
@@ -610,6 +637,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocertificateends
               summary: >-
                 prod/shop-a-0: its certificate ends in 9d 23h 59m 0s
               description: >-
@@ -626,6 +654,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamocertificateproblem
               summary: >-
                 prod/shop-a-0 can't use its new certificate
               description: >-
@@ -644,10 +673,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, code: ERROR_CODE_DISK_FULL, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamorequestsrefused
               summary: >-
                 prod/shop-a-0 refuses requests: ERROR_CODE_DISK_FULL
               description: >-
-                Clients get this code as an error. docs/internals/PROTOCOL.md has all codes.
+                Clients get this code as an error. The runbook explains each code.
   - name: DynamoRequestsSlow
     interval: 1m
     input_series:
@@ -669,6 +699,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, operation: get, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamorequestsslow
               summary: >-
                 prod/shop-a-0: one get in a hundred takes over 50 ms
               description: >-
@@ -707,6 +738,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamobackupoverdue
               summary: >-
                 prod/shop: schedule nightly has no recent backup
               description: >-
@@ -725,6 +757,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamobackupfailed
               summary: >-
                 prod/shop: schedule nightly reports a failed backup
               description: >-
@@ -743,6 +776,7 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodrillfailed
               summary: >-
                 prod/shop: schedule nightly failed its restore drill
               description: >-
@@ -761,10 +795,11 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, cluster: shop, schedule: nightly, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoarchiverfailed
               summary: >-
                 prod/shop: the archiver of schedule nightly does not run
               description: >-
-                The condition Archiving of the schedule says why. See docs/operating/tasks/RECOVERY.md.
+                The condition Archiving of the schedule says why.
   - name: DynamoArchiveAhead
     interval: 1m
     input_series:
@@ -777,11 +812,12 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoarchiveahead
               summary: >-
                 prod/shop: the archive's time is 2h 0m 0s ahead of the clocks
               description: >-
                 Tables can be restored to their latest state, but not to the present time. Correct the clocks, and let
-                the archiver run. See docs/operating/tasks/CLOCKS.md.
+                the archiver run.
   - name: DynamoClockSkew
     interval: 1m
     input_series:
@@ -796,11 +832,12 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoclockskew
               summary: >-
                 prod/shop-a-0: the clock is 1m 30s from the cluster's time
               description: >-
                 One wrong clock deletes nothing. If most are wrong for 10 minutes, items may expire early. Correct the
-                machine's clock. See docs/operating/tasks/CLOCKS.md.
+                machine's clock.
   - name: DynamoArchiveBehind
     interval: 1m
     input_series:
@@ -817,8 +854,9 @@ tests:
         exp_alerts:
           - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, severity: critical}
             exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoarchivebehind
               summary: >-
                 prod/shop: the archive is 11m 0s behind
               description: >-
                 Tables can't be restored to a later time. The cluster keeps the changes for 23 hours, or until they
-                take a tenth of a disk. See docs/operating/tasks/RECOVERY.md.
+                take a tenth of a disk.

@@ -177,7 +177,7 @@ installs() {
   .ci/install try "$scratch/installed"
 }
 
-tour() { .ci/tour docs/using/TOUR.md; }
+tour() { .ci/tour README.md && .ci/tour docs/using/TOUR.md; }
 
 release() { # scenario 29 installs the charts and the manifest
   local folder

@@ -1,4 +1,4 @@
-# Grows the cluster `shop` with its load: docs/operating/tasks/RESIZE.md. It needs Kubernetes' metrics server.
+# Grows the cluster `shop` with its load: docs/operating/MAINTENANCE.md#resize. It needs Kubernetes' metrics server.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

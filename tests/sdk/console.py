@@ -296,7 +296,7 @@ def single_table(tab, db):
     assert db.describe_time_to_live(TableName="Shop")["TimeToLiveDescription"]["AttributeName"] == "expires"
     until("the archive has the table", lambda: "any time from" in dynamo("table", "describe", "Shop"))
     tab.open("tables/Shop")
-    tab.says(re.compile(r'_code "42".*_count 42.*by_type.*Any time from20'))
+    tab.says(re.compile(r'_code "42".*_count 42.*by_type.*active.*Any time from20'))
     tab.picture("single-table")
     tab.button("Show as 40 columns").click()
     assert tab.main.locator(".items th").all_inner_texts()[:3] == ["PK", "SK", "type"]

@@ -511,7 +511,7 @@ spec:
                   type: string
                 description: |-
                   Up to 64 other keys of the nodes' configuration, such as limits.value_bytes: "4194304".
-                  docs/operating/CONFIGURATION.md lists them all. Changing one starts a rolling restart, which stops at the first
+                  docs/reference/CONFIGURATION.md lists them all. Changing one starts a rolling restart, which stops at the first
                   node that does not come back.
                 maxProperties: 64
                 type: object

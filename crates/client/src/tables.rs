@@ -1,4 +1,4 @@
-//! Conditional writes and counters, for buckets of the mode `table` (docs/using/TABLES.md).
+//! Conditional writes and counters, for buckets of the mode `table` (docs/using/BUCKETS.md#table-buckets).
 //!
 //! Like every write, these go to another node only if no node can have begun them.
 

@@ -1,4 +1,4 @@
-//! Sets, maps and counters, for buckets of these modes (docs/using/TYPES.md).
+//! Sets, maps and counters, for buckets of these modes (docs/using/BUCKETS.md#sets-maps-and-counters).
 
 use bytes::Bytes;
 use dynamo_wire::{

@@ -198,7 +198,7 @@ pub struct DynamoClusterSpec {
     #[serde(default)]
     pub pod_template: PodOverrides,
     /// Up to 64 other keys of the nodes' configuration, such as limits.value_bytes: "4194304".
-    /// docs/operating/CONFIGURATION.md lists them all. Changing one starts a rolling restart, which stops at the first
+    /// docs/reference/CONFIGURATION.md lists them all. Changing one starts a rolling restart, which stops at the first
     /// node that does not come back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]

@@ -51,7 +51,7 @@ impl Operation {
         Self::ALL.iter().copied().find(is_meant).ok_or_else(|| {
             let message = format!(
                 "the operation \"{name}\" is not supported: nothing was read or written; the command `dynamo` makes \
-                 this store's exports and imports, see docs/using/DYNAMODB-SUPPORT.md"
+                 this store's exports and imports, see docs/using/DIFFERENCES.md"
             );
             ApiError::new(ErrorKind::UnknownOperation, message)
         })

@@ -1,4 +1,4 @@
-//! The work behind `dynamo export` and `dynamo import`. docs/using/EXPORT.md describes the formats.
+//! The work behind `dynamo export` and `dynamo import`. docs/using/IMPORT.md describes the formats.
 //!
 //! - `header`, `line`: the JSON lines
 //! - `manifest`: the folder of DynamoDB's export format

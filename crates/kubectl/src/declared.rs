@@ -92,7 +92,11 @@ pub async fn list<K: Listed>(target: &Target, as_json: bool) -> Result<(), Failu
         [vec![resource.name_any()], resource.cells(), vec![cell(status.into_iter())]].concat()
     };
     let mut text = match all.is_empty() {
-        true => format!("{} has no {}: docs/using/DECLARE.md shows one\n", target.name, K::kind(&())),
+        true => format!(
+            "{} has no {}: docs/using/CONNECT.md#declare-tables-and-access-keys shows one\n",
+            target.name,
+            K::kind(&())
+        ),
         false => table(&[&["NAME"], K::COLUMNS, &["STATUS"]].concat(), all.iter().map(row).collect()),
     };
     let waits: String =

@@ -203,7 +203,7 @@ impl fmt::Display for Why {
                 f,
                 "{pod} is gone for good, but without it too few complete replicas \
                 of some ranges are left: waiting for the others; if they will not return, accept the loss with `dynamo \
-                node remove {pod} --accept-loss`, as docs/operating/tasks/LOST-NODES.md shows"
+                node remove {pod} --accept-loss`, as docs/operating/FAILURES.md shows"
             ),
             Why::StillMember { pod } => write!(f, "{pod} is still in the ring"),
             Why::HandsOver { pod } => write!(f, "{pod} has left the ring and still hands over what it has"),

@@ -1,4 +1,4 @@
-//! `dynamo list`, `dynamo delete --prefix` and `dynamo bucket delete` (docs/using/COMMANDS.md).
+//! `dynamo list`, `dynamo delete --prefix` and `dynamo bucket delete` (docs/reference/COMMANDS.md).
 
 mod bucket_deletion;
 mod faults;

@@ -1,4 +1,4 @@
-//! `dynamo backup` with real clusters and folders (docs/operating/tasks/BACKUP.md).
+//! `dynamo backup` with real clusters and folders (docs/operating/BACKUP.md).
 
 mod fixture;
 mod folders;

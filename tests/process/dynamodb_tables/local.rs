@@ -38,6 +38,7 @@ fn an_application_keeps_its_address_while_each_node_is_killed_and_a_restart_brin
     });
     assert_eq!(cluster.json(&["status"])["partitions_without_majority"], 4);
 
+    ["node-1", "node-2"].iter().for_each(|node| cluster.restart(node));
     cluster.crash_and_start_with(user.program(dynamo()), &Vec::from_iter(flags.split(' ')));
     assert_eq!(items(&user.at(&cluster), "orders-dev").len(), 1);
 }

@@ -21,7 +21,7 @@ fn a_template_a_model_a_description_and_a_dump_become_tables_with_their_items() 
     // Nothing is created, although the first file and the first item are good.
     let model = fs::read_to_string(user.path("workbench-model.json")).unwrap();
     user.write("bad.json", model.replace(r#"{"S": "open"}"#, r#"{"N": "1"}"#));
-    user.refused("table create --from template.yaml --from bad.json", "item 2 of the table Shop");
+    user.refused("table create --from template.yaml --from bad.json", "item 1 of the facet order of the table Shop");
     let template = fs::read_to_string(user.path("template.yaml")).unwrap();
     user.write("open.yaml", template.replace(", Default: dev", ""));
     user.refused("table create --from open.yaml", "give --param Stage=VALUE");
@@ -65,6 +65,7 @@ fn a_sandbox_has_its_seeds_when_it_is_ready_and_a_bad_seed_starts_none() {
         "seed/users.csv",
         String::from_iter(["id\n".to_owned()].into_iter().chain((0..500).map(|n| format!("u{n}\n")))),
     );
+    user.write("seed/shop.json", r#"{"Items": [], "Count": 0}"#);
     let flags = "--seed seed --seed workbench-model.json --param Stage=test --limit-tables --allow-unused-attributes";
     let sandbox = Sandbox::start(&user, flags);
     assert_eq!(items(&sandbox.user, "orders-test"), ORDERS);
@@ -72,7 +73,9 @@ fn a_sandbox_has_its_seeds_when_it_is_ready_and_a_bad_seed_starts_none() {
 
     let defined = ["id", "unused"].map(|name| json!({ "AttributeName": name, "AttributeType": "S" }));
     let key = json!([{ "AttributeName": "id", "KeyType": "HASH" }]);
-    let table = json!({ "TableName": "lax", "AttributeDefinitions": defined, "KeySchema": key, "BillingMode": "PAY_PER_REQUEST" });
+    let table = json!({
+        "TableName": "lax", "AttributeDefinitions": defined, "KeySchema": key, "BillingMode": "PAY_PER_REQUEST",
+    });
     let api = sandbox.announced["dynamodb"].as_str().unwrap().trim_start_matches("http://");
     assert!(call_at(api, "CreateTable", &table).starts_with("HTTP/1.1 200"));
 

@@ -213,12 +213,12 @@ mod tests {
             found.extend(names.map(|name| name.to_string_lossy().into_owned()));
             command.get_subcommands().for_each(|command| variables(command, found));
         }
-        let page = include_str!("../../../../docs/using/COMMANDS.md");
+        let page = include_str!("../../../../docs/reference/COMMANDS.md");
         let mut found = Vec::new();
         variables(&Cli::command(), &mut found);
         assert!(found.len() > 8);
         for name in found {
-            assert!(page.contains(&format!("| `{name}` |")), "docs/using/COMMANDS.md lacks {name}");
+            assert!(page.contains(&format!("| `{name}` |")), "docs/reference/COMMANDS.md lacks {name}");
         }
     }
 

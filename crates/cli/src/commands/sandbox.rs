@@ -115,9 +115,10 @@ impl Command {
                 }
                 self.announce(public, client, console_url.map(|url| url + "&page=tables"));
                 let target = || vec![Target { api: api.to_string(), http: http.to_string() }];
+                let front = front.map(|front| balancer::serve(front, target));
                 tokio::select! {
                     Some(never) = OptionFuture::from(console) => match never {},
-                    Some(never) = OptionFuture::from(front.map(|front| balancer::serve(front, target))) => match never {},
+                    Some(never) = OptionFuture::from(front) => match never {},
                     () = self.until_orphaned(parent) => Ok(()),
                 }
             };

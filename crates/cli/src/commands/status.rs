@@ -57,8 +57,8 @@ impl Command {
         output::print_table(&output::table(&header, &["KEYS", "HINTS", "EPOCH"], rows))?;
         if lacking > 0 {
             output::line(format!(
-                "\n{lacking} of {} partitions have no majority of their homes. There, tables and strict buckets take no \
-                 writes and no consistent reads. Start the nodes that are down.",
+                "\n{lacking} of {} partitions have no majority of their homes. There, tables and strict buckets take \
+                 no writes and no consistent reads. Start the nodes that are down.",
                 ring.partitions().get()
             ))?;
         }
@@ -141,7 +141,8 @@ fn clock_line(node: &v1::NodeStatus) -> Option<String> {
     let (seconds, side) = (node.clock_skew_s.unsigned_abs(), if node.clock_skew_s > 0 { "ahead of" } else { "behind" });
     (seconds >= 2).then(|| {
         format!(
-            "The clock of {} is {:#} {side} the cluster's time. Correct it, see docs/operating/tasks/CLOCKS.md",
+            "The clock of {} is {:#} {side} the cluster's time. Correct it, see \
+             docs/operating/FAILURES.md#wrong-clocks",
             node.name,
             jiff::SignedDuration::from_secs(seconds as i64)
         )

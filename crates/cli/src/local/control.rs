@@ -211,7 +211,15 @@ mod tests {
 
     fn row() -> Row {
         let (id, zone) = ("node-2".into(), "zone-b".into());
-        Row { id, zone, pid: 7, endpoint: "127.0.0.1:7401".into(), dynamodb: None, dir: "d".into() }
+        Row {
+            id,
+            zone,
+            pid: 7,
+            endpoint: "127.0.0.1:7401".into(),
+            dynamodb: None,
+            http: String::new(),
+            dir: "d".into(),
+        }
     }
 
     #[test]

@@ -29,7 +29,8 @@ pub fn for_terminal(value: &Value) -> String {
     let is_clear = |text: &&str| {
         !text.is_empty()
             && text.trim() == *text
-            && !text.starts_with(['"', '{', '[', '<'])
+            && !text.starts_with(['"', '{', '['])
+            && !text.starts_with("<<")
             && !text.starts_with("base64:")
             && !text.contains(is_active)
             && !plain::is_number(text.as_bytes())

@@ -82,21 +82,26 @@ pub async fn create(api: &Api, table: &TableDefinition, progress: &Progress) -> 
     Ok(())
 }
 
-/// Reads all items of a definition, and writes none.
-pub async fn check_items(table: &TableDefinition, progress: &Progress) -> Result<(), Failure> {
+/// Reads all items of a definition, and returns their number.
+pub async fn check_items(table: &TableDefinition, progress: &Progress) -> Result<u64, Failure> {
     progress.stage(format!("checking the items of {}", table.name));
-    for_items(table, progress, async |_| Ok(())).await.map(drop).map_err(|failure| failure.and("Nothing was created"))
+    let checked = match &table.bad_item {
+        Some(why) => Err(Failure::usage(why)),
+        None if table.items.is_empty() => Ok(0),
+        None => for_items(table, progress, async |_| Ok(())).await,
+    };
+    checked.map_err(|failure| failure.and("Nothing was created. Correct that, or leave the items out with --no-items"))
 }
 
-/// Writes the items of a definition, and returns their number.
-pub async fn fill(api: &Api, table: &TableDefinition, progress: &Progress) -> Result<u64, Failure> {
+/// Writes the items of a definition.
+pub async fn fill(api: &Api, table: &TableDefinition, progress: &Progress) -> Result<(), Failure> {
     progress.stage(format!("filling {}", table.name));
     let write = async |items: &[Value]| {
         let batches = stream::iter(items.chunks(BATCH_ITEMS)).map(Ok);
         batches.try_for_each_concurrent(BATCHES_AT_ONCE, |batch| write(api, &table.name, batch, progress)).await
     };
     let unfinished = format!("The table {} lacks some of its items: delete it, and create it again", table.name);
-    for_items(table, progress, write).await.map_err(|failure| failure.and(&unfinished))
+    for_items(table, progress, write).await.map(drop).map_err(|failure| failure.and(&unfinished))
 }
 
 async fn for_items(

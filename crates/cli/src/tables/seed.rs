@@ -50,6 +50,9 @@ impl SeedFlags {
         };
         let paths = Vec::from_iter(self.seeds.iter().filter(|path| with_table(path).is_none()).cloned());
         let definitions = Definitions::read(&paths, &self.parameters.parameters)?;
+        if let Some(why) = definitions.tables.iter().find_map(|table| table.bad_item.as_ref()) {
+            return Err(Failure::usage(format!("nothing was started: {why}")));
+        }
         definitions.notes.iter().for_each(|note| dynamo_output::errln!("note: {note}"));
         let named = Vec::from_iter(self.seeds.iter().filter_map(|path| with_table(path)));
         if !self.seeds.is_empty() && definitions.tables.is_empty() && definitions.others.is_empty() && named.is_empty()
@@ -86,7 +89,7 @@ impl Seeds {
         let is_new = |import: &Import| new.iter().any(|table| import.name == Some(Name::Table(table.name.clone())));
         for import in self.imports(&description::names(&api).await?).await? {
             for import in import.for_each_table(&records, progress).await? {
-                if was_seeded && !is_new(&import) {
+                if was_seeded && !is_new(&import) || import.names_its_target().await?.is_none() {
                     continue;
                 }
                 let imported = import.run(records.clone(), progress).await?;
@@ -127,7 +130,7 @@ impl Seeds {
         }
         for path in &self.definitions.others {
             let import = Import::of_seed(vec![path.clone()], None);
-            if import.is_named_by_input().await? {
+            if import.names_its_target().await? != Some(false) {
                 imports.push(import);
                 continue;
             }

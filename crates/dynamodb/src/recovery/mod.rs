@@ -126,7 +126,8 @@ async fn require_archiver(backend: &dyn Backend) -> Result<()> {
     desk::delete(backend, &Knock {}).await?;
     refuse!(
         "this call needs an archiver, and the cluster has none: nothing was changed; set spec.archive in its \
-         DynamoBackupSchedule, or run `dynamo backup archive --to URL`, see docs/operating/tasks/RECOVERY.md"
+         DynamoBackupSchedule, or run `dynamo backup archive --to URL`, see \
+         docs/operating/BACKUP.md#recovery-to-any-second"
     )
 }
 

@@ -92,7 +92,7 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
     {
         let message = format!(
             "the cluster's clocks were wrong or did not agree at this time, from {}Z on: nothing was created; choose \
-             another time, or see docs/operating/tasks/CLOCKS.md",
+             another time, or see docs/operating/FAILURES.md#wrong-clocks",
             label(from_us / 1000)
         );
         return Err(error("InvalidRestoreTimeException", message));

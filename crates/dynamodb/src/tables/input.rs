@@ -180,7 +180,7 @@ impl Input {
         let Some((_, feature)) = features.into_iter().find(|(is_asked_for, _)| *is_asked_for) else { return Ok(()) };
         refuse!(
             "{feature} are not supported: nothing was created or changed; leave them out, see \
-             docs/using/DYNAMODB-SUPPORT.md"
+             docs/using/DIFFERENCES.md"
         );
     }
 }

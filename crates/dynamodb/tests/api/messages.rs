@@ -121,7 +121,7 @@ fn a_wrong_definition_names_each_wrong_member_by_its_place() {
     check("CreateTable", table, &message);
 }
 
-/// docs/using/DYNAMODB-SUPPORT.md lists them.
+/// docs/using/DIFFERENCES.md lists them.
 #[test]
 fn requests_that_dynamodb_refuses_and_earlier_releases_took_still_work() {
     let node = node_with_sample();

@@ -77,7 +77,7 @@ fn a_transaction_changes_all_items_or_none_and_gives_its_reasons_in_order() {
     assert_eq!(node.get(key("c", 0)), Json::Null);
 }
 
-/// docs/using/TRANSACTIONS.md states this limit.
+/// docs/using/TRANSACTIONS-AND-PARTIQL.md#transactions states this limit.
 #[test]
 fn the_items_that_a_transaction_updates_may_have_5_mib_in_each_partition() {
     let node = Node::with_table("N");

@@ -9,6 +9,7 @@ use super::{Definitions, list, members, references::References, table::SETTINGS,
 
 const TABLE_TYPES: [&str; 3] = ["AWS::DynamoDB::Table", "AWS::DynamoDB::GlobalTable", SIMPLE];
 const SIMPLE: &str = "AWS::Serverless::SimpleTable";
+const OF_REPLICA: [&str; 4] = ["PointInTimeRecoverySpecification", "DeletionProtectionEnabled", "TableClass", "Tags"];
 /// Stands for a variable of the Serverless Framework that has no value: its text, and the parameter that supplies it.
 pub const MISSING: &str = "Fn::Missing";
 /// The values that the nodes' ARNs have.
@@ -23,22 +24,26 @@ const DEPTH_MAX: u32 = 64;
 
 type Evaluated = Result<Value, String>;
 
-/// `stack` is the stack's name, if it is known.
-pub fn add(
-    found: &mut Definitions,
-    document: &Value,
-    references: &References,
-    stack: Option<&str>,
-) -> Result<(), String> {
-    let template = Template { document, references, stack, depth: Cell::new(0) };
-    members(&document["Parameters"]).for_each(|(name, _)| _ = references.get(name));
+/// `pseudo` has the values of pseudo parameters that the caller knows.
+pub fn add(found: &mut Definitions, document: &Value, references: &References, pseudo: &Value) -> Result<(), String> {
+    let template = Template { document, references, pseudo, depth: Cell::new(0) };
+    for (name, parameter) in members(&document["Parameters"]) {
+        let allowed = Vec::from_iter(list(&parameter["AllowedValues"]).filter_map(text));
+        let is_wrong = |given: &&str| {
+            !allowed.is_empty()
+                && given.split(',').any(|its| !allowed.iter().any(|one| one == its.trim() || one == given))
+        };
+        if let Some(given) = references.get(name).filter(is_wrong) {
+            return Err(format!("the parameter {name} is one of {}, and not {given}", allowed.join(", ")));
+        }
+    }
     let mut first_error = Ok(());
     for (name, resource) in members(&document["Resources"]) {
         let kind = resource["Type"].as_str().unwrap_or_default();
         if TABLE_TYPES.contains(&kind) {
             first_error = first_error.and(template.add_table(found, name, resource));
-        } else if name == MISSING || resource.get(MISSING).is_some() {
-            template.evaluate(if name == MISSING { &document["Resources"] } else { resource })?;
+        } else if resource.get(MISSING).is_some() {
+            template.evaluate(resource)?;
         } else if name.starts_with("Fn::")
             || ["AWS::CloudFormation::Stack", "AWS::Serverless::Application"].contains(&kind)
         {
@@ -51,7 +56,7 @@ pub fn add(
 struct Template<'a> {
     document: &'a Value,
     references: &'a References<'a>,
-    stack: Option<&'a str>,
+    pseudo: &'a Value,
     depth: Cell<u32>,
 }
 
@@ -66,7 +71,10 @@ impl Template<'_> {
             return Ok(());
         }
         let mut settings = json!({});
-        for (key, value) in members(&resource["Properties"]) {
+        // A global table has some of its settings in each replica.
+        let of_replica =
+            members(&resource["Properties"]["Replicas"][0]).filter(|(key, _)| OF_REPLICA.contains(&key.as_str()));
+        for (key, value) in members(&resource["Properties"]).chain(of_replica) {
             if key.starts_with("Fn::") {
                 settings = self.evaluate(&resource["Properties"]).map_err(in_resource)?;
                 break;
@@ -173,8 +181,8 @@ impl Template<'_> {
         let kind = parameter["Type"].as_str().unwrap_or_default();
         // The default of a parameter from SSM is the name of its value.
         let default = parameter.get("Default").filter(|_| !kind.starts_with("AWS::SSM::Parameter::Value"));
-        let stack = self.stack.filter(|_| name == "AWS::StackName");
-        let pseudo = PSEUDO.iter().find(|(own, _)| *own == name).map(|(_, value)| *value).or(stack);
+        let pseudo =
+            self.pseudo[name].as_str().or(PSEUDO.iter().find(|(own, _)| *own == name).map(|(_, value)| *value));
         let value = match (self.references.get(name).or(pseudo), default) {
             _ if name == "AWS::NoValue" => return Ok(Value::Null),
             (Some(given), _) => given.into(),

@@ -45,9 +45,11 @@ fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     read.map(|_| bytes).map_err(|error| unreadable(path, &error))
 }
 
-/// YAML also reads JSON with comments or trailing commas.
+/// YAML also reads JSON with trailing commas.
 fn parse(text: &str, path: &Path) -> Result<Vec<Value>, String> {
-    let as_json = serde_json::Deserializer::from_str(text).into_iter().collect::<Result<Vec<Value>, _>>();
+    let uncommented =
+        Vec::from_iter(text.lines().map(|line| if line.trim_start().starts_with("//") { "" } else { line })).join("\n");
+    let as_json = serde_json::Deserializer::from_str(&uncommented).into_iter().collect::<Result<Vec<Value>, _>>();
     let yaml = |document| {
         let mut value = Yaml::deserialize(document)?;
         value.apply_merge().map(|()| from_yaml(value))

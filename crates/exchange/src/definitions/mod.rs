@@ -107,7 +107,7 @@ impl Definitions {
             _ if has("service") && (has("provider") || has("resources")) => {
                 serverless::add(self, document, path, references)
             }
-            _ if has("Resources") => cloudformation::add(self, document, references, None),
+            _ if has("Resources") => cloudformation::add(self, document, references, &Value::Null),
             _ if has("DataModel") => workbench::add(self, document),
             _ if document["kind"] == "DynamoTable" => self.add_table(&manifest::read(document), None).map(drop),
             _ => inner.map_or(Ok(()), |inner| self.add(inner, path, references)),

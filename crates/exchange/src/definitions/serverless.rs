@@ -2,7 +2,11 @@
 //!
 //! A variable without a value becomes a marker, which counts only if a table needs it.
 
-use std::{cell::RefCell, env, path::Path};
+use std::{
+    cell::RefCell,
+    env, fs,
+    path::{Path, PathBuf},
+};
 
 use serde_json::{Map, Value, json};
 
@@ -17,31 +21,74 @@ use super::{
 pub fn add(found: &mut Definitions, root: &Value, path: &Path, references: &References) -> Result<(), String> {
     let folder = path.parent().unwrap_or(Path::new(""));
     let service = Service { root, folder, references, open: RefCell::default() };
-    let resources = service.resolve(&root["resources"])?;
-    let mut template = json!({});
-    for part in resources.as_array().map_or(std::slice::from_ref(&resources), Vec::as_slice) {
-        if part.get(MISSING).is_some() {
-            template["Resources"][part.to_string()] = part.clone();
+    let (before, text) = (found.tables.len(), |variable: &str| service.interpolate(variable));
+    let stack = text("${self:provider.stackName, '${self:service}-${sls:stage}'}")?;
+    let pseudo = json!({ "AWS::StackName": stack, "AWS::Region": text("${aws:region}")? });
+    let others = text("${self:custom.additionalStacks, null}")?;
+    for resources in [&service.resolve(&root["resources"])?].into_iter().chain(members(&others).map(|(_, its)| its)) {
+        cloudformation::add(found, &template(resources)?, references, &pseudo)?;
+    }
+    add_seeds(found, before, &text("${self:custom.serverless-dynamodb, self:custom.dynamodb, null}")?, &service);
+    Ok(())
+}
+
+/// Joins the parts of `resources`, and applies their `extensions`.
+fn template(resources: &Value) -> Result<Value, String> {
+    let mut template = json!({ "Resources": {} });
+    for part in resources.as_array().map_or(std::slice::from_ref(resources), Vec::as_slice) {
+        let whole = [part, &part["Resources"]].into_iter().chain(members(&part["Resources"]).map(|(_, its)| its));
+        for lacking in whole.filter(|its| its.get(MISSING).is_some()) {
+            if let Some(file) = lacking[MISSING][1].as_str().filter(|source| source.starts_with("file(")) {
+                return Err(format!("its resources need ${{{file}}}, and that is no part of a YAML or JSON file here"));
+            }
+            template["Resources"][lacking.to_string()] = lacking.clone();
         }
-        for (section, entries) in members(part) {
+        for (section, entries) in members(part).filter(|(_, entries)| entries.get(MISSING).is_none()) {
             members(entries).for_each(|(name, entry)| template[section][name] = entry.clone());
         }
     }
-    let stack = service.resolve(&"${self:provider.stackName, '${self:service}-${sls:stage}'}".into())?;
-    let before = found.tables.len();
-    cloudformation::add(found, &template, references, stack.as_str())?;
-    // The seeds of the plugins for DynamoDB Local.
-    let seeds = service.resolve(&"${self:custom.serverless-dynamodb.seed, self:custom.dynamodb.seed, null}".into())?;
-    for source in members(&seeds).flat_map(|(_, group)| list(&group["sources"])) {
-        let files = list(&source["sources"]).chain(list(&source["rawsources"])).filter_map(Value::as_str);
-        let (files, lacking): (Vec<_>, Vec<_>) = files.map(|file| folder.join(file)).partition(|file| file.exists());
-        found.notes.extend(lacking.iter().map(|file| format!("the seed {} does not exist", file.display())));
-        match found.tables[before..].iter_mut().find(|table| source["table"] == table.name) {
-            Some(table) => table.items.extend(files),
-            None => found.notes.push(format!("the seeds of {} are left out: there is no such table", source["table"])),
+    for (name, extension) in members(&template["extensions"].take()) {
+        if let Some(Value::Object(properties)) =
+            template["Resources"].get_mut(name).and_then(|its| its.get_mut("Properties"))
+        {
+            properties.extend(members(&extension["Properties"]).map(|(key, value)| (key.clone(), value.clone())));
         }
     }
-    Ok(())
+    Ok(template)
+}
+
+/// The seeds of the plugins for DynamoDB Local, for the tables from the number `first` on.
+fn add_seeds(found: &mut Definitions, first: usize, plugin: &Value, service: &Service) {
+    let is_chosen = |group: &str| {
+        plugin["start"]["seed"]
+            .as_str()
+            .is_none_or(|names| names == "true" || names.split(',').any(|its| its.trim() == group))
+    };
+    let groups = Vec::from_iter(members(&plugin["seed"]).filter(|(name, _)| is_chosen(name) || *name == MISSING));
+    for (name, group) in groups {
+        let sources = || list(&group["sources"]);
+        let files =
+            |source: &Value| Vec::from_iter(list(&source["sources"]).chain(list(&source["rawsources"])).cloned());
+        let parts = [group.clone(), group["sources"].clone()].into_iter().chain(sources().flat_map(files));
+        for lacking in parts.filter_map(|its| its.get(MISSING).cloned()).chain((name == MISSING).then(|| group.clone()))
+        {
+            found.notes.push(format!(
+                "some seeds are left out, because {} has no value",
+                lacking[0].as_str().unwrap_or_default()
+            ));
+        }
+        for source in sources() {
+            let paths = files(source).into_iter().filter_map(|file| Some(service.folder.join(file.as_str()?)));
+            let (paths, lacking): (Vec<_>, Vec<_>) = paths.partition(|file| file.exists());
+            found.notes.extend(lacking.iter().map(|file| format!("the seed {} does not exist", file.display())));
+            match found.tables[first..].iter_mut().find(|table| source["table"] == table.name) {
+                Some(table) => table.items.extend(paths),
+                None => {
+                    found.notes.push(format!("the seeds of {} are left out: there is no such table", source["table"]))
+                }
+            }
+        }
+    }
 }
 
 struct Service<'a> {
@@ -74,7 +121,8 @@ impl Service<'_> {
             let Some(end) = outside_brackets(after, '}') else { break };
             let inner = &after[..end];
             // The others belong to Fn::Sub.
-            let is_own = inner.trim_start().starts_with("file(") || inner.contains(':') && !inner.starts_with("AWS::");
+            let is_own = ["file(", "strToBool("].iter().any(|call| inner.trim_start().starts_with(call))
+                || inner.contains(':') && !inner.starts_with("AWS::");
             let value = if is_own { self.variable(inner)? } else { format!("${{{inner}}}").into() };
             match text(&value).filter(|_| inner.len() + 3 < whole.len()) {
                 Some(text) => result += &format!("{before}{text}"),
@@ -96,7 +144,11 @@ impl Service<'_> {
             let is_value = unquoted.is_some()
                 || source.starts_with("${") && outside_brackets(&source[2..], '}') == Some(source.len() - 3);
             let found = match self.interpolate(unquoted.unwrap_or(source))? {
-                Value::String(source) if !is_value => self.source(&source)?.unwrap_or_else(|| marker(&source)),
+                Value::String(source) if !is_value => match self.source(&source)? {
+                    // A script would have a value, so the next source is not the one that is meant.
+                    None if source.starts_with("file(") && self.is_script(&source) => return Ok(marker(&source)),
+                    found => found.unwrap_or_else(|| marker(&source)),
+                },
                 value => value,
             };
             if found.get(MISSING).is_none() {
@@ -121,16 +173,14 @@ impl Service<'_> {
     }
 
     fn look_up(&self, source: &str) -> Found {
-        let first_of =
-            |sources: &str| self.variable(sources).map(|its| Some(its).filter(|its| its.get(MISSING).is_none()));
-        if let Some((file, address)) = source.strip_prefix("file(").and_then(|rest| rest.split_once(')')) {
-            let path = self.folder.join(file.trim().trim_matches(['"', '\'']));
-            let is_data = path.extension().is_some_and(|its| its == "yml" || its == "yaml" || its == "json");
-            return if is_data && path.is_file() {
-                self.at(&document::read(&path)?, address.trim_start_matches(':'))
-            } else {
-                Ok(None)
-            };
+        let first_of = |sources: &str| self.variable(sources).map(known);
+        if let Some((path, address)) = self.file(source) {
+            let is_data = path.is_file() && !self.is_script(source);
+            return if is_data { self.at(&document::read(&path)?, address) } else { Ok(None) };
+        } else if let Some(word) = source.strip_prefix("strToBool(") {
+            return Ok(Some(
+                ["true", "1"].contains(&word.trim_matches([')', ' ', '"', '\'']).to_lowercase().as_str()).into(),
+            ));
         }
         match source.split_once(':').map(|(kind, address)| (kind.trim(), address.trim())) {
             Some(("self", "service" | "service.name")) => {
@@ -144,7 +194,7 @@ impl Service<'_> {
             Some(("sls", "stage")) => first_of("opt:stage, self:provider.stage, 'dev'"),
             Some(("aws", "region")) => first_of("opt:region, self:provider.region"),
             Some(("aws", "accountId")) => Ok(Some(PSEUDO[1].1.into())),
-            Some(("env", name)) => Ok(env::var(name).ok().map(Value::from)),
+            Some(("env", name)) => Ok(env::var(name).ok().or_else(|| self.in_dotenv(name)).map(Value::from)),
             Some(("param", name)) => first_of(&format!(
                 "self:stages.${{sls:stage}}.params.{name}, self:params.${{sls:stage}}.{name}, \
                  self:stages.default.params.{name}, self:params.default.{name}"
@@ -154,10 +204,39 @@ impl Service<'_> {
         }
     }
 
+    /// The path and the address of a source such as `file(./tables.yml):Resources`.
+    fn file<'a>(&self, source: &'a str) -> Option<(PathBuf, &'a str)> {
+        let (file, address) = source.strip_prefix("file(")?.split_once(')')?;
+        Some((self.folder.join(file.trim().trim_matches(['"', '\''])), address.trim_start_matches(':')))
+    }
+
+    fn is_script(&self, source: &str) -> bool {
+        let is_data = |path: &Path| path.extension().is_some_and(|its| its == "yml" || its == "yaml" || its == "json");
+        self.file(source).is_some_and(|(path, _)| path.is_file() && !is_data(&path))
+    }
+
+    /// A variable in the file `.env.STAGE`, or else in `.env`.
+    fn in_dotenv(&self, name: &str) -> Option<String> {
+        let stage =
+            self.references.get("stage").or(self.root["provider"]["stage"].as_str().filter(|its| !its.contains('$')));
+        let files = [format!(".env.{}", stage.unwrap_or("dev")), ".env".to_owned()];
+        let text = files.iter().find_map(|file| dynamo_text::decode(fs::read(self.folder.join(file)).ok()?).ok())?;
+        let mut pairs = text.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
+        let (_, value) = pairs.rfind(|(own, _)| own.trim() == name)?;
+        Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']).to_owned())
+    }
+
     /// The value at an address such as `custom.tables.0`. A variable may stand for any part on the way.
     fn at(&self, value: &Value, address: &str) -> Found {
         if address.is_empty() {
             return self.resolve(value).map(|found| Some(found).filter(|found| !found.is_null()));
+        }
+        // An included file may refer to itself, so only the part at the address is resolved.
+        let inner = value.as_str().and_then(|text| text.strip_prefix("${")?.strip_suffix('}'));
+        if let Some(file) = inner.filter(|its| its.starts_with("file(") && outside_brackets(its, ',').is_none()) {
+            return self
+                .variable(&format!("{file}{}{address}", if file.ends_with(')') { ':' } else { '.' }))
+                .map(known);
         }
         let resolved = value.as_str().map(|text| self.interpolate(text)).transpose()?;
         let (value, (name, rest)) =
@@ -170,6 +249,10 @@ impl Service<'_> {
 /// The name for `--param` that supplies a source.
 fn parameter_of(source: &str) -> &str {
     ["opt:", "param:", "env:"].into_iter().find_map(|kind| source.strip_prefix(kind)).unwrap_or(source)
+}
+
+fn known(value: Value) -> Option<Value> {
+    Some(value).filter(|its| its.get(MISSING).is_none())
 }
 
 fn marker(source: &str) -> Value {

@@ -26,8 +26,9 @@ pub const SETTINGS: [&str; 14] = [
     "Tags",
 ];
 /// What only a description has, and what changes nothing for an application. These are left out without a note.
-const SILENT: [&str; 9] =
-    ["Table", "ItemCount", "Creation", "Latest", "SSE", "Warm", "Contributor", "Billing", "Restore"];
+const SILENT: &str = "TableArn TableId TableStatus TableSizeBytes TableClassSummary ItemCount CountsAreIncomplete \
+    CreationDateTime LatestStreamArn LatestStreamLabel BillingModeSummary RestoreSummary SSESpecification \
+    SSEDescription WarmThroughput ContributorInsightsSpecification";
 
 /// A table that a file or the command line defines.
 #[derive(Debug, Clone)]
@@ -41,6 +42,8 @@ pub struct TableDefinition {
     pub settings: Value,
     /// The files with the items that belong to the definition.
     pub items: Vec<PathBuf>,
+    /// What is wrong with an item that stands within the definition.
+    pub bad_item: Option<String>,
 }
 
 impl TableDefinition {
@@ -50,9 +53,16 @@ impl TableDefinition {
     /// `CreateTable` would refuse it.
     pub fn of(given: &Value, resource: Option<&str>, notes: &mut Vec<String>) -> Result<Self, String> {
         let name = text(&given["TableName"]).or(resource.map(str::to_owned)).ok_or("a table has no TableName")?;
-        let is_known = |key: &str| SETTINGS.contains(&key) || SILENT.iter().any(|begin| key.starts_with(begin));
+        let is_known = |key: &str| SETTINGS.contains(&key) || SILENT.split(' ').any(|own| own == key);
         for (key, _) in members(given).filter(|(key, _)| !is_known(key)) {
             notes.push(format!("the table {name} gets no {key}, because this store has no such setting"));
+        }
+        let mut counts = members(&given["ProvisionedThroughput"]).chain(members(&given["OnDemandThroughput"]));
+        let is_wrong = |(key, its): &(&String, &Value)| {
+            key.ends_with("Units") && text(its).is_some_and(|its| its.trim().parse::<f64>().is_err())
+        };
+        if let Some((key, value)) = counts.find(is_wrong) {
+            return Err(format!("the table {name}: {key} is {value}, and no number"));
         }
         let mut settings = settings(&name, given);
         let indexes = list(&settings["LocalSecondaryIndexes"]).chain(list(&settings["GlobalSecondaryIndexes"]));
@@ -60,10 +70,10 @@ impl TableDefinition {
         let is_used = |attribute: &Value| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
         let (used, unused): (Vec<_>, Vec<_>) = list(&settings["AttributeDefinitions"]).cloned().partition(is_used);
         for attribute in unused.iter().map(|its| &its["AttributeName"]) {
-            notes.push(format!("the table {name} defines {attribute}, which is no key. AWS would refuse that"));
+            notes.push(format!("the table {name} defines {attribute}, which is left out because it is no key"));
         }
         settings["AttributeDefinitions"] = used.into();
-        let table = Self { name, resource: resource.map(str::to_owned), settings, items: Vec::new() };
+        let table = Self { name, resource: resource.map(str::to_owned), settings, items: Vec::new(), bad_item: None };
         table.format().map(|_| table)
     }
 
@@ -108,7 +118,8 @@ fn settings(name: &str, given: &Value) -> Value {
         "TimeToLiveSpecification": is_on(ttl, "Enabled")
             .then(|| json!({ "Enabled": true, "AttributeName": text(&ttl["AttributeName"]) })),
         "PointInTimeRecoverySpecification": (flag(&recovery["PointInTimeRecoveryEnabled"]) == Some(true)).then(|| {
-            json!({ "PointInTimeRecoveryEnabled": true, "RecoveryPeriodInDays": units(&recovery["RecoveryPeriodInDays"]) })
+            let days = units(&recovery["RecoveryPeriodInDays"]);
+            json!({ "PointInTimeRecoveryEnabled": true, "RecoveryPeriodInDays": days })
         }),
         "DeletionProtectionEnabled": flag(&given["DeletionProtectionEnabled"]).filter(|is_on| *is_on),
         "TableClass": text(&given["TableClass"]).or_else(|| text(&given["TableClassSummary"]["TableClass"])),

@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 use super::*;
 
 const KEYS: &str = "AttributeDefinitions: [{AttributeName: id, AttributeType: N}], \
-    KeySchema: [{AttributeName: id, KeyType: HASH}]";
+    KeySchema: [{AttributeName: id, KeyType: HASH}], ";
 
 /// Reads the first of these files. `KEYS` in a text stands for a table's key.
 fn read(files: &[(&str, &str)], parameters: &[(&str, &str)]) -> Result<Definitions, String> {
     let dir = tempfile::tempdir().unwrap();
-    files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text.replace("KEYS", KEYS)).unwrap());
+    files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text.replace("KEYS, ", KEYS)).unwrap());
     let parameters = Vec::from_iter(parameters.iter().map(|(name, value)| (name.to_string(), value.to_string())));
     Definitions::read(&[dir.path().join(files[0].0)], &parameters).map_err(|failure| failure.message().to_owned())
 }
@@ -95,7 +95,8 @@ custom: ${file(./custom.json)}
 resources:
   - ${file(table.yml)}
   - Resources: {Queue: {Type: 'AWS::SQS::Queue', Properties: {Name: '${ssm:/queue}'}}}";
-    let custom = r#"{"dev": {"name": "a-${self:provider.stage}"}, "round": "${self:custom.round}"}"#;
+    let custom =
+        r#"{"a": "a", "dev": {"name": "${self:custom.a}-${self:provider.stage}"}, "round": "${self:custom.round}"}"#;
     let named = |name: &str, parameters| {
         let table =
             format!("Resources: {{T: {{Type: 'AWS::DynamoDB::Table', Properties: {{KEYS, TableName: {name}}}}}}}");
@@ -108,17 +109,19 @@ resources:
     assert_eq!(named("'t-${env:NO_SUCH_VARIABLE}'", &[("NO_SUCH_VARIABLE", "x")]), "t-x");
     assert!(named("'t-${env:NO_SUCH_VARIABLE}'", &[]).ends_with("give --param NO_SUCH_VARIABLE=VALUE"));
     assert!(named("'${self:custom.round}'", &[]).contains("${self:custom.round} has no value"));
-    assert!(names(&[("serverless.yml", service)], &[]).contains("${file(table.yml)} has no value"));
+    assert!(names(&[("serverless.yml", service)], &[]).contains("need ${file(table.yml)}"));
 }
 
 #[test]
 fn a_description_and_a_manifest_give_the_table_that_they_came_from() {
     let key = |name: &str| json!([{ "AttributeName": name, "KeyType": "HASH" }]);
     let zero = json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": 0, "WriteCapacityUnits": 0 });
-    let mut index = json!({ "IndexName": "by_on", "KeySchema": key("on"), "Projection": { "ProjectionType": "INCLUDE", "NonKeyAttributes": ["a: b", "1"] } });
+    let projection = json!({ "ProjectionType": "INCLUDE", "NonKeyAttributes": ["a: b", "1"] });
+    let mut index = json!({ "IndexName": "by_on", "KeySchema": key("on"), "Projection": projection });
+    let attribute = |name: &str, kind: &str| json!({ "AttributeName": name, "AttributeType": kind });
     let wanted = json!({
         "TableName": "My_Orders",
-        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "N" }, { "AttributeName": "on", "AttributeType": "S" }],
+        "AttributeDefinitions": [attribute("id", "N"), attribute("on", "S")],
         "KeySchema": key("id"),
         "GlobalSecondaryIndexes": [index],
         "BillingMode": "PAY_PER_REQUEST",
@@ -138,10 +141,50 @@ fn a_description_and_a_manifest_give_the_table_that_they_came_from() {
 
 #[test]
 fn what_is_left_out_gets_a_note_and_a_file_of_items_is_no_definition() {
-    let found = read(&[("t.yaml", "{TableName: abc, KEYS, GlobalSecondaryIndex: []}")], &[]).unwrap();
-    assert!(found.notes[0].contains("t.yaml: the table abc gets no GlobalSecondaryIndex"), "{:?}", found.notes);
+    let found = read(&[("t.yaml", "{TableName: abc, KEYS, TableIndexes: []}")], &[]).unwrap();
+    assert!(found.notes[0].contains("t.yaml: the table abc gets no TableIndexes"), "{:?}", found.notes);
     for text in [r#"[{"id": 1, "service": "KeySchema"}]"#, "{\"export\":{\"KeySchema\":[]}}\n{\"Item\":{}}", ""] {
         let found = read(&[("items.json", text)], &[]).unwrap();
         assert_eq!((found.tables.len(), found.others.len()), (0, 1), "{text}");
     }
+}
+
+#[test]
+fn a_service_has_its_region_its_extensions_its_other_stacks_and_its_chosen_seeds() {
+    let service = "service: shop
+provider: {region: eu-west-1}
+custom:
+  additionalStacks:
+    data:
+      Resources:
+        B: {Type: 'AWS::DynamoDB::Table', Properties: {KEYS, TableName: \"${env:NO_SUCH_TABLE, 'no'}\"}}
+  dynamodb:
+    start: {seed: dev}
+    seed:
+      dev: {sources: [{table: from-env, sources: [dev.json, '${opt:more}.json']}]}
+      test: {sources: [{table: from-env, sources: [.env]}]}
+resources:
+  Resources: {A: {Type: 'AWS::DynamoDB::Table', Properties: {KEYS, TableName: !Sub 'a-${AWS::Region}'}}}
+  extensions: {A: {Properties: {DeletionProtectionEnabled: '${strToBool(1)}'}}}";
+    let files =
+        [("serverless.yml", service), (".env", "NO_SUCH_TABLE=\"from-env\"\r\n"), ("dev.json", "[]"), ("c.js", "")];
+    let Definitions { tables, notes, .. } = read(&files, &[]).unwrap();
+    assert_eq!([&tables[0].name, &tables[1].name], ["a-eu-west-1", "from-env"]);
+    assert_eq!(tables[0].settings["DeletionProtectionEnabled"], true);
+    assert!(tables[1].items.len() == 1 && notes[0].contains("${opt:more} has no value"), "{tables:?} {notes:?}");
+    let scripted = service.replace("env:NO_SUCH_TABLE", "file(c.js):name");
+    assert!(names(&[("serverless.yml", &scripted), files[3]], &[]).contains("--param 'file(c.js):name=VALUE'"));
+}
+
+#[test]
+fn a_global_table_has_the_settings_of_its_first_replica_and_a_wrong_value_is_refused() {
+    let template = "Parameters: {Units: {Default: 5}, Stage: {Default: dev, AllowedValues: [dev, live]}}
+Resources:
+  Orders:
+    Type: AWS::DynamoDB::GlobalTable
+    Properties:
+      {KEYS, OnDemandThroughput: {MaxReadRequestUnits: !Ref Units}, Replicas: [{Tags: [{Key: a, Value: !Ref Stage}]}]}";
+    assert_eq!(settings(template)["Tags"], json!([{ "Key": "a", "Value": "dev" }]));
+    assert!(names(&[("t", template)], &[("Units", "five")]).ends_with("is \"five\", and no number"));
+    assert!(names(&[("t", template)], &[("Stage", "Live")]).ends_with("one of dev, live, and not Live"));
 }

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, io::Write};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::{Definitions, list};
+use super::{Definitions, list, members};
+use crate::plain;
 
 pub fn add(found: &mut Definitions, model: &Value) -> Result<(), String> {
     list(&model["DataModel"]).try_for_each(|table| add_table(found, table))
@@ -48,17 +49,34 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
     });
     let table = found.add_table(&settings, None)?;
     let (format, mut lines, mut replaced) = (table.format()?, BTreeMap::new(), 0);
-    let items = [given].into_iter().chain(list(&given["TableFacets"])).flat_map(|its| list(&its["TableData"]));
-    for (number, item) in (1..).zip(items) {
+    let facets = [given].into_iter().chain(list(&given["TableFacets"]));
+    let items =
+        facets.flat_map(|facet| (1..).zip(list(&facet["TableData"])).map(move |its| (&facet["FacetName"], its)));
+    for (facet, (number, item)) in items {
         // Workbench saves an empty cell as an empty text, which no key and no number may be.
         let is_key = |name: &str| attributes.iter().any(|its| its["AttributeName"] == name);
         let is_empty =
             |name: &str, value: &Value| value["N"] == "" || is_key(name) && (value["S"] == "" || value["NULL"] == true);
-        let mut item = item.as_object().cloned().unwrap_or_default();
-        item.retain(|name, value| !is_empty(name, value));
+        // It also saves a map that was typed with its type as a map within a map.
+        let unwrapped = |value: &Value| match value["M"].get("M") {
+            Some(inner) if plain::is_typed(&value["M"]) && !plain::is_typed(inner) => value["M"].clone(),
+            _ => value.clone(),
+        };
+        let item: Value = members(item)
+            .filter(|(name, its)| !is_empty(name, its))
+            .map(|(name, its)| (name, unwrapped(its)))
+            .collect();
         let line = json!({ "Item": item }).to_string();
-        let checked = format.from_json(line.as_bytes()).and_then(|(key, its)| format.misfit(&its).map_or(Ok(key), Err));
-        let key = checked.map_err(|error| format!("item {number} of the table {}: {}", table.name, error.message()))?;
+        let key =
+            match format.from_json(line.as_bytes()).and_then(|(key, its)| format.misfit(&its).map_or(Ok(key), Err)) {
+                Ok(key) => key,
+                Err(error) => {
+                    let facet = facet.as_str().map(|name| format!("the facet {name} of ")).unwrap_or_default();
+                    table.bad_item =
+                        Some(format!("item {number} of {facet}the table {}: {}", table.name, error.message()));
+                    return Ok(());
+                }
+            };
         let earlier = lines.insert((key.partition_key, key.sort_key), line.clone() + "\n");
         replaced += u32::from(earlier.is_some_and(|earlier| earlier.trim_end() != line));
     }

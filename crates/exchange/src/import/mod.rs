@@ -124,10 +124,12 @@ impl Import {
         }
     }
 
-    /// Whether the files say where their records belong.
-    pub async fn is_named_by_input(&self) -> Result<bool, Failure> {
+    /// Whether the files say where their records belong. `None` if they have no records, and name nothing.
+    pub async fn names_its_target(&self) -> Result<Option<bool>, Failure> {
         let source = Source::open(&self.paths, &Progress::default())?;
-        Ok(target::is_named(&source, source.read(None, None).first().await.map_err(refusal)?))
+        let mut batches = source.read(None, None);
+        let first = batches.first().await.map_err(refusal)?;
+        Ok(if source.manifest.is_some() { Some(true) } else { first.map(target::is_named) })
     }
 
     /// One import for each table that the files have requests to, or else only this one. If there are several, the

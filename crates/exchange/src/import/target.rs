@@ -89,10 +89,9 @@ pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<D
     Some(Declared { given: import.types.clone(), ..declared? })
 }
 
-/// Whether the input says where its records belong.
-pub fn is_named(source: &Source, first: Option<&(Place, Text)>) -> bool {
-    let is_header = |text: &Text| matches!(text.as_deref().map(Line::read), Ok(Ok(Line::Header(_))));
-    source.manifest.is_some() || first.is_some_and(|(place, text)| place.table.is_some() || is_header(text))
+/// Whether the first line of an input says where its records belong.
+pub fn is_named((place, text): &(Place, Text)) -> bool {
+    place.table.is_some() || matches!(text.as_deref().map(Line::read), Ok(Ok(Line::Header(_))))
 }
 
 /// The name and the settings that the input brings.

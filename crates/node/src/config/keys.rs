@@ -40,7 +40,7 @@ pub(super) fn split(key: &str) -> Result<(&str, &str), String> {
             let meant = parent.cloned().or_else(|| nearest(key, &all)).or_else(|| of_another_section(key, &all));
             Err(match meant {
                 Some(meant) => format!("there is no key {key:?}; did you mean {meant}?"),
-                None => format!("there is no key {key:?}; docs/operating/CONFIGURATION.md has them all"),
+                None => format!("there is no key {key:?}; docs/reference/CONFIGURATION.md has them all"),
             })
         }
     }

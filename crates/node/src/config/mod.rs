@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 pub use sizes::Taken;
 pub use tls::{ClientAuth, TlsConfig, TlsMode};
 
-/// The whole configuration. `docs/operating/CONFIGURATION.md` describes each key for users.
+/// The whole configuration. `docs/reference/CONFIGURATION.md` describes each key for users.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
 #[serde(deny_unknown_fields, default, expecting = "sections such as `cluster:` and `node:`")]
 pub struct Config {

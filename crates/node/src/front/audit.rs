@@ -1,4 +1,5 @@
-//! The audit log: one line of JSON on standard error for each change and each refused caller (docs/operating/AUDIT.md).
+//! The audit log: one line of JSON on standard error for each change and each refused caller
+//! (docs/operating/SECURITY.md#the-audit-log).
 //!
 //! A line has the shape of the node's JSON log, whatever `log.format` and `log.level` are. It has only printable ASCII,
 //! so a caller's text can neither end the line nor steer a terminal.

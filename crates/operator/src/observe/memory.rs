@@ -17,7 +17,7 @@ pub fn short(spec: &DynamoClusterSpec) -> Option<MemoryShort> {
         let mib = spec.config.get(key).and_then(|value| value.parse::<u64>().ok()).filter(|mib| *mib > 0);
         mib.map(|mib| mib.saturating_mul(MIB))
     };
-    // If a setting is missing or 0, the node chooses it like this (docs/operating/CONFIGURATION.md).
+    // If a setting is missing or 0, the node chooses it like this (docs/reference/CONFIGURATION.md).
     let setting =
         |key, part: u64, least: u64, most: u64| set(key).unwrap_or((limit_bytes / part).clamp(least * MIB, most * MIB));
     let caches = setting("storage.cache_mib", 8, 16, 4096).saturating_add(setting("storage.records_mib", 8, 16, 4096));

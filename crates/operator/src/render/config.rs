@@ -29,7 +29,7 @@ pub(super) fn config_map(basis: &Basis<'_>) -> ConfigMap {
     }
 }
 
-/// The configuration that all nodes share, in the order of docs/operating/CONFIGURATION.md. What differs from node to
+/// The configuration that all nodes share, in the order of docs/reference/CONFIGURATION.md. What differs from node to
 /// node is in the pods' environment, and so is the key that seals contexts.
 #[derive(Debug, Serialize)]
 struct Node {

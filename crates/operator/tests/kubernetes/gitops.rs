@@ -65,7 +65,7 @@ async fn a_manifest_that_loses_its_replicas_does_not_overfill_the_volumes() {
     let advice = world.reports::<DynamoCluster>("c", "Degraded", "DataWouldNotFit").await;
     assert!(advice.contains("c-a-0") && advice.contains("spec.replicas"), "{advice}");
 
-    // The steps of docs/operating/tasks/RESIZE.md, with data that would fit.
+    // The steps of docs/operating/MAINTENANCE.md#resize, with data that would fit.
     world.apply(Some(5)).await;
     world.settles_at(5).await;
     *world.cluster.disk.lock().unwrap() = (0, 1 << 30);

@@ -1,4 +1,4 @@
-//! A node's reading of the cluster's time. docs/operating/tasks/CLOCKS.md says what holds with wrong clocks.
+//! A node's reading of the cluster's time. docs/operating/FAILURES.md#wrong-clocks says what holds with wrong clocks.
 
 /// Clocks that differ by no more than this agree.
 pub const AGREE_US: u64 = 2_000_000;

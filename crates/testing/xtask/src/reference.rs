@@ -30,7 +30,7 @@ const DECLARED_HEAD: &str = "\
 # DynamoTable and DynamoAccessKey
 
 `dynamo-k8s.io/v1alpha1`, short `dt` and `dak`. Both need `cluster`, and a table also needs `attributeDefinitions` and
-`keySchema`. [Tables and access keys in Kubernetes](../using/DECLARE.md) shows how to use them.
+`keySchema`. [Tables and access keys in Kubernetes](../using/CONNECT.md) shows how to use them.
 ";
 
 /// Kubernetes' own types. The page names them, but does not list their keys.

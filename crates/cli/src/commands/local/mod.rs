@@ -215,7 +215,8 @@ impl Command {
             ended = async {
                 let _control = Control::listen(&layout, sender)?;
                 supervisor.ready(is_new).await?;
-                let mut archiver = Box::pin(archiver::run(&layout, supervisor.rows().into_iter().map(|row| row.endpoint).collect()));
+                let endpoints = supervisor.rows().into_iter().map(|row| row.endpoint).collect();
+                let mut archiver = Box::pin(archiver::run(&layout, endpoints));
                 if let Some(seeds) = &seeds {
                     // A seed may switch recovery on, which needs the archiver.
                     tokio::select! {

@@ -105,11 +105,9 @@ impl Command {
             }
         };
         settings["TableName"] = self.name.clone().into();
-        let items = found.tables.pop().map(|only| only.items).unwrap_or_default();
-        found.tables.push(TableDefinition {
-            items,
-            ..TableDefinition::of(&settings, None, &mut found.notes).map_err(refusal)?
-        });
+        let (items, bad_item) = found.tables.pop().map(|only| (only.items, only.bad_item)).unwrap_or_default();
+        let table = TableDefinition::of(&settings, None, &mut found.notes).map_err(refusal)?;
+        found.tables.push(TableDefinition { items, bad_item, ..table });
         Ok(found)
     }
 
@@ -124,9 +122,9 @@ impl Command {
     }
 
     async fn create(&self, tables: &[TableDefinition], progress: &Progress) -> Result<Vec<Value>, Failure> {
-        let has_items = |table: &TableDefinition| !self.no_items && !table.items.is_empty();
-        for table in tables.iter().filter(|table| has_items(table)) {
-            create::check_items(table, progress).await?;
+        let mut counts = Vec::new();
+        for table in tables {
+            counts.push(if self.no_items { 0 } else { create::check_items(table, progress).await? });
         }
         let api = if self.dry_run { None } else { Some(self.endpoint.api().await?) };
         let new = match &api {
@@ -134,21 +132,25 @@ impl Command {
             None => tables.iter().collect(),
         };
         let mut results = Vec::new();
-        for table in tables {
-            let (name, is_new, mut items) = (&table.name, new.iter().any(|its| its.name == table.name), 0);
+        for (table, count) in tables.iter().zip(counts) {
+            let (name, is_new) = (&table.name, new.iter().any(|its| its.name == table.name));
             if let Some(api) = api.as_ref().filter(|_| is_new) {
                 create::create(api, table, progress).await?;
-                items = if has_items(table) { create::fill(api, table, progress).await? } else { 0 };
+                if count > 0 {
+                    create::fill(api, table, progress).await?;
+                }
             }
             progress.finish();
+            let items = if is_new { count } else { 0 };
             let sentence = match (is_new, self.dry_run) {
-                (false, _) if has_items(table) => format!("the table {name} exists, and gets no items"),
+                (false, _) if count > 0 => format!("the table {name} exists, and gets no items"),
                 (false, _) => format!("the table {name} exists"),
                 (true, true) => format!("would create the table {name}: {}", summary(table, items)),
                 (true, false) => format!("created the table {name}: {}", summary(table, items)),
             };
             (!self.output.json()).then(|| output::line(inert(&sentence))).transpose()?;
-            results.push(json!({ "table": name, "created": is_new && !self.dry_run, "items": items, "definition": table.settings }));
+            let created = is_new && !self.dry_run;
+            results.push(json!({ "table": name, "created": created, "items": items, "definition": table.settings }));
         }
         Ok(results)
     }

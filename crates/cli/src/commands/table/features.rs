@@ -54,7 +54,8 @@ fn index(text: &str) -> Result<Index, &'static str> {
 
 impl Index {
     pub fn definition(&self) -> Value {
-        json!({ "IndexName": self.name, "KeySchema": key_schema(&self.keys), "Projection": { "ProjectionType": "ALL" } })
+        let keys = key_schema(&self.keys);
+        json!({ "IndexName": self.name, "KeySchema": keys, "Projection": { "ProjectionType": "ALL" } })
     }
 }
 

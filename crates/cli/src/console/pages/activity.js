@@ -3,7 +3,7 @@
 import { call, repeat } from "./api.js";
 import { chart } from "./chart.js";
 import { bar, card, failure, h, heading, muted, notice, pill, refresh, table } from "./dom.js";
-import { compare, counted, number } from "./format.js";
+import { compare, number } from "./format.js";
 
 /**
  * @typedef {Record<"failed" | "rejected" | "throttled", number> & {calls: Record<string, number>}} Traffic
@@ -81,12 +81,13 @@ function charts() {
   };
   /** @type {(name: typeof MISHAPS[number], tone: string) => any} */
   const mishaps = (name, tone) => series(name, tone, (traffic, seconds) => traffic[name] / seconds);
+  const wrong = { ...mishaps("rejected", "second"), name: "invalid or denied" };
   const times = spans.map((span) => span.to);
   const median = series("p50", "second", (traffic) => quantileMs(traffic, 0.5));
   return [
     chart("Requests a second", times, [series("all", "main", (traffic, seconds) => callsOf(traffic) / seconds)]),
     chart("Latency in ms", times, [median, series("p99", "main", (traffic) => quantileMs(traffic, 0.99))]),
-    chart("Errors a second", times, [mishaps("rejected", "second"), mishaps("failed", "bad")]),
+    chart("Errors a second", times, [wrong, mishaps("failed", "bad")]),
     chart("Throttled requests a second", times, [mishaps("throttled", "warn")]),
   ];
 }
@@ -112,7 +113,6 @@ function taskCard({ nodes, not_listed }) {
     rows.length > 0 && table(["Task", "Table", "Node", "State", "Progress", "Note"], rows),
     muted(!rows.length && "No task works now. ", resting.length > 0 && `Resting: ${resting.join(", ")}.`),
     not_listed.length > 0 && notice("warn", `No list from ${not_listed.map((node) => node.id).join(", ")}.`),
-    muted(`Asked ${counted(nodes.length, "node")}.`),
   );
 }
 
@@ -126,6 +126,6 @@ export async function activityView({ signal }) {
     update();
     repeat(update === draw ? PAUSE_MS / 2 : PAUSE_MS, signal, update);
   }
-  const below = "Reads and writes of all tables and buckets since you opened the console. A rejected one was wrong.";
+  const below = "The reads and writes of all tables and buckets, since you opened the console";
   return [heading("Activity", { below }), figures, tasks];
 }

@@ -15,10 +15,10 @@ function svg(tag, attributes, ...children) {
   return element;
 }
 
-/** @type {(value: number) => number} The next of 1, 2, 5, 10, 20 and so on. */
+/** @type {(value: number) => number} The next round number. */
 function roundedUp(value) {
   const power = 10 ** Math.floor(Math.log10(Math.max(value, 1)));
-  return power * ([1, 2, 5].find((step) => step * power >= value) ?? 10);
+  return power * ([1, 2, 3, 4, 6, 8].find((step) => step * power >= value) ?? 10);
 }
 
 /** @type {(title: string, times: number[], series: Series[]) => HTMLElement} */

@@ -76,7 +76,7 @@ export function brief(value, isNested = false) {
   if (type === "L") return `[${some(inner, (its) => brief(its, true))}]`;
   if (Array.isArray(inner)) return `<<${some(inner, (its) => brief({ [type[0]]: its }, true))}>>`;
   if (type === "B") return `base64:${inner}`;
-  const isUnclear = () => /^$|^[\s"{[<]|\s$|^base64:|^(true|false|null)$/.test(inner) || NUMBER.test(inner);
+  const isUnclear = () => /^$|^[\s"{[]|\s$|^<<|^base64:|^(true|false|null)$/.test(inner) || NUMBER.test(inner);
   if (type === "S" && (isNested || isUnclear())) return JSON.stringify(inner);
   return type === "NULL" ? "null" : String(inner);
 }

@@ -1,9 +1,9 @@
 // What a table has besides its items: indexes, TTL, stream, the times that can be restored, and tags. It also deletes
 // the table.
 
-import { dynamodb, go, href } from "./api.js";
+import { dynamodb, go, href, repeat } from "./api.js";
 import { formFor, newIndexForm } from "./define.js";
-import { action, card, code, facts, field, h, muted, row, statePill, table, toast } from "./dom.js";
+import { action, card, code, facts, field, fill, h, muted, row, statePill, table, toast } from "./dom.js";
 import { line, words } from "./format.js";
 import { indexesOf, keyNames, typeOf } from "./items.js";
 
@@ -14,8 +14,11 @@ export function keyText(owner, of, kind) {
   return keyNames(of, kind).map((name) => `${line(name)} (${typeOf(owner, name)})`).join(", ") || "–";
 }
 
-/** @type {(owner: Table, mayWrite: boolean) => HTMLElement} */
-function indexCard(owner, mayWrite) {
+/** @type {(text: string) => HTMLElement} A line breaks only between its words. */
+const command = (text) => h("span", "command", ...text.split(/(?<= )/).map(code));
+
+/** @type {(owner: Table, mayWrite: boolean, signal: AbortSignal) => HTMLElement} */
+function indexCard(owner, mayWrite, signal) {
   const [{ TableName }, report] = [owner, h("div", "stack")];
   /** @type {(IndexName: string) => HTMLElement} */
   const remover = (IndexName) => {
@@ -27,7 +30,8 @@ function indexCard(owner, mayWrite) {
     };
     return Object.assign(action("Delete", report, remove, "bad"), { ariaLabel: `Delete ${IndexName}` });
   };
-  const rows = indexesOf(owner).map((index) => [
+  /** @type {(index: import("./items.js").Index) => import("./dom.js").Child[]} */
+  const cells = (index) => [
     h("a", { href: href(["tables", TableName], { index: index.IndexName }) }, index.IndexName),
     index.IndexStatus ? "global" : "local",
     keyText(owner, index, "HASH"),
@@ -35,9 +39,16 @@ function indexCard(owner, mayWrite) {
     index.Projection.NonKeyAttributes?.join(", ") ?? words(index.Projection.ProjectionType),
     statePill(words(index.IndexStatus ?? "ACTIVE")),
     mayWrite && index.IndexStatus && remover(index.IndexName),
-  ]);
-  const columns = ["Name", "Kind", "Partition key", "Sort key", "Attributes", "State", ""];
-  return card("Indexes", rows.length ? table(columns, rows) : muted("None."), report, mayWrite && newIndexForm(owner));
+  ];
+  const [columns, list] = [["Name", "Kind", "Partition key", "Sort key", "Attributes", "State", ""], h("div")];
+  const draw = () => fill(list, indexesOf(owner).length ? table(columns, indexesOf(owner).map(cells)) : muted("None."));
+  const filling = () => indexesOf(owner).filter((index) => index.IndexStatus === "CREATING").length;
+  repeat(2000, signal, async () => {
+    const before = filling();
+    if (before) owner = (await dynamodb("DescribeTable", { TableName }, signal).catch(() => ({}))).Table ?? owner;
+    if (filling() !== before) draw();
+  });
+  return card("Indexes", draw(), report, mayWrite && newIndexForm(owner));
 }
 
 /** @type {(owner: Table, attribute: string | undefined, mayWrite: boolean) => HTMLElement} */
@@ -58,12 +69,12 @@ function expiryCard({ TableName }, attribute, mayWrite) {
 /** @type {(owner: Table) => HTMLElement} */
 function streamCard({ TableName, StreamSpecification: stream, LatestStreamArn = "" }) {
   if (!stream?.StreamEnabled) return card("Stream", off(TableName, "--stream"));
-  const [records, watch] = [words(stream.StreamViewType), code(`dynamo watch --table ${TableName}`)];
+  const [records, watch] = [words(stream.StreamViewType), command(`dynamo watch --table ${TableName}`)];
   return card("Stream", facts([["Records have", records], ["Follow it with", watch], ["ARN", code(LatestStreamArn)]]));
 }
 
 /** @type {(name: string, flag: string) => HTMLElement} */
-const off = (name, flag) => muted("Off. Switch it on with ", code(`dynamo table update ${name} ${flag}`), ".");
+const off = (name, flag) => muted("Off. Switch it on with", command(`dynamo table update ${name} ${flag}`));
 
 /** @type {(owner: Table, recovery: Record<string, number | undefined>) => HTMLElement} */
 function recoveryCard({ TableName }, recovery) {
@@ -71,14 +82,14 @@ function recoveryCard({ TableName }, recovery) {
   if (!days) return card("Recovery", off(TableName, "--recovery"));
   if (!first || !last) return card("Recovery", muted("On. The archive has nothing of this table yet."));
   const [from, to] = [first, last].map((seconds) => new Date(Math.round(1000 * seconds)).toISOString());
-  const restore = code(`dynamo table restore ${TableName} --to NAME --at ${to}`);
+  const restore = command(`dynamo table restore ${TableName} --to NAME --at ${to}`);
   return card("Recovery", facts([["Any time from", from], ["to", to], ["Restore it with", restore]]));
 }
 
 /** @type {(owner: Table) => HTMLElement} */
 function deletionCard({ TableName, DeletionProtectionEnabled }) {
-  const release = code(`dynamo table update ${TableName} --no-protect`);
-  if (DeletionProtectionEnabled) return card("Deletion", muted("The table is protected until you run ", release, "."));
+  const release = command(`dynamo table update ${TableName} --no-protect`);
+  if (DeletionProtectionEnabled) return card("Deletion", muted("The table is protected until you run", release));
   const [input, report] = [h("input"), h("div", "stack")];
   const remove = async () => {
     if (input.value.trim() !== TableName) throw new Error(`nothing was deleted: type ${TableName} first`);
@@ -103,7 +114,7 @@ export async function settingsCards(own, mayWrite, signal) {
   const recovery = backups.ContinuousBackupsDescription?.PointInTimeRecoveryDescription;
   const history = recovery ? recoveryCard(own, recovery) : card("Recovery", muted(backups.problem));
   return [
-    indexCard(own, mayWrite),
+    indexCard(own, mayWrite, signal),
     h("div", "columns", expiryCard(own, expiry.AttributeName, mayWrite), streamCard(own), history),
     h("div", "columns", card("Tags", tags.length ? facts(tags) : muted("None.")), mayWrite && deletionCard(own)),
   ];

@@ -123,7 +123,7 @@ fn the_faults_of_riak_do_not_occur() {
     }
 }
 
-/// As in riak_dt 98. docs/using/TYPES.md states this limit.
+/// As in riak_dt 98. docs/using/BUCKETS.md#sets-maps-and-counters states this limit.
 #[test]
 fn a_delete_leaves_the_whole_share_of_an_actor_that_has_added_since() {
     let steps = [At(0, Increment(5)), At(1, Increment(70)), Merge(0, 1), Read(1), At(1, Clear), At(0, Increment(1))];

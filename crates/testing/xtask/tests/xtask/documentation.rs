@@ -79,7 +79,7 @@ fn every_file_that_a_page_names_is_there() {
         let missing: Vec<_> = named_files(&text(page)).into_iter().filter(|name| !is_there(name)).collect();
         assert!(missing.is_empty(), "{page} names {missing:?}");
     }
-    assert!(named_files(&text("docs/internals/PROTOCOL.md")).len() > 10);
+    assert!(named_files(&text("docs/internals/ARCHITECTURE.md")).len() > 10);
 }
 
 /// The string literals of a source file that are single words in CamelCase, without those of its tests.

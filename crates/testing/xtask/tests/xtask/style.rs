@@ -63,6 +63,10 @@ fn anchor(heading: &str) -> String {
     kept.map(|letter| if letter == ' ' { '-' } else { letter }).collect()
 }
 
+fn anchors(page: &str) -> BTreeSet<String> {
+    prose(page).filter(|(_, line)| line.starts_with('#')).map(|(_, line)| anchor(line)).collect()
+}
+
 /// What the links of a line lead to.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target)
@@ -85,9 +89,6 @@ fn resolved(path: &Path) -> PathBuf {
 fn links_of_pages_lead_to_files_and_headings() {
     let pages: BTreeMap<PathBuf, String> =
         files("*.md").into_iter().map(|name| (name.clone(), fs::read_to_string(top().join(name)).unwrap())).collect();
-    let anchors = |page: &str| -> BTreeSet<String> {
-        prose(page).filter(|(_, line)| line.starts_with('#')).map(|(_, line)| anchor(line)).collect()
-    };
     let (mut broken, mut seen) = (Vec::new(), 0);
     for (name, page) in &pages {
         for (number, line) in prose(page) {
@@ -106,4 +107,45 @@ fn links_of_pages_lead_to_files_and_headings() {
     }
     assert!(seen > 100, "only {seen} links were found");
     assert!(broken.is_empty(), "these links lead nowhere:\n{}", broken.join("\n"));
+}
+
+/// Messages, alerts, comments and manifests name a page from the top of the repository.
+#[test]
+fn pages_that_other_files_name_are_there_with_their_headings() {
+    let (mut broken, mut seen) = (Vec::new(), 0);
+    let is_recorded = |name: &PathBuf| name.iter().any(|part| part == "fixtures" || part == "stored");
+    for name in files("*").into_iter().filter(|name| !is_recorded(name) && !name.ends_with(file!())) {
+        let text = fs::read_to_string(top().join(&name)).unwrap_or_default();
+        for word in text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"/.#_-".contains(letter)) {
+            let Some((page, heading)) = word.find("docs/").and_then(|at| word[at..].split_once(".md")) else {
+                continue;
+            };
+            let heading = heading.trim_end_matches('.').strip_prefix('#');
+            let page = fs::read_to_string(top().join(format!("{page}.md")));
+            seen += 1;
+            if !page.is_ok_and(|page| heading.is_none_or(|heading| anchors(&page).contains(heading))) {
+                broken.push(format!("{}: {word}", name.display()));
+            }
+        }
+    }
+    assert!(seen > 100, "only {seen} names of pages were found");
+    assert!(broken.is_empty(), "these lead nowhere:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn each_alert_links_its_runbook_and_the_index_links_each_page() {
+    let text = |path: &str| fs::read_to_string(top().join(path)).unwrap();
+    let rules = text("charts/dynamo-operator/alerts/rules.yaml");
+    let alerts = Vec::from_iter(rules.split("- alert: ").skip(1));
+    assert!(alerts.len() > 30, "the rules were not understood");
+    for alert in alerts {
+        let name = alert.lines().next().unwrap().to_lowercase();
+        let link = format!("/docs/operating/ALERTS.md#{name}");
+        assert!(alert.lines().any(|line| line.contains("runbook_url:") && line.ends_with(&link)), "{name}");
+    }
+    let index = text("docs/README.md");
+    for page in files("docs/*.md").iter().filter(|page| !page.ends_with("README.md")) {
+        let link = format!("]({})", page.strip_prefix("docs").unwrap().display());
+        assert!(index.contains(&link), "docs/README.md lacks {}", page.display());
+    }
 }

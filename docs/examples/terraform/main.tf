@@ -2,7 +2,7 @@
 
 variable "endpoint" {
   type    = string
-  default = "http://127.0.0.1:61400"
+  default = "http://127.0.0.1:65500"
 }
 
 provider "aws" {

@@ -9,7 +9,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, value::RawValue};
 
 use super::sheet::{Declared, TYPES};
-use crate::{input::Text, plain};
+use crate::{input::Text, line::without_line, plain};
 
 /// What one JSON object of the input holds.
 pub enum Document {
@@ -88,7 +88,15 @@ impl Document {
             return Self::Page { items, is_last: last_evaluated_key.or(next_token).is_none() };
         }
         let whole = || serde_json::from_slice(json).map(|BatchWrite { request_items }| request_items);
-        serde_json::from_slice(json).or_else(|_| whole()).map_or_else(|_| Self::Line(text.clone()), Self::of_writes)
+        match serde_json::from_slice(json).or_else(|_| whole()) {
+            Ok(tables) => Self::of_writes(tables),
+            // The reader of lines would stop at the first attribute of plain JSON, and blame that.
+            Err(_) if declared.is_some() && !json.starts_with(br#"{"Item":"#) => {
+                let invalid = |why: serde_json::Error| format!("it is not JSON: {}", without_line(&why.to_string()));
+                Self::Line(serde_json::from_slice::<IgnoredAny>(json).map_err(invalid).and(text))
+            }
+            Err(_) => Self::Line(text),
+        }
     }
 
     fn of_writes(tables: RequestItems) -> Self {
@@ -114,6 +122,13 @@ fn line_of(item: &[u8]) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn plain_json_with_a_trailing_comma_is_refused_for_that() {
+        let declared = Declared::of_keys(&[("id".to_owned(), "S".to_owned())]);
+        let Document::Line(Err(why)) = Document::of(Ok(r#"{"id":"a",}"#.into()), declared.as_ref()) else { panic!() };
+        assert_eq!(why, "it is not JSON: key must be a string at column 11");
+    }
 
     #[test]
     fn no_document_causes_a_panic() {

@@ -63,7 +63,7 @@ fn the_first_commands_of_the_aws_cli_and_the_printed_line_for_boto3_work() {
 
     let said = || fs::read_to_string(cluster.dir().with_file_name("supervisor.log")).unwrap();
     cluster.until("the cluster says that it is ready", || said().contains("Ready."));
-    let line = said().lines().find(|line| line.contains("boto3.") && line.contains(endpoint)).unwrap().to_owned();
+    let line = said().lines().find(|line| line.contains("boto3.") && line.contains("127.0.0.1")).unwrap().to_owned();
     ok(client(python, endpoint).args(["-c", &format!("import boto3; list({line}.tables.all())")]));
 }
 

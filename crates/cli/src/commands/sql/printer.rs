@@ -104,7 +104,11 @@ impl Printer {
         let table = output::table(&header, &[], rows.clone());
         let width = table.column_max_content_widths().iter().map(|width| usize::from(*width) + 2).sum::<usize>();
         // Padding all rows to one long cell would multiply the output.
-        if table.width().map_or(width <= 2000, |terminal| width <= usize::from(terminal) + 2) {
+        if table
+            .width()
+            .filter(|columns| *columns > 0)
+            .map_or(width <= 2000, |terminal| width <= usize::from(terminal) + 2)
+        {
             return if columns.is_empty() { Ok(()) } else { output::print_table(&table) };
         }
         rows.iter().try_for_each(|row| {

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # The Twitter example follows in transactions and finds tweets through an index, while nodes die and the cluster grows.
 # subject: docs/examples/twitter/twitter.py e2e/lib/twitter_client.py e2e/lib/boto3.sh
-# subject: crates/protocol/database/src/transactions/coordinator.rs crates/protocol/database/src/indexes/sender.rs
+# subject: crates/protocol/database/src/transactions/coordinator.rs crates/protocol/database/src/delivery/sender.rs
 
 # In a round, each user has a tweet and a follow or an unfollow acknowledged.
 rounds() { (k logs deployment/web 2>/dev/null || true) | awk '$1 == "round" { last = $2 } END { print last + 0 }'; }

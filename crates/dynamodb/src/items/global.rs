@@ -1,7 +1,7 @@
 //! What is special about a `Query` or a `Scan` of a global index: what it refuses, and keys of several attributes.
 
 use bytes::Bytes;
-use dynamo_database::{definition::Consumer, indexes::catch_up_index};
+use dynamo_database::{definition::Consumer, delivery::catch_up_index};
 use dynamo_item::{PageSize, Query};
 
 use super::{

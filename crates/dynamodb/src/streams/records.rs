@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_database::{
-    indexes::catch_up_shard,
+    delivery::catch_up_shard,
     streams::{Shard, about_now_ms, ended::Readable, shards},
 };
 use dynamo_item::{

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_admission::Access;
-use dynamo_database::{backend::Feature, catalog, definition::Definition, indexes::catch_up_index, streams};
+use dynamo_database::{backend::Feature, catalog, definition::Definition, delivery::catch_up_index, streams};
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
 

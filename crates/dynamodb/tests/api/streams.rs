@@ -281,7 +281,9 @@ fn the_stream_of_a_deleted_table_goes_early_only_on_full_disks() {
     node.state().is_full = true;
     node.sweep(MINUTE_MS);
     node.refuses("DescribeStream", json!({"StreamArn": arn}), "ResourceNotFound");
-    assert!(node.state().items.iter().all(|((_, table), items)| !table.is_stream() || items.is_empty()));
+    assert!(
+        node.state().items.iter().all(|((_, table), items)| !table.is(dynamo_item::Reader::Stream) || items.is_empty())
+    );
 }
 
 #[long]
@@ -312,7 +314,13 @@ fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
     assert!(all["StreamDescription"]["Shards"].as_array().unwrap().iter().filter(|it| is_open(it)).count() <= 16);
     node.sweep(20 * MINUTE_MS);
     assert_eq!(Vec::from_iter(shards(&node, &arn).iter().map(is_open)), [true]);
-    let stored = node.state().items.iter().filter(|((_, table), _)| table.is_stream()).flat_map(|(_, it)| it).count();
+    let stored = node
+        .state()
+        .items
+        .iter()
+        .filter(|((_, table), _)| table.is(dynamo_item::Reader::Stream))
+        .flat_map(|(_, it)| it)
+        .count();
     assert_eq!(stored, 1);
     node.put(item("a", 1, 7));
     node.keep_indexes(500);

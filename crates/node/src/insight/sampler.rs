@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_dynamodb::KeySpace;
-use dynamo_item::{Action, Mutation, Request, Response, TableId, partition_of, transaction::Step};
+use dynamo_item::{Action, Mutation, Reader, Request, Response, TableId, partition_of, transaction::Step};
 use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_wire::v1::{ErrorCode, HotKey, NodeSample};
 use parking_lot::Mutex;
@@ -105,7 +105,7 @@ impl Sampler {
     }
 
     fn count(&self, dataset: TableId, key: &[u8], usage: Usage) {
-        if !dataset.is_bucket() && !dataset.is_dynamodb() && !dataset.is_index() {
+        if !dataset.is_bucket() && !dataset.is_dynamodb() && !dataset.is(Reader::Index) {
             return;
         }
         let mut batch = self.batches[OWN_BATCH.with(|own| *own)].lock();

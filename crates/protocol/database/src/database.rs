@@ -3,12 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_item::log::Logged;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 
 use crate::{
     TableSchema,
     catalog::Catalog,
-    indexes::{Indexes, OwnWrites},
+    delivery::Delivery,
+    indexes::{Checker, OwnWrites},
     tasks::{TaskBackend, TaskReport, Tasks, Worked},
 };
 
@@ -20,39 +21,41 @@ pub struct Database<S> {
     /// What this node's clients have lately changed in global indexes.
     pub own_writes: OwnWrites,
     tasks: Tasks<S>,
-    indexes: Indexes<S>,
+    delivery: Delivery<S>,
+    checker: Checker,
 }
 
 impl<S> Default for Database<S> {
     fn default() -> Self {
-        let (catalog, own_writes, tasks, indexes) = Default::default();
-        Database { catalog, own_writes, tasks, indexes }
+        let (catalog, own_writes, tasks, delivery, checker) = Default::default();
+        Database { catalog, own_writes, tasks, delivery, checker }
     }
 }
 
 impl<S: TableSchema> Database<S> {
     /// See [`Tasks::step`]. The node repeats this for as long as it serves tables.
     pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
-        self.tasks.step(&self.catalog, &self.indexes, backend)
+        self.tasks.step(&self.catalog, &self.delivery, backend)
     }
 
-    /// See [`Indexes::run`]. The node runs this once, beside the tasks.
+    /// Delivers the logs, and checks the indexes. It never ends. The node runs this once, beside the tasks.
     pub fn keep_indexes<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
-        self.indexes.run(&self.catalog, backend)
+        let (catalog, Self { delivery, checker, .. }) = (&self.catalog, self);
+        Box::pin(async move { _ = join(delivery.run(catalog, backend), checker.run(catalog, backend)).await })
     }
 
-    /// See [`Indexes::on_logged`].
+    /// See [`Delivery::on_logged`].
     pub fn on_logged(&self, logged: Logged, now_ms: u64) {
-        self.indexes.on_logged(logged, now_ms);
+        self.delivery.on_logged(logged, now_ms);
     }
 
-    /// See [`Indexes::take_repairs`].
+    /// For each table, the items that the checker has had repaired since the last call.
     pub fn take_repairs(&self) -> BTreeMap<Arc<str>, u64> {
-        self.indexes.take_repairs()
+        self.checker.take_repairs()
     }
 
     /// The node's background tasks.
     pub fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
-        [self.tasks.reports(), self.indexes.reports(now_ms)].concat()
+        [self.tasks.reports(), self.delivery.reports(now_ms), Vec::from_iter(self.checker.report())].concat()
     }
 }

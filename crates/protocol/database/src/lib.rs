@@ -9,7 +9,8 @@
 //! | [`backend`] | what this crate needs from its node |
 //! | [`definition`] | what is stored about a table |
 //! | [`catalog`] | creates, finds and deletes tables, and caches their definitions |
-//! | [`indexes`] | sends the entries of logs to global indexes and streams, and checks the indexes |
+//! | [`delivery`] | sends the entries of logs to global indexes and streams |
+//! | [`indexes`] | checks the indexes, and lets clients read their own writes there |
 //! | [`streams`] | begins and ends streams, replaces their shards, and reads their records |
 //! | [`archive`] | collects the entries of logs for the archiver, and replays them up to a time |
 //! | [`transactions`] | coordinates transactions, and lets other requests wait for them |
@@ -24,6 +25,7 @@ pub mod backend;
 pub mod catalog;
 mod database;
 pub mod definition;
+pub mod delivery;
 mod error;
 pub mod indexes;
 pub mod streams;

@@ -24,5 +24,5 @@ pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutatio
 pub use record::{IndexKey, Item};
 pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Read, Request, Response, partition_of};
 pub use stamp::{Ballot, Leadership, Stamp};
-pub use table_id::TableId;
+pub use table_id::{Reader, TableId};
 pub use write::{Draft, IfDamaged, write};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
 use crate::{
-    Condition, IsDeletion, Item, Mutation, Stamp, TableId,
+    Condition, IsDeletion, Item, Mutation, Reader, Stamp, TableId,
     codec::Codec,
     enum_codec,
     log::{
@@ -299,7 +299,7 @@ impl Action {
     pub fn reads(&self, table: TableId, mut found: impl FnMut(TableId, &Key)) {
         match self {
             Action::Deliver { shipments, .. } => {
-                for shipment in shipments.iter().filter(|shipment| !shipment.index.is_stream()) {
+                for shipment in shipments.iter().filter(|shipment| !shipment.index.is(Reader::Stream)) {
                     shipment.keys().for_each(|key| found(shipment.index, key));
                     found(shipment.index.positions(), &shipment.position_key());
                 }
@@ -411,8 +411,10 @@ impl Request {
                 Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),
             },
             Action::PastLocks(_) => false,
-            Action::Shard { .. } => self.table.is_stream(),
-            Action::Resolve(resolve) => resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.span.is_span()),
+            Action::Shard { .. } => self.table.is(Reader::Stream),
+            Action::Resolve(resolve) => {
+                resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.span.is(Reader::Span))
+            }
             Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => is_key(key),
             Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
             Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),

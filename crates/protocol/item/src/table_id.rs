@@ -22,6 +22,25 @@ use crate::struct_codec;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TableId(pub u64);
 
+/// The kinds of consumers of a log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reader {
+    /// A global index.
+    Index,
+    /// A [stream](crate::stream).
+    Stream,
+    /// A span of the [archive](crate::log::archive).
+    Span,
+}
+
+impl Reader {
+    /// Whether the log's leader sends it the entries. Only such a consumer holds up writes when it is behind. The
+    /// others ask for the entries, and lose their cursors instead.
+    pub fn is_fed(self) -> bool {
+        matches!(self, Self::Index | Self::Stream)
+    }
+}
+
 impl TableId {
     /// The table that holds the definitions of DynamoDB tables.
     pub const CATALOG: TableId = TableId(0);
@@ -85,19 +104,9 @@ impl TableId {
         Self::of_kind(Self::INDEX, random >> 8)
     }
 
-    /// Whether this is a global index.
-    pub fn is_index(self) -> bool {
-        self.kind() == Self::INDEX
-    }
-
     /// The id of a new [stream](crate::stream).
     pub fn of_stream(random: u64) -> TableId {
         Self::of_kind(Self::STREAM, random >> 8)
-    }
-
-    /// Whether this is a stream.
-    pub fn is_stream(self) -> bool {
-        self.kind() == Self::STREAM
     }
 
     /// The id of a new span of the [archive](crate::log::archive).
@@ -105,9 +114,19 @@ impl TableId {
         Self::of_kind(Self::SPAN, random >> 8)
     }
 
-    /// Whether this is a span.
-    pub fn is_span(self) -> bool {
-        self.kind() == Self::SPAN
+    /// The kind of consumer that has this id, if any.
+    pub fn reader(self) -> Option<Reader> {
+        match self.kind() {
+            Self::INDEX => Some(Reader::Index),
+            Self::STREAM => Some(Reader::Stream),
+            Self::SPAN => Some(Reader::Span),
+            _ => None,
+        }
+    }
+
+    /// Whether this is a consumer of that kind.
+    pub fn is(self, reader: Reader) -> bool {
+        self.reader() == Some(reader)
     }
 
     /// Whether this is a DynamoDB table.

@@ -2,8 +2,8 @@
 //! that counts as complete has all of these changes or none (docs/internals/TABLES.md, rule 12).
 
 use crate::{
-    Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Response,
-    Stamp, TableId, WallClock,
+    Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Reader,
+    Response, Stamp, TableId, WallClock,
     log::{self, Change, write::Appender},
     stream,
     transaction::{self, write::lock_on},
@@ -67,7 +67,7 @@ pub fn write<D: Draft>(
             Ok(Response::WrittenMany(applied))
         }
         Action::Log(action) => Ok(Response::Log(Box::new(log::write::act(draft, table, action)?))),
-        Action::Deliver { shipments, .. } if shipments.first().is_some_and(|first| first.index.is_stream()) => {
+        Action::Deliver { shipments, .. } if shipments.first().is_some_and(|first| first.index.is(Reader::Stream)) => {
             stream::write::deliver(draft, shipments).map(|()| Response::Delivered)
         }
         Action::Shard { id, change } => {
@@ -101,7 +101,7 @@ fn mutate<D: Draft>(
     };
     let old = draft.get(table, key, if_damaged)?;
     let Evaluated { decision, answer } = mutation.evaluate(old.as_ref(), evaluate);
-    let mut bytes = decision.checked_bytes()?;
+    let bytes = decision.checked_bytes()?;
     let new = match decision {
         Decision::Keep | Decision::Refuse => {
             return Ok((Response::Written { applied: false, version: old.map(|item| item.version), answer }, 0));
@@ -110,15 +110,44 @@ fn mutate<D: Draft>(
         Decision::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys }),
     };
     let version = new.as_ref().map(|item| item.version);
+    let cause = if matches!(mutation, Mutation::Expire(_)) { Cause::Expiry } else { Cause::Write };
+    let logged = apply_change(draft, table, log, key, [old, new], cause)?;
+    Ok((Response::Written { applied: true, version, answer }, bytes + logged))
+}
+
+/// Why an item changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Write,
+    Expiry,
+    /// An unlock. Its lock has had room in the log. Of a deleted table, only the log gets the change.
+    Commit {
+        time_us: u64,
+        is_dropped: bool,
+    },
+}
+
+/// Replaces the old item by the new one, and logs that. Returns the bytes of the values in the log's entry.
+pub(crate) fn apply_change<D: Draft>(
+    draft: &mut D,
+    table: TableId,
+    log: Option<&mut Appender>,
+    key: &Key,
+    [old, new]: [Option<Item>; 2],
+    cause: Cause,
+) -> Result<usize, D::Failure> {
+    let (is_dropped, mut bytes) = (matches!(cause, Cause::Commit { is_dropped: true, .. }), 0);
     if let Some(log) = log {
         let (old, new) = (old.map(|item| item.value), new.as_ref().map(|item| item.value.clone()));
-        if old != new {
-            bytes = 2 * bytes + old.as_ref().map_or(0, |old| old.len());
-            log.check_room(draft)?;
-            let (time_us, is_expiry) = (log.next_time(draft)?, matches!(mutation, Mutation::Expire(_)));
+        if old != new || is_dropped {
+            bytes = old.iter().chain(&new).map(|value| value.len()).sum();
+            let time_us = match cause {
+                Cause::Commit { time_us, .. } => time_us,
+                _ => log.check_room(draft).and_then(|()| log.next_time(draft))?,
+            };
+            let is_expiry = cause == Cause::Expiry;
             log.append_change(draft, Change { key: key.clone(), old, new, time_us, is_expiry })?;
         }
     }
-    draft.set(table, key, new)?;
-    Ok((Response::Written { applied: true, version, answer }, bytes))
+    if is_dropped { Ok(bytes) } else { draft.set(table, key, new).map(|()| bytes) }
 }

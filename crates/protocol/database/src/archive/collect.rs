@@ -16,8 +16,8 @@ use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use crate::{
     Backend, DatabaseError,
     backend::{CONCURRENCY, Feature, ResponseExt, eventual, send_all},
+    delivery::access::{LogAccess, Way},
     error::Result,
-    indexes::access::{LogAccess, Way},
 };
 
 /// An answer begins no further page of entries once it has read this much.

@@ -9,7 +9,7 @@ use dynamo_item::{Action, Item, Key, PageSize, TableId, log::LogAction, partitio
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 
-use super::{
+use crate::delivery::{
     access::{LogAccess, Way},
     shipping::{load_missing, send},
 };
@@ -37,7 +37,7 @@ const REST_MAX_MS: u64 = 6 * 60 * 60 * 1000;
 const FAILED_MS: u64 = 2000;
 
 #[derive(Default)]
-pub(super) struct Checker(Mutex<Findings>);
+pub(crate) struct Checker(Mutex<Findings>);
 
 #[derive(Default)]
 struct Findings {

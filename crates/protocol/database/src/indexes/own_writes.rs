@@ -10,7 +10,7 @@ use dynamo_item::{TableId, partition_of};
 use futures_util::{StreamExt, future::select, stream};
 use parking_lot::Mutex;
 
-use super::shipping::{Cargo, Target, load_missing, send};
+use crate::delivery::shipping::{Cargo, Target, load_missing, send};
 use crate::{
     Backend, TableSchema,
     backend::CONCURRENCY,

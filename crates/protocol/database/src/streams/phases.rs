@@ -11,11 +11,11 @@ use crate::{
     backend::CONCURRENCY,
     catalog::Catalog,
     definition::Table,
-    error::Result,
-    indexes::{
+    delivery::{
         access::{LogAccess, Way},
         shipping::drain,
     },
+    error::Result,
 };
 
 /// More steps than this are needed only if other calls switch the table's stream all the time.

@@ -12,8 +12,8 @@ use crate::{
     TableSchema,
     archive::desk::{self, ArchiverState},
     catalog::MARKER_MS,
+    delivery::access::{LogAccess, Way},
     error::Result,
-    indexes::access::{LogAccess, Way},
     streams::about_now_ms,
 };
 

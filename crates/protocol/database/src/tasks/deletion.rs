@@ -15,8 +15,8 @@ use crate::{
     backend::ResponseExt,
     catalog::{MARKER_MS, marker_key},
     definition::Table,
+    delivery::access::{LogAccess, Way},
     error::Result,
-    indexes::access::{LogAccess, Way},
 };
 
 /// About how many items one request of a purge deletes.

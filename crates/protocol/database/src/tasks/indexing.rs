@@ -15,8 +15,8 @@ use crate::{
     DatabaseError, TableSchema,
     backend::{CONCURRENCY, ResponseExt},
     definition::{Definition, Table},
+    delivery::access::{LogAccess, Way},
     error::Result,
-    indexes::access::{LogAccess, Way},
 };
 
 const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
@@ -77,7 +77,7 @@ impl<S: TableSchema> Fill<S> {
             return Ok(Step { next: Next::Rest(DONE_MS), ..Step::default() });
         };
         let left = |copied| Progress { left: turn.items.saturating_sub(copied) + others * turn.items, backlog: 0 };
-        if turn.indexes.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
+        if turn.delivery.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
         let pages = (turn.backend.bytes_per_s() / 2 / u64::from(PAGE.bytes)).clamp(*PAGES.start(), *PAGES.end()) as u32;

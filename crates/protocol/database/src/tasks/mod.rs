@@ -31,7 +31,7 @@ use self::{
     task::{Next, Step, Task, Turn},
 };
 use crate::{
-    DatabaseError, TableSchema, catalog::Catalog, definition::Table, error::Result, indexes::Indexes, streams::Stream,
+    DatabaseError, TableSchema, catalog::Catalog, definition::Table, delivery::Delivery, error::Result, streams::Stream,
 };
 
 /// The time between two surveys, and what each table adds to it.
@@ -138,16 +138,16 @@ impl<S: TableSchema> Tasks<S> {
     pub fn step<'a>(
         &'a self,
         catalog: &'a Catalog<S>,
-        indexes: &'a Indexes<S>,
+        delivery: &'a Delivery<S>,
         backend: &'a dyn TaskBackend,
     ) -> BoxFuture<'a, Worked> {
         Box::pin(async move {
             let surveyed = backend.now_ms() >= self.0.lock().survey_at_ms;
             let mut worked = Worked { surveyed, ..Worked::default() };
             if surveyed {
-                self.survey(catalog, indexes, backend).await;
+                self.survey(catalog, delivery, backend).await;
             } else {
-                let next = self.0.lock().next_turn(catalog, indexes, backend);
+                let next = self.0.lock().next_turn(catalog, delivery, backend);
                 if let Some((id, mut task, turn)) = next {
                     let result = task.step(&turn).await;
                     worked = self.0.lock().end_turn(id, task, result, backend.now_ms());
@@ -160,12 +160,12 @@ impl<S: TableSchema> Tasks<S> {
         })
     }
 
-    async fn survey(&self, catalog: &Catalog<S>, indexes: &Indexes<S>, backend: &dyn TaskBackend) {
+    async fn survey(&self, catalog: &Catalog<S>, delivery: &Delivery<S>, backend: &dyn TaskBackend) {
         let tables = catalog.read_all(backend).await;
         let last = std::mem::take(&mut self.0.lock().census);
         let census = survey::census(backend, last).await;
         for (leadership, log) in survey::logs_with_entries(&census) {
-            indexes.on_found(leadership.partition, leadership.chosen.ballot, log);
+            delivery.on_found(leadership.partition, leadership.chosen.ballot, log);
         }
 
         let mut schedule = self.0.lock();
@@ -235,7 +235,7 @@ impl<S: TableSchema> Schedule<S> {
     fn next_turn<'a>(
         &mut self,
         catalog: &'a Catalog<S>,
-        indexes: &'a Indexes<S>,
+        delivery: &'a Delivery<S>,
         backend: &'a dyn TaskBackend,
     ) -> Option<Begun<'a, S>> {
         loop {
@@ -248,7 +248,7 @@ impl<S: TableSchema> Schedule<S> {
             let slot = self.slots.get_mut(&id)?;
             let (table, items, knows_catalog) = (id.table, slot.items, self.knows_catalog);
             let units_on_node = self.units.get(&table).copied().unwrap_or(0);
-            let turn = Turn { catalog, indexes, backend, leadership, table, items, units_on_node, knows_catalog };
+            let turn = Turn { catalog, delivery, backend, leadership, table, items, units_on_node, knows_catalog };
             return Some((id, slot.task.take()?, turn));
         }
     }

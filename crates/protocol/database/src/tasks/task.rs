@@ -3,7 +3,7 @@
 use dynamo_item::{Action, Ballot, Error, Leadership, Request, Response, TableId};
 use futures_util::future::BoxFuture;
 
-use crate::{Backend, catalog::Catalog, error::Result, indexes::Indexes};
+use crate::{Backend, catalog::Catalog, delivery::Delivery, error::Result};
 
 /// What the deletion of an item counts for in the rate of background work.
 pub(super) const DELETION_BYTES: usize = 1024;
@@ -97,7 +97,7 @@ pub(super) trait Task<S>: Send {
 /// What a task knows during a step.
 pub(super) struct Turn<'a, S> {
     pub catalog: &'a Catalog<S>,
-    pub indexes: &'a Indexes<S>,
+    pub delivery: &'a Delivery<S>,
     pub backend: &'a dyn TaskBackend,
     pub leadership: Leadership,
     pub table: TableId,

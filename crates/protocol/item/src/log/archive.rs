@@ -9,7 +9,7 @@ use super::{
     CURSORS, Copying, Cursor, HEAD, LogState, decode,
     write::{load, store},
 };
-use crate::{Draft, IfDamaged, Key, TableId, enum_codec, struct_codec};
+use crate::{Draft, IfDamaged, Key, Reader, TableId, enum_codec, struct_codec};
 
 /// The key of the partition's clock, in [`TableId::CLOCKS`].
 pub const CLOCK: Key = Key { partition_key: Bytes::from_static(b"clock"), sort_key: Bytes::new() };
@@ -141,7 +141,7 @@ fn change_cursor<D: Draft>(
     let (list, last) = (&mut state.cursors.list, state.head.last);
     match step {
         CursorStep::Begin if !is_dropped && before.cursor(span).is_none() => {
-            list.retain(|cursor| !cursor.consumer.is_span());
+            list.retain(|cursor| !cursor.consumer.is(Reader::Span));
             list.push(Cursor { consumer: span, position: last, copying: Copying::Ended(last) });
             // Only spans rely on the log's clock, and the new one has no entry yet.
             if draft.clock().is_far_behind(state.head.clock_us) {

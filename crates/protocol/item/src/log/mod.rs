@@ -18,7 +18,7 @@ pub(crate) mod write;
 
 use bytes::Bytes;
 
-use crate::{Ballot, Error, Item, Key, TableId, codec::Codec, enum_codec, struct_codec};
+use crate::{Ballot, Error, Item, Key, Reader, TableId, codec::Codec, enum_codec, struct_codec};
 
 /// The leader refuses writes to a table while an index or a stream lacks this much of its log in the partition.
 pub const BYTES_MAX: u64 = 64 << 20;
@@ -245,11 +245,16 @@ impl LogState {
 
     /// The cursors of the archive.
     pub fn spans(&self) -> impl Iterator<Item = &Cursor> {
-        self.cursors.list.iter().filter(|cursor| cursor.consumer.is_span())
+        self.cursors.list.iter().filter(|cursor| cursor.consumer.is(Reader::Span))
     }
 }
 
 impl Cursor {
+    /// See [`Reader::is_fed`].
+    pub fn is_fed(&self) -> bool {
+        self.consumer.reader().is_some_and(Reader::is_fed)
+    }
+
     /// Whether the consumer has got each item that is older than the cursor.
     pub fn is_filled(&self) -> bool {
         matches!(self.copying, Copying::Ended(end) if end <= self.position)

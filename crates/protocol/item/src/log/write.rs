@@ -4,7 +4,7 @@ use super::{
     BYTES_MAX, CURSORS, Change, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, archive, decode,
     entry_key,
 };
-use crate::{Draft, Error, IfDamaged, Item, Key, TableId, codec::Codec};
+use crate::{Draft, Error, IfDamaged, Item, Key, Reader, TableId, codec::Codec};
 
 /// The entries that one write deletes, and about the bytes that it reads for this. Other writes wait meanwhile.
 const TRIM_ENTRIES_MAX: u64 = 512;
@@ -40,7 +40,7 @@ impl Appender {
         }
         let cursors: Cursors =
             draft.get(self.log, &CURSORS, IfDamaged::Fail)?.map(decode).transpose()?.unwrap_or_default();
-        let others = cursors.list.iter().filter(|cursor| !cursor.consumer.is_span()).map(|cursor| cursor.position);
+        let others = cursors.list.iter().filter(|cursor| cursor.is_fed()).map(|cursor| cursor.position);
         let slowest = others.chain(cursors.is_new.then_some(0)).min().unwrap_or(self.head.last);
         // It takes all entries for equally large, so that it need not read them.
         let (behind, entries) =
@@ -52,7 +52,7 @@ impl Appender {
     /// Whether the archive reads this log.
     pub fn is_archived<D: Draft>(&self, draft: &mut D) -> Result<bool, D::Failure> {
         let cursors = draft.get(self.log, &CURSORS, IfDamaged::Fail)?.map(decode::<Cursors>).transpose()?;
-        Ok(cursors.is_some_and(|cursors| cursors.list.iter().any(|cursor| cursor.consumer.is_span())))
+        Ok(cursors.is_some_and(|cursors| cursors.list.iter().any(|cursor| cursor.consumer.is(Reader::Span))))
     }
 
     /// The time for a change or a lock: the cluster's time, but above the log's clock and the partition's.
@@ -143,7 +143,7 @@ fn subscribe(state: &mut LogState, consumers: &[(TableId, bool)], has_items: boo
         let (position, copying) = match (is_as_old && state.cursors.is_new, has_items) {
             _ if state.cursor(consumer).is_some() => continue,
             (true, _) => (0, Copying::Ended(0)),
-            (false, true) if !consumer.is_stream() => (last, Copying::After(None)),
+            (false, true) if !consumer.is(Reader::Stream) => (last, Copying::After(None)),
             (false, _) => (last, Copying::Ended(last)),
         };
         state.cursors.list.push(Cursor { consumer, position, copying });

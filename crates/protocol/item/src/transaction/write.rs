@@ -6,9 +6,10 @@ use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending,
 use crate::{
     Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Response, Stamp, TableId,
     log::{
-        Change, decode,
+        decode,
         write::{Appender, store},
     },
+    write::{Cause, apply_change},
 };
 
 const HORIZON: Key = Key { partition_key: Bytes::from_static(b"horizon"), sort_key: Bytes::new() };
@@ -139,21 +140,14 @@ fn unlock<D: Draft>(
                 (Some(Item { version: draft.stamp(), value, index_keys }), us)
             }
         };
-        let (value, is_dropped) = (new.as_ref().map(|item| item.value.clone()), is_dropped(draft, *table));
-        bytes += value.as_ref().map_or(0, Bytes::len);
+        let (is_dropped, mut log) = (is_dropped(draft, *table), Appender::open(draft, *table)?);
         // The archive of a deleted table needs the change, or it would have half of the transaction.
-        if let Some(mut log) = Appender::open(draft, *table)?
-            && (!is_dropped || log.is_archived(draft)?)
-        {
-            let old = draft.get(*table, key, IfDamaged::Fail)?.map(|item| item.value);
-            bytes += old.as_ref().map_or(0, Bytes::len);
-            if old != value || is_dropped {
-                log.append_change(draft, Change { key: key.clone(), old, new: value, time_us, is_expiry: false })?;
-            }
+        if is_dropped && !log.as_ref().map_or(Ok(false), |log| log.is_archived(draft))? {
+            continue;
         }
-        if !is_dropped {
-            draft.set(*table, key, new)?;
-        }
+        let old = if log.is_some() { draft.get(*table, key, IfDamaged::Fail)? } else { None };
+        bytes += old.iter().chain(&new).map(|item| item.value.len()).sum::<usize>();
+        apply_change(draft, *table, log.as_mut(), key, [old, new], Cause::Commit { time_us, is_dropped })?;
     }
     Ok(Response::Unlocked { passed, ended })
 }

@@ -19,7 +19,7 @@ use dynamo_database::{
 };
 use dynamo_dynamodb::{Api, BoxFuture, Call, Operation, Outcome, Rights, Setting};
 use dynamo_item::{
-    Action, Error, Response, WallClock,
+    Action, Error, Reader, Response, WallClock,
     log::{LogAction, Logged},
     stream::ShardAction,
     transaction::{Decided, Step, Verdict},
@@ -257,7 +257,7 @@ impl Node {
 fn count(action: &Action) {
     match action {
         Action::Deliver { shipments, .. } if shipments.is_empty() => cover!("index.probed"),
-        Action::Deliver { shipments, .. } if shipments[0].index.is_stream() => cover!("stream.delivered"),
+        Action::Deliver { shipments, .. } if shipments[0].index.is(Reader::Stream) => cover!("stream.delivered"),
         Action::Deliver { .. } => cover!("index.delivered"),
         Action::Shard { change: ShardAction::Close, .. } => cover!("stream.shard_closed"),
         Action::Log(action) if matches!(**action, LogAction::Copy { .. }) => cover!("index.copied"),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use dynamo_dynamodb::evaluate;
 use dynamo_item::{
-    Action, Condition, Decision, Error, Item, Key, Mutation, Read, Request, Response, Stamp, TableId,
+    Action, Condition, Decision, Error, Item, Key, Mutation, Read, Reader, Request, Response, Stamp, TableId,
     codec::Codec,
     log::{self, Change, Entry, LogAction},
     stream::ShardAction,
@@ -58,7 +58,7 @@ impl Tamper {
                 shipments.iter_mut().zip(now_us << 16..).for_each(|(shipment, position)| shipment.position = position);
             }
             (BadTable::StreamTakesRepeats, Action::Deliver { shipments, .. }) => {
-                let records = shipments.iter_mut().filter(|shipment| shipment.index.is_stream());
+                let records = shipments.iter_mut().filter(|shipment| shipment.index.is(Reader::Stream));
                 records.zip(now_us << 16..).for_each(|(shipment, position)| shipment.position = position);
             }
             (BadTable::StreamChildInheritsNothing, Action::Shard { change: ShardAction::Create(sources), .. }) => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_item::{
-    Action, Key, Response, TableId,
+    Action, Key, Reader, Response, TableId,
     log::{Change, Entry, LogState, Shipment},
     partition_of,
 };
@@ -23,16 +23,16 @@ const WRITE_BYTES: usize = 1 << 20;
 
 /// A partition of the indexes, or a shard. A shard gets writes of its own, because it may be closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Target {
+pub(crate) struct Target {
     pub partition: u16,
     shard: Option<u64>,
 }
 
 /// Shipments by target. Those of one consumer and one log are in order.
-pub(super) type Cargo = BTreeMap<Target, Vec<Shipment>>;
+pub(crate) type Cargo = BTreeMap<Target, Vec<Shipment>>;
 
 /// Makes the shipments of one log for one consumer.
-pub(super) struct Packer<'a, S> {
+pub(crate) struct Packer<'a, S> {
     pub table: &'a Table<S>,
     pub partitions: PartitionCount,
     pub consumer: Consumer,
@@ -43,7 +43,7 @@ impl<S: TableSchema> Packer<'_, S> {
     /// What an entry means for the consumer, with the target of each shipment.
     pub fn pack(&self, position: u64, entry: &Entry) -> impl Iterator<Item = (Target, Shipment)> + use<S> {
         let shipments = match entry {
-            _ if !self.consumer.id.is_stream() => self.for_index(position, entry),
+            _ if !self.consumer.id.is(Reader::Stream) => self.for_index(position, entry),
             Entry::Changed(change) => [Some(self.for_stream(position, change)), None],
             Entry::Copied { .. } | Entry::Listed { .. } => [None, None],
         };
@@ -83,7 +83,7 @@ impl<S: TableSchema> Packer<'_, S> {
 
 /// Sends a write only when the one before has succeeded, because a target skips what is older than its position.
 /// Without shipments it finds out whether the target takes writes.
-pub(super) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>, uses_reserve: bool) -> Result<()> {
+pub(crate) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>, uses_reserve: bool) -> Result<()> {
     let mut rest = all.into_iter().peekable();
     loop {
         let (mut shipments, mut bytes) = (Vec::with_capacity(rest.len().min(WRITE_SHIPMENTS)), 0);
@@ -123,7 +123,7 @@ async fn load<S: TableSchema>(
 }
 
 /// What an index may lack of one log, for any node to send. Also returns whether that is all: it reads only one page.
-pub(super) async fn load_missing<S: TableSchema>(
+pub(crate) async fn load_missing<S: TableSchema>(
     backend: &dyn Backend,
     table: &Table<S>,
     consumer: Consumer,
@@ -137,7 +137,7 @@ pub(super) async fn load_missing<S: TableSchema>(
 }
 
 /// The entries of one log that a consumer may lack.
-pub(super) struct Backlog<'a, S> {
+pub(crate) struct Backlog<'a, S> {
     packer: Packer<'a, S>,
     after: u64,
     last: u64,

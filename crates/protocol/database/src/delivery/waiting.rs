@@ -12,7 +12,7 @@ use crate::Backend;
 
 /// Wakes one loop. It stays raised until the loop has noticed it.
 #[derive(Default)]
-pub(super) struct Signal {
+pub(crate) struct Signal {
     is_raised: AtomicBool,
     waker: AtomicWaker,
 }
@@ -34,7 +34,7 @@ impl Signal {
 }
 
 /// Collects results until none has come for a whole period of `patience_ms`. Also returns whether these are all.
-pub(super) async fn while_answered<T>(
+pub(crate) async fn while_answered<T>(
     backend: &dyn Backend,
     patience_ms: u64,
     mut results: BoxStream<'_, T>,

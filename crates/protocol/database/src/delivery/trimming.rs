@@ -40,12 +40,12 @@ impl<S: TableSchema> Work<'_, S> {
     pub async fn trim(&self) {
         for pass in 0.. {
             self.backend.sleep(EVERY_MS).await;
-            if self.indexes.state.lock().feeds.is_empty() {
+            if self.delivery.state.lock().feeds.is_empty() {
                 continue;
             }
             let trims = self.review(pass);
             // Also for the feeds whose pause after a failure has ended.
-            self.indexes.has_news.raise();
+            self.delivery.has_news.raise();
             let results = stream::iter(trims).map(|trim| self.carry_out(trim)).buffer_unordered(CONCURRENCY).boxed();
             while_answered(self.backend, PATIENCE_MS, results).await;
         }
@@ -57,7 +57,7 @@ impl<S: TableSchema> Work<'_, S> {
         let tables = self.catalog.pick(|_| true).into_iter();
         let versions: BTreeMap<_, _> = tables.map(|table| (table.id, table.version)).collect();
         let mut trims = Vec::new();
-        self.indexes.state.lock().feeds.retain(|id, feed| {
+        self.delivery.state.lock().feeds.retain(|id, feed| {
             let is_used = std::mem::take(&mut feed.is_used);
             if !led.contains(&(id.0, feed.ballot)) {
                 return is_used;
@@ -104,7 +104,7 @@ impl<S: TableSchema> Work<'_, S> {
 fn plan<S>(id: FeedId, Feed { ballot, sending, stored, .. }: &Feed<S>) -> Option<Trim<S>> {
     let sending = sending.as_ref()?;
     let (confirmed, mut positions, mut strangers) = (sending.confirmed(), Vec::new(), Vec::new());
-    for cursor in stored.cursors.list.iter().filter(|cursor| !cursor.consumer.is_span()) {
+    for cursor in stored.cursors.list.iter().filter(|cursor| cursor.is_fed()) {
         match sending.consumers.iter().any(|(consumer, _)| consumer.id == cursor.consumer) {
             true => positions.extend((cursor.position < confirmed).then_some((cursor.consumer, confirmed))),
             false => strangers.push(cursor.consumer),

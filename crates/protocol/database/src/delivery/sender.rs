@@ -81,7 +81,7 @@ impl<S: TableSchema> Work<'_, S> {
     pub async fn deliver(&self) {
         let (mut patience_ms, mut changed_ms) = (*PATIENCE_MS.start(), 0);
         loop {
-            self.indexes.has_news.wait().await;
+            self.delivery.has_news.wait().await;
             let (mut pause_ms, mut was_answered, full) = (0, true, self.backend.full_partitions());
             for uses_reserve in [false, true] {
                 let is_chosen = |partition| full.contains(&partition) == uses_reserve;
@@ -143,24 +143,24 @@ impl<S: TableSchema> Work<'_, S> {
             (entries, has_more) = (entries + read as u64, has_more || is_cut);
         }
         if failures.values().any(|why| *why == Error::ShardClosed.into()) {
-            self.indexes.has_stranger.raise();
+            self.delivery.has_stranger.raise();
         }
         if !failures.is_empty() {
-            self.indexes
+            self.delivery
                 .state
                 .lock()
                 .down
                 .extend(failures.into_iter().map(|(target, why)| ((target, uses_reserve), why)));
-            self.indexes.has_failure.raise();
+            self.delivery.has_failure.raise();
         }
-        self.indexes.has_news.raise();
+        self.delivery.has_news.raise();
         let longest_ms = (factor * (self.backend.now_ms() - began_ms)).clamp(PAUSE_MAX_MS, BUSY_PAUSE_MAX_MS);
         (if has_more { 0 } else { (entries * PAUSE_PER_ENTRY_MS).min(longest_ms) }, all_read && all_sent)
     }
 
     /// The feeds of the chosen partitions that have something to do, and the targets that are down for them.
     fn due(&self, uses_reserve: bool, is_chosen: &dyn Fn(u16) -> bool) -> (Vec<FeedId>, BTreeSet<Target>) {
-        let (now_ms, state) = (self.backend.now_ms(), self.indexes.state.lock());
+        let (now_ms, state) = (self.backend.now_ms(), self.delivery.state.lock());
         let down = state.down.keys().filter(|(_, its)| *its == uses_reserve).map(|(target, _)| *target).collect();
         let chosen = state.feeds.iter().filter(|((partition, _), _)| is_chosen(*partition));
         let due = chosen.filter(|(_, feed)| feed.retry_ms <= now_ms && feed.wants_turn(&down));
@@ -171,13 +171,13 @@ impl<S: TableSchema> Work<'_, S> {
 
     /// Changes a feed, unless it has ended.
     pub(super) fn with_feed<T>(&self, id: FeedId, ballot: Ballot, change: impl FnOnce(&mut Feed<S>) -> T) -> Option<T> {
-        self.indexes.state.lock().feeds.get_mut(&id).filter(|feed| feed.ballot == ballot).map(change)
+        self.delivery.state.lock().feeds.get_mut(&id).filter(|feed| feed.ballot == ballot).map(change)
     }
 
     async fn read(&self, id: FeedId, down: &BTreeSet<Target>, room: &Room) -> Option<Turn<S>> {
         let now_ms = self.backend.now_ms();
         let (ballot, sending, is_unsure) = {
-            let mut state = self.indexes.state.lock();
+            let mut state = self.delivery.state.lock();
             let feed = state.feeds.get_mut(&id)?;
             // Only the end of the turn takes this back, because the round may not wait for it.
             (feed.turn_ms, feed.retry_ms) = (now_ms, now_ms + RETRY_MS);
@@ -209,7 +209,7 @@ impl<S: TableSchema> Work<'_, S> {
             None => {
                 let Some(table) = self.catalog.pick(|table| table.id.log() == log).pop() else {
                     self.with_feed(id, ballot, |feed| feed.sending = None);
-                    self.indexes.has_stranger.raise();
+                    self.delivery.has_stranger.raise();
                     return Ok(None);
                 };
                 let stored = access(table.id).subscribe(&table.definition).await?;
@@ -266,17 +266,17 @@ impl<S: TableSchema> Work<'_, S> {
     /// Asks the targets that are down whether they take writes again.
     pub async fn probe_targets(&self) {
         loop {
-            self.indexes.has_failure.wait().await;
-            let down: Vec<_> = self.indexes.state.lock().down.keys().copied().collect();
+            self.delivery.has_failure.wait().await;
+            let down: Vec<_> = self.delivery.state.lock().down.keys().copied().collect();
             let probe = |way: (Target, bool)| async move {
                 (way, send(self.backend, way.0.partition, Vec::new(), way.1).await)
             };
             let mut results = stream::iter(down).map(probe).buffer_unordered(WRITES_IN_FLIGHT).boxed();
             while let Some((way, result)) = results.next().await {
-                let mut state = self.indexes.state.lock();
+                let mut state = self.delivery.state.lock();
                 state.down.remove(&way);
                 state.down.extend(result.clone().err().map(|error| (way, error)));
-                if result.is_ok() { self.indexes.has_news.raise() } else { self.indexes.has_failure.raise() }
+                if result.is_ok() { self.delivery.has_news.raise() } else { self.delivery.has_failure.raise() }
             }
             self.backend.sleep(AGAIN_MS).await;
         }
@@ -285,16 +285,16 @@ impl<S: TableSchema> Work<'_, S> {
     /// Reads the catalog when a new table or a new shard is needed before the next survey has found it.
     pub async fn learn_tables(&self) {
         loop {
-            self.indexes.has_stranger.wait().await;
+            self.delivery.has_stranger.wait().await;
             let known = self.catalog.read_all(self.backend).await.unwrap_or_default();
             let versions: BTreeMap<_, _> = known.iter().map(|table| (table.id.log(), table.version)).collect();
-            for ((_, log), feed) in &mut self.indexes.state.lock().feeds {
+            for ((_, log), feed) in &mut self.delivery.state.lock().feeds {
                 let used = feed.sending.as_ref().map(|sending| sending.table.version);
                 if versions.get(log).is_some_and(|version| used != Some(*version)) {
                     (feed.retry_ms, feed.is_outdated) = (0, true);
                 }
             }
-            self.indexes.has_news.raise();
+            self.delivery.has_news.raise();
             self.backend.sleep(AGAIN_MS).await;
         }
     }

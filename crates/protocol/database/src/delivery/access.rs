@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use crate::{Backend, backend::ResponseExt, definition::Definition, error::Result, tasks::TaskBackend};
 
 /// The size of one response, and of a usual page of entries.
-pub(super) const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
 /// A page has no more entries than one with entries of this size.
 const ENTRY_BYTES_MIN: usize = 512;
 /// A leader reads up to this many entries one by one. It has just written them, and a range would bypass its cache.

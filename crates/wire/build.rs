@@ -4,7 +4,7 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "dynamo/v1/kv.proto",
     "dynamo/v1/admin.proto",
     "dynamo/v1/tables.proto",
@@ -19,6 +19,7 @@ const FILES: [&str; 14] = [
     "dynamo/v1/insight.proto",
     "dynamo/v1/types.proto",
     "dynamo/v1/doors.proto",
+    "dynamo/v1/regions.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -2,7 +2,7 @@
 //!
 //! The first run installs them under `~/.cache`, which needs Java 17, Maven and micromamba.
 
-use std::{fs, os::unix::fs::symlink, process::Command};
+use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
 use dynamo_test_cluster::sdk::{check, client, cluster, endpoints, installed, ok, run};
 use dynamo_test_support::files::repository;
@@ -23,8 +23,10 @@ fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_kil
     });
 }
 
-#[test]
-fn opentofu_applies_the_example_and_then_plans_nothing() {
+const EXAMPLE: &str = include_str!("../../docs/examples/terraform/main.tf");
+
+/// Prepares a folder with the example. Returns a function that runs OpenTofu there.
+fn opentofu(dir: &Path, endpoint: &str) -> impl Fn(&str) -> String {
     let packages = ["opentofu=1.11.5", "terraform-provider-aws=6.46.0"];
     let tofu = installed("opentofu", &packages.join(" "), |folder| {
         let mut install = Command::new("micromamba");
@@ -32,27 +34,62 @@ fn opentofu_applies_the_example_and_then_plans_nothing() {
         run(install.arg(folder.join("env")).args(packages)).map(drop)
     });
     let tofu = tofu.join("env");
-    let (cluster, dir) = (cluster(3, &[]), tempfile::tempdir().unwrap());
-    let endpoint = &endpoints(&cluster)[0];
-    let example = include_str!("../../docs/examples/terraform/main.tf");
-    fs::write(dir.path().join("main.tf"), example).unwrap();
+    fs::write(dir.join("main.tf"), EXAMPLE).unwrap();
     // The provider has another address in the package than in OpenTofu's registry.
     let source = r#"{"terraform": {"required_providers": {"aws": {"source": "registry.terraform.io/hashicorp/aws"}}}}"#;
-    fs::write(dir.path().join("source.tf.json"), source).unwrap();
+    fs::write(dir.join("source.tf.json"), source).unwrap();
     let init = format!("init -plugin-dir={}", tofu.join("plugins").display());
-    let tofu = |line: &str| {
+    let tofu = move |line: &str| {
         let mut command = client(tofu.join("bin/tofu"), endpoint);
-        command.env("HOME", dir.path()).env("TF_VAR_endpoint", endpoint).env("TF_INPUT", "0");
+        command.env("HOME", dir).env("TF_VAR_endpoint", endpoint).env("TF_INPUT", "0");
         command.env("TF_CLI_ARGS", "-no-color");
-        ok(command.args(line.split(' ')).current_dir(dir.path()))
+        ok(command.args(line.split(' ')).current_dir(dir))
     };
-    tofu("fmt -check -diff");
     tofu(&init);
-    let converge = || ["apply -auto-approve", "plan -detailed-exitcode"].map(tofu);
+    tofu
+}
+
+#[test]
+fn opentofu_applies_the_example_and_then_plans_nothing() {
+    let (cluster, dir) = (cluster(3, &[]), tempfile::tempdir().unwrap());
+    let endpoint = &endpoints(&cluster)[0];
+    let tofu = opentofu(dir.path(), endpoint);
+    tofu("fmt -check -diff");
+    let converge = || ["apply -auto-approve", "plan -detailed-exitcode"].map(&tofu);
     converge();
     assert!(tofu("output -raw stream_arn").contains(":table/Orders/stream/"));
-    let changed = example.replace("NEW_AND_OLD_IMAGES", "KEYS_ONLY").replace("= 14", "= 3");
+    let changed = EXAMPLE.replace("NEW_AND_OLD_IMAGES", "KEYS_ONLY").replace("= 14", "= 3");
     fs::write(dir.path().join("main.tf"), changed).unwrap();
     assert!(converge()[0].contains("0 added, 1 changed, 0 destroyed"));
     assert!(tofu("destroy -auto-approve").contains("1 destroyed"));
+}
+
+#[test]
+fn opentofu_applies_a_replica_block_and_changes_only_that_regions_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let region = |own: &str, other: &str| {
+        let cluster =
+            cluster(1, &["--region", own, "--link", &format!("{other}={}", dir.path().join(other).display())]);
+        symlink(cluster.dir(), dir.path().join(own)).unwrap();
+        cluster
+    };
+    let (us, eu) = (region("us-east-1", "eu-west-1"), region("eu-west-1", "us-east-1"));
+    let endpoint = &endpoints(&us)[0];
+    let tofu = opentofu(dir.path(), endpoint);
+    for has_recovery in [true, false] {
+        let replica = format!(
+            "replica {{\nregion_name = \"eu-west-1\"\npropagate_tags = true\n\
+             point_in_time_recovery = {has_recovery}\n}}\n"
+        );
+        fs::write(dir.path().join("main.tf"), EXAMPLE.replace("ttl {", &(replica + "ttl {"))).unwrap();
+        tofu("apply -auto-approve");
+        tofu("plan -detailed-exitcode");
+        for (cluster, has_recovery) in [(&us, true), (&eu, has_recovery)] {
+            let table = cluster.json(&["table", "describe", "Orders"])["Table"].take();
+            assert_eq!(table["PointInTimeRecoverySpecification"]["PointInTimeRecoveryEnabled"], has_recovery);
+            assert_eq!(table["Tags"][0]["Value"], "shop");
+        }
+    }
+    assert!(tofu("destroy -auto-approve").contains("1 destroyed"));
+    eu.until("the replica is deleted", || !eu.ok(&["table", "list"]).contains("Orders"));
 }

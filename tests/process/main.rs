@@ -8,6 +8,7 @@ mod doors;
 mod dynamodb_port;
 mod dynamodb_tables;
 mod output;
+mod regions;
 mod tables;
 mod tasks;
 mod tour;

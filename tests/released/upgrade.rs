@@ -22,6 +22,7 @@ use dynamo_test_cluster::{
         sample::{self, Caller},
     },
     tables,
+    user::User,
 };
 use dynamo_test_support::processes::Signal;
 use serde_json::json;
@@ -206,4 +207,20 @@ fn transactions_that_stay_open_through_an_upgrade_or_the_way_back_end_whole() {
         }
     }
     ledger::check(&nodes, &api, &caller(new), &groups);
+}
+
+#[test]
+fn a_cluster_with_a_node_of_the_release_becomes_no_region_and_a_link_to_that_node_says_so() {
+    let (old, new, user) = (&*released::program(), Path::new(dynamo()), User::new());
+    let (nodes, other) = (Nodes::start_as(old, 3, &patient_settings(), None), Nodes::start(1));
+    ["node-1", "node-2"].into_iter().for_each(|name| restart_as(&nodes, name, new, None));
+    let replicate = |at: String, name: &str, link: String| {
+        user.start(&format!("replicate --endpoint {at} --via-endpoint --region {name} --link {link}"))
+    };
+    let mut own = replicate(nodes.endpoint("node-1"), "eu", format!("us={}", other.endpoint("node-1")));
+    let mut others = replicate(other.endpoint("node-1"), "us", format!("eu={}", nodes.endpoint("node-3")));
+    own.until_it_says("node-3");
+    others.until_it_says("runs a release without regions");
+    restart_as(&nodes, "node-3", new, None);
+    others.until_it_says("The link to eu works");
 }

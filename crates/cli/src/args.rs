@@ -107,6 +107,9 @@ pub struct Endpoint {
     /// Send every request through these nodes, not straight to one that has the key: for forwarded ports and proxies
     #[arg(long, env = "DYNAMO_VIA_ENDPOINT", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub via_endpoint: bool,
+    /// The zone in which this command runs. Requests go to its nodes first
+    #[arg(long = "from-zone", env = "DYNAMO_FROM_ZONE", value_name = "ZONE", hide_env_values = true)]
+    from_zone: Option<String>,
     /// In a box: commands are of about one size.
     #[command(flatten)]
     tls: Box<Tls>,
@@ -274,6 +277,11 @@ impl Endpoint {
         line
     }
 
+    /// The default routing, unless all requests have to pass the endpoints.
+    pub fn routing(&self) -> Routing {
+        if self.via_endpoint { Routing::Server } else { Routing::Coordinator }
+    }
+
     /// Connects with the default routing.
     pub async fn connect(&self) -> Result<Client, Failure> {
         self.connect_with(Routing::Coordinator).await
@@ -289,7 +297,10 @@ impl Endpoint {
     pub async fn reach(&self, routing: Routing) -> Result<(Config, Client), Failure> {
         let config = Config { routing: if self.via_endpoint { Routing::Server } else { routing }, ..self.config()? };
         let failure = match Client::connect(config.clone()).await {
-            Ok(client) => return Ok((config, client)),
+            Ok(client) => {
+                self.from_zone.iter().for_each(|zone| client.prefer_zone(zone));
+                return Ok((config, client));
+            }
             Err(error) if config.wants_tls => return Err(error.into()),
             Err(error) => Failure::from(error),
         };
@@ -378,6 +389,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("profile.json");
         let given = |tls: Tls| Endpoint {
+            from_zone: None,
             endpoint: None,
             via_endpoint: false,
             tls: Box::new(tls),

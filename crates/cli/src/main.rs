@@ -13,6 +13,7 @@ mod moment;
 mod output;
 mod patience;
 mod records;
+mod replicator;
 mod tables;
 mod typed;
 

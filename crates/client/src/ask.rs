@@ -2,7 +2,7 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::{Arc, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -42,6 +42,8 @@ pub(crate) struct Shared {
     endpoints: Vec<Arc<str>>,
     pub(crate) nodes: Nodes,
     map: ArcSwap<Map>,
+    /// The zone whose homes come first.
+    pub(crate) zone: OnceLock<String>,
     refresh: Mutex<Refresh>,
 }
 
@@ -54,7 +56,7 @@ impl Shared {
     pub(crate) fn new(config: Config, nodes: Nodes, map: Map) -> Self {
         let endpoints = config.endpoints.iter().map(|endpoint| endpoint.as_str().into()).collect();
         let refresh = Mutex::new(Refresh { running: false, not_before: Instant::now() });
-        Self { config, endpoints, nodes, map: ArcSwap::from_pointee(map), refresh }
+        Self { config, endpoints, nodes, map: ArcSwap::from_pointee(map), zone: OnceLock::new(), refresh }
     }
 
     pub(crate) fn map(&self) -> Guard<Arc<Map>> {
@@ -152,11 +154,12 @@ impl Shared {
         session.ask(request, Patience { silence, to_send, to_answer }).await
     }
 
-    /// The node to ask next: the key's homes in the order of preference, then the fallbacks, then the endpoints. Nodes
-    /// that have just failed come last.
+    /// The node to ask next: the key's home in the client's zone, its homes in the order of preference, then the
+    /// fallbacks, then the endpoints. Nodes that have just failed come last.
     fn next(&self, home: usize, key: &[u8], asked: &[Arc<str>]) -> Option<Arc<str>> {
         let map = self.map();
-        let first = || (home > 0).then(|| map.walk(key).nth(home)).flatten();
+        let near = || map.home_in(self.zone.get()?, key);
+        let first = || near().or_else(|| (home > 0).then(|| map.walk(key).nth(home)).flatten());
         let walk = (self.config.routing == Routing::Coordinator).then(|| first().into_iter().chain(map.walk(key)));
         let mut avoided = None;
         for address in walk.into_iter().flatten().chain(&self.endpoints) {

@@ -73,6 +73,12 @@ impl Client {
         Self { shared: self.shared.clone(), spreads_gets: true }
     }
 
+    /// Tells the client and all its clones in which zone it runs. Each request then goes first to its key's home
+    /// there. Only the first call has an effect.
+    pub fn prefer_zone(&self, zone: &str) {
+        self.shared.zone.get_or_init(|| zone.to_owned());
+    }
+
     /// The ring that the client has read last.
     pub fn ring(&self) -> Arc<Ring> {
         self.shared.map().ring.clone()

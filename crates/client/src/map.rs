@@ -83,7 +83,15 @@ impl Map {
         self.walk_partition(self.ring.partitions().partition_of(Position::of(key)))
     }
 
-    /// The same for a partition of the ring.
+    /// The known address of a key's first home in a zone.
+    pub(crate) fn home_in(&self, zone: &str, key: &[u8]) -> Option<&Arc<str>> {
+        let walk = self.ring.walk_ids(self.ring.partitions().partition_of(Position::of(key)));
+        let mut homes = walk[..self.ring.homes()].iter().map(|index| usize::from(*index));
+        let near = homes.find(|index| self.ring.members()[*index].zone == zone)?;
+        Some(&self.addresses[near]).filter(|address| !address.is_empty())
+    }
+
+    /// The known addresses of the nodes for a partition, in the order of [`Map::walk`].
     pub(crate) fn walk_partition(&self, partition: Partition) -> impl Iterator<Item = &Arc<str>> {
         let walk = self.ring.walk_ids(partition).iter().map(|index| &self.addresses[usize::from(*index)]);
         walk.filter(|address| !address.is_empty())

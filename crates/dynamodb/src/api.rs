@@ -17,7 +17,7 @@ use crate::{
     limits::Need,
     parameters,
     program::Touch,
-    recovery, streams, tables,
+    recovery, regions, streams, tables,
 };
 
 /// Only a node in trouble needs this long to deliver its logs.
@@ -52,6 +52,8 @@ pub struct Call<'a> {
 pub struct Setting<'a> {
     /// The region for which the client has signed. It appears in ARNs.
     pub region: &'a str,
+    /// Whether the region is from a signature. Only then may the call be meant for another region of its table.
+    pub is_signed: bool,
     /// The `Host` header, for `DescribeEndpoints`.
     pub host: &'a str,
     /// Whether the node's configuration declares this. Otherwise no description of a table shows an encryption.
@@ -63,7 +65,7 @@ pub struct Setting<'a> {
 impl<'a> Setting<'a> {
     /// For a call that does not come over HTTP.
     pub fn of_region(region: &'a str) -> Self {
-        Self { region, host: "", volumes_encrypted: false, allow_unused_attributes: false }
+        Self { region, is_signed: false, host: "", volumes_encrypted: false, allow_unused_attributes: false }
     }
 }
 
@@ -164,8 +166,13 @@ impl Context<'_> {
             Operation::BatchExecuteStatement => items::execute_batch(self).boxed(),
             Operation::ExecuteTransaction => items::execute_transaction(self).boxed(),
             operation if operation.is_of_streams() => streams::run(self).boxed(),
-            operation if operation.is_of_recovery() => recovery::run(self).boxed(),
-            _ => tables::run(self).boxed(),
+            operation => Box::pin(async move {
+                match regions::relay::run(self).await? {
+                    Some(answer) => Ok(answer),
+                    None if operation.is_of_recovery() => recovery::run(self).await,
+                    None => tables::run(self).await,
+                }
+            }),
         }
     }
 
@@ -189,7 +196,7 @@ impl Context<'_> {
             self.used.push(table.name.clone());
         }
         self.note_access(&table, access);
-        recovery::check_restored(&table).map(|()| table)
+        recovery::check_restored(&table).and(regions::check_open(&table)).map(|()| table)
     }
 
     /// Refuses a caller that lacks this access to a table.

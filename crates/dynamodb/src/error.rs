@@ -349,6 +349,7 @@ impl From<Error> for ApiError {
             Error::MayBeWritten | Error::Damaged | Error::NewerFormat => ErrorKind::Internal,
             Error::Overloaded | Error::Behind | Error::ShardClosed => ErrorKind::Throttling,
             Error::Invalid => ErrorKind::Validation,
+            Error::OtherGeneration => ErrorKind::InUse,
         };
         Self::new(kind, error.to_string())
     }

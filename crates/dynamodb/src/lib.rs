@@ -15,6 +15,7 @@
 //! | `limits` | the limits of keys and tables that a call has to keep |
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables`, [`streams`], [`recovery`] | the operations |
+//! | [`regions`] | the replicas of global tables |
 //! | [`portable`] | tables and items on their way into and out of backups and exports |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -34,6 +35,7 @@ pub mod portable;
 mod preview;
 mod program;
 pub mod recovery;
+pub mod regions;
 mod schema;
 pub mod signature;
 pub mod streams;

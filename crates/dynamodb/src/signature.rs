@@ -32,6 +32,7 @@ impl Secret {
     }
 
     /// The headers of a call to the path `/`, signed with the key `key_id`. `target` is its `X-Amz-Target`.
+    /// The region is `local`, so that the call is never relayed to another one.
     pub fn sign(
         &self,
         key_id: &str,
@@ -43,7 +44,7 @@ impl Secret {
         const JSON: &str = "application/x-amz-json-1.0";
         const NAMES: &str = "content-type;host;x-amz-date;x-amz-target";
         let date = basic_format(OffsetDateTime::UNIX_EPOCH + since_1970);
-        let scope = format!("{}/us-east-1/dynamodb/aws4_request", &date[..8]);
+        let scope = format!("{}/local/dynamodb/aws4_request", &date[..8]);
         let head = format!(
             "POST\n/\n\ncontent-type:{JSON}\nhost:{host}\nx-amz-date:{date}\nx-amz-target:{target}\n\n{NAMES}\n"
         );

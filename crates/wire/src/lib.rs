@@ -15,7 +15,9 @@ pub use types::{DataType, Fetched, Typed};
 
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
-pub const PEER_PROTOCOL: u32 = 9;
+pub const PEER_PROTOCOL: u32 = 10;
+/// The first version whose tables may have several regions.
+pub const PEER_PROTOCOL_REGIONS: u32 = 10;
 /// The first version whose leaders commit a transaction within one partition in one write.
 pub const PEER_PROTOCOL_AT_ONCE: u32 = 9;
 /// The first version that has sets, maps and counters.

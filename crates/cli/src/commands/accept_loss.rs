@@ -54,6 +54,15 @@ impl Command {
         if !self.output.json() {
             output::line(describe(&loss))?;
         }
+        let global = Vec::from_iter(super::region::global_tables(&client).await.into_iter().map(|(table, _)| table));
+        if !global.is_empty() {
+            dynamo_output::errln!(
+                "warning: accepting lets this region copy {} to the other regions. A disk that is more than a day old \
+                 can bring deleted items back in all of them. In that case first remove this region with \
+                 `dynamo region remove --force` in another one, delete the tables here, and add it again.",
+                global.join(", ")
+            );
+        }
         confirm::ask("Accept the loss? Backups then go on, and prune those from before it.", self.yes)?;
         client.accept_loss(&loss.id).await?;
         let ring_works = !loss.ring_frozen || has_majority(&client).await;

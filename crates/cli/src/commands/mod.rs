@@ -22,6 +22,8 @@ mod load;
 mod local;
 mod node;
 mod put;
+mod region;
+mod replicate;
 mod ring;
 mod sandbox;
 mod sql;
@@ -35,8 +37,8 @@ mod watch;
 /// The JSON of commands, which the console shows too.
 pub mod documents {
     pub use super::{
-        hot::document as hot, ring::status::document as progress, status::document as status, status::without_majority,
-        tasks::of_all as tasks,
+        hot::document as hot, region::status::of_cluster as regions, ring::status::document as progress,
+        status::document as status, status::without_majority, tasks::of_all as tasks,
     };
 }
 
@@ -74,6 +76,7 @@ const GROUPS: &help::Groups = &[
     ("Read and write one item or key", &["get", "put", "delete"]),
     ("Use buckets", &["bucket", "list", "update", "cart"]),
     ("Move and protect data", &["import", "export", "backup", "load", "verify"]),
+    ("Keep tables in several regions", &["region", "replicate"]),
     ("See what a cluster does", &["status", "console", "tasks", "hot", "bench"]),
     ("Change a cluster", &["node", "ring", "accept-loss"]),
     ("Set up a shell", &["completion"]),
@@ -112,6 +115,8 @@ enum Command {
     Export(export::Command),
     Import(import::Command),
     Backup(backup::Command),
+    Region(region::Command),
+    Replicate(replicate::Command),
     Cart(cart::Command),
     Bench(bench::Command),
     Completion(completion::Command),
@@ -180,6 +185,8 @@ impl Cli {
             Command::Export(command) => command.run().await,
             Command::Import(command) => command.run().await,
             Command::Backup(command) => command.run().await,
+            Command::Region(command) => command.run().await,
+            Command::Replicate(command) => command.run().await,
             Command::Cart(command) => command.run().await,
             Command::Bench(command) => command.run().await,
             Command::Completion(command) => command.run(),

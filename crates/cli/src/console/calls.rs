@@ -50,6 +50,7 @@ pub enum Call {
     /// How many partitions lack one.
     Majority,
     Tasks,
+    Regions,
     Buckets,
     Keys {
         bucket: String,
@@ -100,6 +101,7 @@ impl Call {
             | Self::Loads
             | Self::Majority
             | Self::Tasks
+            | Self::Regions
             | Self::Buckets
             | Self::Keys { .. }
             | Self::Get { .. }
@@ -141,6 +143,7 @@ impl Console {
                 documents::tasks(&self.client().await?, (config.routing == Routing::Server).then_some(config.endpoints))
                     .await?
             }
+            Call::Regions => documents::regions(&self.client().await?).await?,
             Call::Buckets => self.client().await?.list_buckets().await?.iter().map(dynamo_json::bucket).collect(),
             Call::Keys { bucket, prefix, cursor } => {
                 keys(&self.client().await?, &bucket, prefix, context_of(&cursor.unwrap_or_default())?).await?

@@ -61,6 +61,7 @@ const FILES: &[(&str, &str)] = embedded!(
     "define.js",
     "plain.js",
     "activity.js",
+    "regions.js",
     "chart.js",
     "search.js",
     "items.js",

@@ -26,7 +26,7 @@ pub struct Authority<'a> {
 }
 
 impl<'a> Authority<'a> {
-    /// Opens the directory's authority, or creates one. Also writes the owner's certificate.
+    /// Opens the directory's authority, or creates one. Also writes the certificates for its owner and for links.
     ///
     /// # Errors
     /// The files can't be written or read.
@@ -45,6 +45,7 @@ impl<'a> Authority<'a> {
         let issuer = Issuer::from_ca_cert_pem(&pem, key).map_err(bad)?;
         let authority = Self { layout, cluster, issuer };
         authority.give(Role::Admin, "owner", "owner").map_err(cannot)?;
+        authority.give(Role::Link, "region", "link").map_err(cannot)?;
         Ok(authority)
     }
 
@@ -95,7 +96,16 @@ fn bad(error: rcgen::Error) -> Failure {
 impl Layout {
     /// The credentials of the directory's owner. `None` if the nodes use plaintext.
     pub fn caller(&self) -> Option<CallerFiles> {
-        let owner = self.tls_dir().join("owner.pem");
+        self.caller_with("owner.pem")
+    }
+
+    /// The same for the link of another region.
+    pub fn caller_of_link(&self) -> Option<CallerFiles> {
+        self.caller_with("link.pem")
+    }
+
+    fn caller_with(&self, file: &str) -> Option<CallerFiles> {
+        let owner = self.tls_dir().join(file);
         let caller = || CallerFiles {
             trust: self.ca(),
             certificate: Some((owner.clone(), owner.clone())),

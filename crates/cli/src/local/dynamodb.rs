@@ -67,7 +67,7 @@ impl Endpoint {
     }
 
     /// Tells the user how to connect.
-    pub fn advice(&self, layout: &Layout) -> String {
+    pub fn advice(&self, layout: &Layout, region: &str) -> String {
         let url = &self.url;
         let (accepts, keys) = match self.any_key {
             true => ("any access key", r#", aws_access_key_id="local", aws_secret_access_key="local""#),
@@ -76,7 +76,7 @@ impl Endpoint {
         let verify = if self.local_authority { format!(", verify={:?}", layout.ca()) } else { String::new() };
         format!(
             "The DynamoDB API is at {url}, whichever nodes run, and accepts {accepts}. In Python:\n  \
-             boto3.resource(\"dynamodb\", endpoint_url=\"{url}\", region_name=\"us-east-1\"{keys}{verify})"
+             boto3.resource(\"dynamodb\", endpoint_url=\"{url}\", region_name=\"{region}\"{keys}{verify})"
         )
     }
 }

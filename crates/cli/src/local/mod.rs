@@ -10,6 +10,7 @@
 //! - [`control`]: how `restart-node` and similar commands reach the supervisor
 //! - [`requests`]: how the supervisor handles these commands
 //! - [`archiver`]: keeps the history of the tables that ask for it
+//! - [`links`]: the replicator, and the faults between regions
 //! - [`probe`]: whether a node is ready
 //! - [`authority`]: signs the certificates for `--tls`
 
@@ -19,6 +20,7 @@ pub mod balancer;
 pub mod control;
 pub mod dynamodb;
 pub mod layout;
+pub mod links;
 pub mod node_process;
 pub mod probe;
 mod requests;

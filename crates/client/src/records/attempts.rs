@@ -21,7 +21,7 @@ use crate::{
 /// The time limit of one answer. A busy node delays a page for much less. Pings find a lost node sooner.
 const ANSWER_TIME: Duration = Duration::from_secs(90);
 /// The largest page: one key with the most siblings that nodes can exchange, behind other records.
-const ANSWER_BYTES: usize = 320 << 20;
+pub(crate) const ANSWER_BYTES: usize = 320 << 20;
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A node that has failed is asked last for this long. Each attempt at a lost machine costs seconds.
@@ -32,7 +32,7 @@ const NOTICEABLE: Duration = Duration::from_secs(1);
 const REFUSALS: usize = 3;
 
 /// The attempts of one call. They come in rounds with pauses between them, and a round asks no node twice.
-pub(super) struct Attempts {
+pub(crate) struct Attempts {
     records: Records,
     partition: Option<Partition>,
     /// The nodes that this round has not asked yet, the next one last.
@@ -47,7 +47,7 @@ pub(super) struct Attempts {
 
 impl Attempts {
     /// With a partition, its homes are asked first.
-    pub(super) fn new(records: &Records, partition: Option<Partition>) -> Self {
+    pub(crate) fn new(records: &Records, partition: Option<Partition>) -> Self {
         Self {
             records: records.clone(),
             partition,
@@ -59,11 +59,26 @@ impl Attempts {
         }
     }
 
+    /// With a patience of zero, only this node is asked.
+    pub(crate) fn at(records: &Records, address: Arc<str>) -> Self {
+        Self { left: vec![address], ..Self::new(records, None) }
+    }
+
     /// Sends the request until a node answers it.
     pub(super) async fn call<R: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
         &mut self,
         request: &R,
         send: impl Fn(RecordsClient<NodeChannel>, R) -> F,
+    ) -> Result<T, Error> {
+        let client = |channel| RecordsClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
+        self.call_over(request, move |channel, request| send(client(channel), request)).await
+    }
+
+    /// The same for any service.
+    pub(crate) async fn call_over<R: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
+        &mut self,
+        request: &R,
+        send: impl Fn(NodeChannel, R) -> F,
     ) -> Result<T, Error> {
         loop {
             if self.left.is_empty() {
@@ -71,10 +86,7 @@ impl Attempts {
             }
             self.address = self.left.pop().expect("a client has an endpoint");
             let answer = match self.channel().await {
-                Ok(channel) => {
-                    let node = RecordsClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
-                    self.answer(send(node, request.clone())).await
-                }
+                Ok(channel) => self.answer(send(channel, request.clone())).await,
                 Err(error) => Err(error),
             };
             match answer {

@@ -3,7 +3,7 @@
 //! Such work takes minutes or hours, and each of its calls can be repeated. So [`Records`] waits through restarts and
 //! ring changes, where a single get or put would fail.
 
-mod attempts;
+pub(crate) mod attempts;
 mod listing;
 mod store;
 
@@ -23,7 +23,7 @@ use tokio::{
 
 use self::attempts::Attempts;
 pub use self::{listing::Listing, store::Stored};
-use crate::{channel::NodeChannel, client::Client, error::Error};
+use crate::{channel::NodeChannel, client::Client, config::Routing, error::Error};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 /// How many batches of records are under way at once. Further ones wait. A node takes twice as many.
@@ -74,6 +74,15 @@ impl Records {
     #[must_use]
     pub fn on_wait(self, tell: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         Self { on_wait: Arc::new(tell), ..self }
+    }
+
+    /// The address of each node, in a fixed order.
+    pub(crate) fn addresses(&self) -> Vec<Arc<str>> {
+        let shared = &self.client.shared;
+        match shared.config.routing {
+            Routing::Coordinator => shared.map().addresses().cloned().collect(),
+            Routing::Server => shared.config.endpoints.iter().map(|endpoint| endpoint.as_str().into()).collect(),
+        }
     }
 
     /// All buckets and DynamoDB tables, with their settings.

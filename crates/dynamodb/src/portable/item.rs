@@ -32,7 +32,7 @@ struct Line {
 }
 
 impl ItemFormat {
-    pub(super) fn new(definition: &Definition) -> Result<Self> {
+    pub(crate) fn new(definition: &Definition) -> Result<Self> {
         Ok(Self { schema: Arc::new(Schema::of(definition).ok_or(Error::NewerFormat)?) })
     }
 
@@ -59,10 +59,7 @@ impl ItemFormat {
 
     /// The write that stores an item with its index keys. Give the response to [`ItemFormat::is_kept`].
     pub fn put(&self, key: &Key, value: Bytes, keep_existing: bool) -> Result<Mutation> {
-        let item = Document::open(value.clone()).ok().filter(|item| is_canonical(item.root()));
-        let item = item.ok_or_else(|| ApiError::validation("the item is damaged, or in a later release's format"))?;
-        let (own_key, index_keys) = self.check(&item)?;
-        ensure!(own_key == *key, "the item {} came under another key", self.show_key(&own_key));
+        let index_keys = self.check_stored(key, &value)?;
         let mut condition = Condition::default();
         if keep_existing {
             let operands = vec![Operand::Path(Path::of_attribute(&self.schema.partition.name))];
@@ -70,6 +67,15 @@ impl ItemFormat {
         }
         let wanted = Wanted { item_on_failure: keep_existing, ..Wanted::default() };
         Program { condition, wanted, indexes: Vec::new(), change: Change::Put { value, index_keys } }.to_mutation(&[])
+    }
+
+    /// Checks an item that comes in the stored format. Returns its places in local indexes.
+    pub(crate) fn check_stored(&self, key: &Key, value: &Bytes) -> Result<Vec<IndexKey>> {
+        let item = Document::open(value.clone()).ok().filter(|item| is_canonical(item.root()));
+        let item = item.ok_or_else(|| ApiError::validation("the item is damaged, or in a later release's format"))?;
+        let (own_key, index_keys) = self.check(&item)?;
+        ensure!(own_key == *key, "the item {} came under another key", self.show_key(&own_key));
+        Ok(index_keys)
     }
 
     /// Whether a [`put`](ItemFormat::put) of `value` has left a different item in place.

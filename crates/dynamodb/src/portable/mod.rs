@@ -43,7 +43,8 @@ pub fn table_in(key: &Key, entry: &Item) -> Option<PortableTable> {
     (!table.definition.deleting).then(|| PortableTable::of(&table))
 }
 
-/// All tables by name, without those that are being deleted. Fails if a later release has defined one of them.
+/// All tables by name, without those that are being deleted, or filled by other regions.
+/// Fails if a later release has defined one of them.
 pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
     let (mut tables, mut after) = (Vec::new(), String::new());
     let mut has_more = backend.are_tables_active().await?;
@@ -52,7 +53,8 @@ pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
         for (name, entry) in entries {
             let table = Table::open(&name, &entry);
             let table = table.map_err(|error| ApiError::from(error).prefixed(&format!("table {name}: ")))?;
-            tables.extend((!table.definition.deleting).then(|| PortableTable::of(&table)));
+            tables
+                .extend((!table.definition.deleting && table.definition.is_open()).then(|| PortableTable::of(&table)));
             after = name;
         }
         has_more = !end;
@@ -87,12 +89,16 @@ pub async fn create(
 /// The format of a table's items. Fails with `ResourceNotFoundException` unless the table exists with this id.
 pub async fn open(database: &Database, backend: &dyn Backend, name: &str, id: u64) -> Result<ItemFormat> {
     check_name(name, "tableName")?;
-    let table = match database.catalog.cached(name, backend.now_ms()).filter(|table| table.id.0 == id) {
+    let table = match database
+        .catalog
+        .cached(name, backend.now_ms())
+        .filter(|table| table.id.0 == id && table.definition.is_open())
+    {
         None => database.catalog.read(backend, name).await?,
         cached => cached,
     };
     match table.filter(|table| table.id.0 == id && !table.definition.deleting) {
-        Some(table) => ItemFormat::new(&table.definition),
+        Some(table) => crate::regions::check_open(&table).and_then(|()| ItemFormat::new(&table.definition)),
         None => Err(ApiError::new(ErrorKind::NotFound, format!("the table {name} was deleted"))),
     }
 }

@@ -43,7 +43,6 @@ pub(super) struct Input {
 
     vector_indexes: Few<IgnoredAny>,
     vector_index_updates: Few<IgnoredAny>,
-    replica_updates: Few<IgnoredAny>,
     global_table_source_arn: Option<IgnoredAny>,
     pub stream_specification: Option<Switch>,
 }
@@ -175,7 +174,7 @@ impl Input {
         let has = |list: &Few<IgnoredAny>| list.as_ref().is_some_and(|list| !list.is_empty());
         let features = [
             (has(&self.vector_indexes) || has(&self.vector_index_updates), "vector indexes"),
-            (has(&self.replica_updates) || self.global_table_source_arn.is_some(), "global tables"),
+            (self.global_table_source_arn.is_some(), "replicas in other accounts"),
         ];
         let Some((_, feature)) = features.into_iter().find(|(is_asked_for, _)| *is_asked_for) else { return Ok(()) };
         refuse!(

@@ -24,6 +24,7 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure},
     parameters::{all, check_name, parse, table_name, within},
     recovery,
+    regions::{self, replicas::Wishes},
 };
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
@@ -90,7 +91,9 @@ async fn change(
     edit: &(dyn Fn(&Input, &mut Definition) -> Result<()> + Sync),
 ) -> Result<Arc<Table>> {
     let name = allowed_name(context, input, Access::Manage)?;
-    let changed = context.catalog.change(context.backend, name, &|definition| edit(input, definition)).await?;
+    let backend = context.backend;
+    let dated = |definition: &mut Definition| regions::settings::edit(definition, backend, |its| edit(input, its));
+    let changed = context.catalog.change(backend, name, &dated).await?;
     found(context, name, changed)
 }
 
@@ -121,6 +124,12 @@ fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
 }
 
 async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    if let Some(mut wishes) = Wishes::read(&context.call.body)? {
+        let backend = context.backend;
+        wishes.check(backend, &find(context, input, Access::Manage).await?).await?;
+        let table = change(context, input, &|_, definition| wishes.apply(definition, backend)).await?;
+        return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), &context.call) }));
+    }
     let (backend, updates, view) = (context.backend, global::updates(input), input.view()?);
     let is_plain = updates.is_empty() && view.is_none();
     let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };
@@ -157,17 +166,18 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
 async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = allowed_name(context, input, Access::Manage)?;
     recovery::check_no_backup_runs(context.backend, name).await?;
-    let deleted = context.catalog.delete(context.backend, name, check_unprotected).await?;
+    let deleted = context.catalog.delete(context.backend, name, begin_deletion).await?;
     let table = found(context, name, deleted)?;
     Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), &context.call) }))
 }
 
-fn check_unprotected(definition: &Definition) -> Result<()> {
+/// Returns whether the table goes at once.
+fn begin_deletion(definition: &mut Definition) -> Result<bool> {
     ensure!(
         !definition.deletion_protection,
         "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
     );
-    Ok(())
+    Ok(!regions::replicas::leave(definition))
 }
 
 async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {

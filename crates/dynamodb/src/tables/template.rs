@@ -61,6 +61,8 @@ pub(crate) fn write(definition: &Definition) -> String {
         former_stream_ms: _,
         recovery_days: _,
         restore: _,
+        // A copy has no origins, so it is a table of one region.
+        global: _,
     } = definition;
     let mut template = json!({
         "AttributeDefinitions": describe::attributes(definition),

@@ -115,7 +115,7 @@ fn the_settings_that_older_nodes_do_not_know_are_where_they_ignore_them() {
 #[test]
 fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
     let node = Node::with_table("N");
-    let newer = Item { version: Stamp::default(), value: bytes("02"), index_keys: Vec::new() };
+    let newer = Item::new(Stamp::default(), bytes("02"));
     node.put(key("a", 1));
     let plain = last_program(&node).1;
     assert_eq!(evaluate(&plain, Some(&newer)), evaluate(&plain, None));
@@ -145,7 +145,7 @@ fn the_records_of_a_log_have_these_bytes() {
     let cursor = |copying| Cursor { consumer, position: 2, copying };
     let list = vec![cursor(Copying::After(Some(key()))), cursor(Copying::Ended(3))];
     let (id, key_hex) = ("0000000000000007", "00000001 70 00000001 73");
-    let change = Change { key: key(), old: None, new: Some("v".into()), time_us: 9, is_expiry: true };
+    let change = Change { key: key(), old: None, new: Some("v".into()), time_us: 9, is_expiry: true, origin: None };
     let without_time = Entry::decode(bytes(&format!("01 {key_hex} 00 01 00000001 76")));
     assert_eq!(without_time, Some(Entry::Changed(Change { time_us: 0, is_expiry: false, ..change.clone() })));
     assert_eq!(Head::decode(bytes("0000000000000005 01")), Some(Head { last: 5, is_on: true, clock_us: 0 }));

@@ -190,7 +190,7 @@ fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
     node.state().ballot.number += 1;
     node.state().losses = 1;
     let (_, id) = node.state().items.keys().copied().find(|(_, id)| id.is_log()).unwrap();
-    let orphan = Item { version: Stamp::default(), value: vec![0; 1 << 20].into(), index_keys: Vec::new() };
+    let orphan = Item::new(Stamp::default(), vec![0; 1 << 20].into());
     let orphans = (500..510).map(|position| (log::entry_key(position), orphan.clone()));
     node.state().items.iter_mut().find(|((_, its), _)| *its == id).unwrap().1.extend(orphans);
     (10..30).for_each(|number| node.put(item(number, "later")));

@@ -13,6 +13,7 @@ mod memory;
 mod messages;
 mod ranges;
 mod recovery;
+mod regions;
 mod replay;
 mod rubbish;
 mod signatures;

@@ -35,6 +35,7 @@ pub struct State {
     /// Whether a node is of a release without logs.
     pub has_old_node: bool,
     pub losses: u64,
+    pub awaits_acceptance: bool,
     pub log_bytes_max: Option<u64>,
     pub stream_limits: StreamLimits,
     /// A request for which this is true fails with this error. With the flag, it is served all the same.
@@ -162,7 +163,7 @@ impl State {
         let response = dynamo_item::write(&mut draft, table, action, evaluate)?;
         for ((table, key), item) in draft.changes {
             if table.is_log() && key == log::HEAD {
-                assert_eq!(self.active, Some(Feature::Logs));
+                assert!(self.active >= Some(Feature::Logs));
                 let last = log::decode::<log::Head>(item.clone().unwrap()).unwrap().last;
                 self.logged.push(Logged { partition, ballot: self.ballot, log: table, last });
             }
@@ -227,7 +228,7 @@ impl Backend for Memory {
 
     fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>> {
         let mut state = self.0.lock();
-        if state.has_old_node && feature == Feature::Logs {
+        if state.has_old_node && feature >= Feature::Logs {
             return Box::pin(async { Err(DatabaseError::Inactive { why: "upgrade first".into(), is_final: true }) });
         }
         state.active = state.active.max(Some(feature));
@@ -236,6 +237,10 @@ impl Backend for Memory {
 
     fn losses(&self) -> u64 {
         self.0.lock().losses
+    }
+
+    fn awaits_acceptance(&self) -> bool {
+        self.0.lock().awaits_acceptance
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {

@@ -62,7 +62,7 @@ fn endings(round: &Round) -> Vec<SpanEnd> {
     round.ended.iter().map(|(_, why)| *why).collect()
 }
 
-fn log_bytes(node: &Node) -> usize {
+pub fn log_bytes(node: &Node) -> usize {
     let state = node.state();
     let logs = state.items.iter().filter(|((_, table), _)| table.is_log());
     logs.flat_map(|(_, items)| items.values()).map(|item| item.value.len()).sum()

@@ -31,7 +31,7 @@ pub fn streamed(view: &str) -> (Node, Json) {
     (node, arn)
 }
 
-fn item(partition: &str, sort: usize, value: usize) -> Json {
+pub fn item(partition: &str, sort: usize, value: usize) -> Json {
     with(key(partition, sort), json!({"v": {"N": value.to_string()}}))
 }
 
@@ -55,12 +55,12 @@ fn iterator(node: &Node, place: Json) -> Json {
     json!({"ShardIterator": node.ok("GetShardIterator", place)["ShardIterator"]})
 }
 
-fn follower() -> Follower {
+pub fn follower() -> Follower {
     Follower::new(Bookmark::new("things"), Start::Oldest)
 }
 
 /// The records up to the follower's next pause, and whether the stream has ended instead.
-fn follow(node: &Node, follower: &mut Follower) -> Result<(Vec<Json>, bool), StreamProblem> {
+pub fn follow(node: &Node, follower: &mut Follower) -> Result<(Vec<Json>, bool), StreamProblem> {
     let mut records = Vec::new();
     loop {
         match follower.next_step() {
@@ -73,7 +73,7 @@ fn follow(node: &Node, follower: &mut Follower) -> Result<(Vec<Json>, bool), Str
     }
 }
 
-fn values(records: &[Json]) -> Vec<usize> {
+pub fn values(records: &[Json]) -> Vec<usize> {
     records.iter().map(|record| record["dynamodb"]["NewImage"]["v"]["N"].as_str().unwrap().parse().unwrap()).collect()
 }
 

@@ -85,6 +85,10 @@ impl Node {
         Node { memory: self.memory.clone(), ..Node::empty() }
     }
 
+    pub fn memory(&self) -> &Memory {
+        &self.memory
+    }
+
     pub fn state(&self) -> MutexGuard<'_, State> {
         self.memory.0.lock()
     }
@@ -157,9 +161,12 @@ impl Node {
 
     /// Lets time pass like [`Node::sweep`], while the node also keeps the indexes. Each call starts new loops.
     pub fn keep_indexes(&self, duration_ms: u64) {
-        let (mut indexes, until_ms) =
-            (self.api.database.keep_indexes(&*self.memory), self.memory.now_ms() + duration_ms);
-        let mut work_ms = 0;
+        self.go_on(&mut self.api.database.keep_indexes(&*self.memory), duration_ms);
+    }
+
+    /// The same with loops that have run before.
+    pub fn go_on(&self, indexes: &mut BoxFuture<'_, ()>, duration_ms: u64) {
+        let (mut work_ms, until_ms) = (0, self.memory.now_ms() + duration_ms);
         for now_ms in (self.memory.now_ms()..until_ms).step_by(10) {
             self.state().now_ms = now_ms;
             while now_ms >= work_ms {

@@ -21,7 +21,10 @@ fn only_a_valid_create_table_switches_tables_on() {
         (r#"{"TableName": "a b"}"#, "1 validation error detected: Value 'a b' at 'tableName' failed"),
         (r#"{"GlobalSecondaryIndexes": [{}]}"#, "Value null at 'globalSecondaryIndexes.1.member.keySchema'"),
         (r#"{"StreamSpecification": {"StreamEnabled": true}}"#, "StreamViewType must be specified"),
-        (r#"{"GlobalTableSourceArn": "arn:aws:dynamodb:there:1:table/things"}"#, "global tables are not supported"),
+        (
+            r#"{"GlobalTableSourceArn": "arn:aws:dynamodb:there:1:table/things"}"#,
+            "replicas in other accounts are not supported",
+        ),
         (r#"{"LocalSecondaryIndexes": null}"#, "does not exactly match"),
         (r#"{"AttributeDefinitions": []}"#, "not defined"),
         (r#"{"KeySchema": []}"#, "keySchema"),

@@ -12,7 +12,10 @@ use dynamo_ring::{
     Member, NodeId,
     ring_config::{RingConfig, TABLE_PARTITIONS_MAX},
 };
-use dynamo_wire::{PEER_PROTOCOL_LOGS, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_TYPES, v1::ErrorCode};
+use dynamo_wire::{
+    PEER_PROTOCOL_LOGS, PEER_PROTOCOL_REGIONS, PEER_PROTOCOL_SCANS, PEER_PROTOCOL_TABLES, PEER_PROTOCOL_TYPES,
+    v1::ErrorCode,
+};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep},
@@ -39,6 +42,8 @@ pub enum Feature {
     BucketDeletion,
     /// Sets, maps and counters.
     Types,
+    /// Tables in several regions.
+    Regions,
 }
 
 impl Feature {
@@ -81,6 +86,7 @@ impl Feature {
             Self::Logs => (PEER_PROTOCOL_LOGS, "without global indexes and transactions: nothing was written"),
             Self::BucketDeletion => (PEER_PROTOCOL_SCANS, "that can't delete buckets: nothing was deleted"),
             Self::Types => (PEER_PROTOCOL_TYPES, "without sets, maps and counters: nothing was created"),
+            Self::Regions => (PEER_PROTOCOL_REGIONS, "without regions: nothing was changed"),
         };
         let others = |which: &dyn Fn(&Member) -> bool| names(members(config).filter(|its| its.id != me && which(its)));
         let heard = |member: &Member| gossip.info(member.id).filter(|info| info.incarnation != 0);
@@ -97,7 +103,7 @@ impl Feature {
     fn lacks_nodes(self, down: &str) -> Refused {
         let why = format!("{} needs all nodes, and there is no answer from {down}", self.occasion());
         match self {
-            Self::Tables | Self::Logs | Self::Types => not_now(&why),
+            Self::Tables | Self::Logs | Self::Types | Self::Regions => not_now(&why),
             Self::BucketDeletion => Refused::new(
                 ErrorCode::NotEnoughReplicas,
                 format!("{why}: nothing was changed; try again when all are up, or remove a lost node from the ring"),
@@ -111,6 +117,7 @@ impl Feature {
             Self::Logs => "a cluster's first global index, transaction or stream",
             Self::BucketDeletion => "deleting a bucket",
             Self::Types => "a cluster's first bucket of sets, maps or counters",
+            Self::Regions => "a cluster's first link to another region",
         }
     }
 
@@ -120,6 +127,7 @@ impl Feature {
             Self::Logs => config.with_logs(),
             Self::BucketDeletion => Some(config.with_bucket_deletion()),
             Self::Types => Some(config.with_types()),
+            Self::Regions => config.with_regions(),
         };
         added.ok_or_else(|| {
             let why = format!(
@@ -137,6 +145,7 @@ impl Feature {
             Self::Logs => config.has_logs(),
             Self::BucketDeletion => config.deletes_buckets(),
             Self::Types => config.has_types(),
+            Self::Regions => config.has_regions(),
         }
     }
 }

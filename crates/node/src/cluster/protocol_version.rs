@@ -104,6 +104,11 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     ))
 }
 
+/// As [`mismatch`], for a cluster that is linked to other regions.
+pub fn mismatch_with_regions(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
+    mismatch_below(dynamo_wire::PEER_PROTOCOL_REGIONS, "without regions, and this cluster is one", newcomer, member)
+}
+
 /// As [`mismatch`], for a cluster that has sets, maps or counters.
 pub fn mismatch_with_types(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     let lack = "without sets, maps and counters, and this cluster uses them";

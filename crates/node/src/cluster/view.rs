@@ -2,6 +2,7 @@
 //!
 //! Gossip and the links update it. Requests read it without a lock.
 
+use std::collections::BTreeMap;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering},
@@ -95,8 +96,25 @@ impl View {
         peers.sort_by_key(|peer| peer.id);
         let place = |id| peers.binary_search_by_key(&id, |peer: &Arc<Peer>| peer.id).expect("it is among the peers");
         let members = config.ring().members().iter().map(|member| place(member.id) as u16).collect();
+        let zone = |id| crate::cluster::features::members(&config).find(|member| member.id == id).map(|its| &its.zone);
+        for (peer, links) in peers.iter().filter_map(|peer| Some((peer.id, peer.links.as_ref()?))) {
+            let is_far = zone(peer) != zone(me);
+            [&links.foreground, &links.background].iter().for_each(|link| link.is_far.store(is_far, Ordering::Relaxed));
+        }
         let me = place(me);
         Self { config, peers, members, me }
+    }
+
+    /// The time of a round trip to the most distant zone. Each zone counts with its quickest stream.
+    pub fn distance_us(&self) -> u64 {
+        let mut zones = BTreeMap::new();
+        for (index, member) in self.ring().members().iter().enumerate() {
+            let links = self.member(index).links.iter().flat_map(|links| [&links.foreground, &links.background]);
+            for us in links.filter(|link| link.is_far.load(Ordering::Relaxed)).filter_map(|link| link.round_trip_us()) {
+                zones.entry(&member.zone).and_modify(|known| *known = us.min(*known)).or_insert(us);
+            }
+        }
+        zones.into_values().max().unwrap_or(0)
     }
 
     /// The ring.

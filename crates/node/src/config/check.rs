@@ -131,6 +131,7 @@ impl Config {
             ("background.compare_ms", background.compare_ms, 10..=MS),
             ("tombstones.collect_every_s", tombstones.collect_every_s, 0..=30 * 24 * 3600),
             ("runtime.threads", runtime.threads as u64, 0..=1024),
+            ("runtime.zone_delay_ms", runtime.zone_delay_ms, 0..=1000),
             ("dynamodb.memory_mib", dynamodb.memory_mib, 0..=1 << 20),
             ("dynamodb.connections", dynamodb.connections as u64, 0..=MANY),
             ("dynamodb.idle_ms", dynamodb.idle_ms, 10..=MS),

@@ -331,6 +331,8 @@ pub enum LogFormat {
 pub struct RuntimeConfig {
     /// The number of threads that serve requests. 0 means one for each processor, within the processor limit.
     pub threads: usize,
+    /// For trying out several sites on one machine: each message to or from another zone takes this much longer.
+    pub zone_delay_ms: u64,
 }
 
 impl Default for ClusterConfig {

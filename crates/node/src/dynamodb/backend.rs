@@ -7,7 +7,11 @@ use dynamo_admission::Kind;
 use dynamo_database::{
     Backend, DatabaseError,
     backend::Feature,
-    streams::StreamLimits,
+    catalog,
+    definition::Table,
+    desk,
+    regions::records::Site,
+    streams::{StreamLimits, about_now_ms},
     tasks::{TaskBackend, TaskReport},
     transactions::request_past_locks,
 };
@@ -21,7 +25,7 @@ use dynamo_wire::v1::ErrorCode;
 use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::yield_now, time::sleep};
 
-use super::observe::ApiMetrics;
+use super::{observe::ApiMetrics, regions::RegionMetrics};
 use crate::{
     cluster::{features, membership::Membership, protocol_version::known_by_all},
     config::Config,
@@ -55,6 +59,11 @@ impl NodeApi {
         Arc::new(Self { node, api, membership, stream_limits, metrics: ApiMetrics::new() })
     }
 
+    /// What runs the calls.
+    pub fn api(&self) -> &Api {
+        &self.api
+    }
+
     /// The catalog, and the work that no client waits for.
     pub fn database(&self) -> &Database {
         &self.node.tables.database
@@ -66,7 +75,7 @@ impl NodeApi {
     }
 
     /// A backend whose requests do not count as those of clients.
-    pub fn background(&self) -> impl Backend {
+    pub fn background(&self) -> impl TaskBackend {
         Background(self)
     }
 
@@ -105,6 +114,7 @@ impl NodeApi {
             () = work => {}
             () = self.database().keep_indexes(&background) => {}
             () = self.sample() => {}
+            () = self.sample_regions() => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
     }
@@ -112,6 +122,23 @@ impl NodeApi {
     async fn sample(&self) {
         loop {
             self.metrics.sample(&self.tasks(), self.database().take_repairs());
+            sleep(SAMPLE).await;
+        }
+    }
+
+    async fn sample_regions(&self) {
+        let (mut metrics, backend) = (RegionMetrics::new(), &Background(self));
+        loop {
+            let shows = self.node.cluster.view().config.has_regions()
+                && backend.leadership(catalog::partition(backend)).is_some();
+            let site = if shows { desk::get::<Site>(backend, "").await } else { Ok(None) };
+            if let Ok(site) = site {
+                // A replicator is missed only while a table needs it.
+                let is_needed = |table: &Table<_>| table.definition.global.as_ref().is_some_and(|its| !its.is_alone());
+                let now_ms = about_now_ms(backend);
+                let counts = |site: &Site| site.is_alive(now_ms) || !self.database().catalog.pick(is_needed).is_empty();
+                metrics.show(site.map(|(site, _)| site).filter(counts).as_ref(), now_ms);
+            }
             sleep(SAMPLE).await;
         }
     }
@@ -147,6 +174,7 @@ impl Backend for NodeApi {
         let feature = match feature {
             Feature::Tables => features::Feature::Tables,
             Feature::Logs => features::Feature::Logs,
+            Feature::Regions => features::Feature::Regions,
         };
         Box::pin(async move { tables::activate(&self.node, &self.membership, feature).await.map_err(inactive) })
     }
@@ -165,6 +193,10 @@ impl Backend for NodeApi {
 
     fn losses(&self) -> u64 {
         self.node.losses.extent()
+    }
+
+    fn awaits_acceptance(&self) -> bool {
+        self.node.losses.possible().is_some()
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
@@ -211,6 +243,10 @@ impl Backend for Background<'_> {
 
     fn losses(&self) -> u64 {
         self.0.losses()
+    }
+
+    fn awaits_acceptance(&self) -> bool {
+        self.0.awaits_acceptance()
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {

@@ -8,5 +8,6 @@
 
 mod backend;
 mod observe;
+mod regions;
 
 pub use backend::NodeApi;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, buckets_server::BucketsServer, dynamo_db_admin_server::DynamoDbAdminServer,
-    insight_server::InsightServer, kv_server::KvServer, losses_server::LossesServer,
+    insight_server::InsightServer, kv_server::KvServer, losses_server::LossesServer, regions_server::RegionsServer,
     ring_admin_server::RingAdminServer, tables_server::TablesServer, tasks_server::TasksServer,
     types_server::TypesServer,
 };
@@ -16,8 +16,15 @@ use super::{
     dynamodb::DynamoDbAdminService,
     frames::SessionService,
     grpc::{
-        admin::AdminService, buckets::BucketsService, gate::gated, kv::KvService, ring::RingService,
-        tables::TablesService, tasks::TasksService, types::TypesService,
+        admin::AdminService,
+        buckets::BucketsService,
+        gate::gated,
+        kv::KvService,
+        regions::{self, RegionsService},
+        ring::RingService,
+        tables::TablesService,
+        tasks::TasksService,
+        types::TypesService,
     },
     http::HttpApi,
 };
@@ -93,12 +100,15 @@ pub async fn serve_clients(
         .max_decoding_message_size(limits.message_bytes);
     let types = TypesServer::new(TypesService { node: node.clone(), membership: membership.clone() })
         .max_decoding_message_size(limits.message_bytes);
+    let regions =
+        RegionsServer::new(RegionsService(dynamodb.api.clone())).max_decoding_message_size(regions::MESSAGE_BYTES);
     let routes = records::routes(records.clone())
         .add_service(health)
         .add_service(reflection)
         .add_service(kv)
         .add_service(tables)
         .add_service(types)
+        .add_service(regions)
         .add_service(InsightServer::from_arc(insight).max_decoding_message_size(limits.message_bytes))
         .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
         .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))

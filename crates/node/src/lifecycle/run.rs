@@ -229,7 +229,8 @@ impl Assembly {
         let first = RingConfig::first(config.first_ring()?);
         let (name, mark) = (config.cluster.name.clone(), Arc::new(RingMark::default()));
         let (cluster, ring) = (name.clone(), mark.clone());
-        let stream = StreamIdentity { cluster, node: id, ring, connect_timeout, tls: tls.clone() };
+        let zone_delay = Duration::from_millis(config.runtime.zone_delay_ms);
+        let stream = StreamIdentity { cluster, node: id, ring, connect_timeout, zone_delay, tls: tls.clone() };
         let memory = Arc::new(NodeMemory::new(&config.limits));
         let network = Network::new(id, stream, clock, memory.clone(), tokio::runtime::Handle::current());
         let ids: Vec<NodeId> = first.ring().members().iter().map(|member| member.id).collect();

@@ -227,6 +227,7 @@ impl MaintenanceTask {
         self.node.handoff.pace.set(|moved| self.maintenance.hints_moved(moved, now));
         self.node.scans.update(self.node.metrics.requests(), |moved| self.maintenance.scans_moved(moved, now));
         if self.sampler.take(now) {
+            self.maintenance.on_distance(self.node.cluster.view().distance_us());
             match self.node.metrics.foreground(self.maintenance.foreground_watch(), now) {
                 Fared::NotKnown => {}
                 Fared::Silent => self.maintenance.on_foreground(None, now),

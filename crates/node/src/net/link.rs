@@ -8,7 +8,7 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicU32, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     task::{Context, Poll},
     time::Duration,
@@ -78,6 +78,10 @@ pub struct Link {
     heard_us: AtomicU64,
     /// The protocol version of the last connection.
     protocol: AtomicU32,
+    /// Whether the peer is in another zone.
+    pub is_far: AtomicBool,
+    /// The shortest time in which the peer has accepted a stream.
+    round_trip_us: AtomicU64,
     /// Turns true when this node stops talking to the peer.
     retired: watch::Sender<bool>,
     /// Ends the pause before the next attempt to connect.
@@ -98,6 +102,8 @@ impl Link {
             waiting_since_us: AtomicU64::new(0),
             heard_us: AtomicU64::new(0),
             protocol: AtomicU32::new(0),
+            is_far: AtomicBool::new(false),
+            round_trip_us: AtomicU64::new(u64::MAX),
             retired: watch::Sender::new(false),
             hurry: Notify::new(),
         }
@@ -132,6 +138,11 @@ impl Link {
     /// When the peer last replied over this link; 0: never.
     pub fn heard_us(&self) -> u64 {
         self.heard_us.load(Ordering::Relaxed)
+    }
+
+    /// The time of a round trip to the peer, once a stream was open.
+    pub fn round_trip_us(&self) -> Option<u64> {
+        Some(self.round_trip_us.load(Ordering::Relaxed)).filter(|us| *us < u64::MAX)
     }
 
     /// Sets the address for the next connection.
@@ -259,8 +270,13 @@ impl Link {
     /// Opens a connection that the peer accepts.
     async fn open(&self, identity: &StreamIdentity) -> Result<Opened<Socket>, Status> {
         let opening = async {
-            let socket = dial(&self.address.load(), self.peer, identity.tls.as_ref()).await?;
-            dynamo_frames::open(socket, &identity.call(self.peer)?).await
+            let mut socket = dial(&self.address.load(), self.peer, identity.tls.as_ref()).await?;
+            if !identity.zone_delay.is_zero() && self.is_far.load(Ordering::Relaxed) {
+                socket = Socket::Delayed(super::delay::delayed(socket, identity.zone_delay));
+            }
+            let began_us = self.clock.now_us();
+            let opened = dynamo_frames::open(socket, &identity.call(self.peer)?).await;
+            opened.inspect(|_| _ = self.round_trip_us.fetch_min(self.clock.now_us() - began_us, Ordering::Relaxed))
         };
         let (opened, headers) = tokio::time::timeout(identity.connect_timeout, opening)
             .await
@@ -377,6 +393,8 @@ pub struct StreamIdentity {
     pub ring: Arc<RingMark>,
     /// How long connecting may take.
     pub connect_timeout: Duration,
+    /// `runtime.zone_delay_ms`.
+    pub zone_delay: Duration,
     /// The node's credentials. `None` in plaintext.
     pub tls: Option<Arc<NodeTls>>,
 }

@@ -5,6 +5,7 @@ pub mod budget;
 pub mod calls;
 pub mod connection_error;
 pub mod connections;
+mod delay;
 pub mod expiring;
 pub mod graceful_close;
 pub mod grpc;

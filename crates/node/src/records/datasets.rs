@@ -154,7 +154,7 @@ pub(super) fn unknown_kind() -> Refused {
     invalid("the dataset is no bucket or table that this node knows", "name one, or upgrade the node")
 }
 
-pub(super) fn api_refusal(error: ApiError) -> Refused {
+pub fn api_refusal(error: ApiError) -> Refused {
     let code = match error.name() {
         "ResourceNotFoundException" => ErrorCode::UnknownBucket,
         "ResourceInUseException" => ErrorCode::BucketConflict,

@@ -36,7 +36,10 @@ use dynamo_wire::{PEER_PROTOCOL_SCANS, v1::ErrorCode};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-pub use self::{listing::Listing, peers::ANSWER_TIME, replica::peer_service, service::routes, throttle::Throttle};
+pub use self::{
+    datasets::api_refusal, listing::Listing, peers::ANSWER_TIME, replica::peer_service, service::routes,
+    throttle::Throttle,
+};
 use self::{observe::RecordMetrics, peers::Peers, store::Window};
 use crate::{
     cluster::{membership::Membership, protocol_version::known_by_all},

@@ -17,6 +17,7 @@ pub(super) fn right_of_file(name: &str) -> Option<Right> {
         "list" => Some(Right::List),
         "backup" => Some(Right::Backup),
         "restore" => Some(Right::Restore),
+        "link" => Some(Right::Link),
         "admin" => Some(Right::Admin),
         _ => None,
     }
@@ -27,6 +28,7 @@ fn right_of_role(role: Role) -> Right {
         Role::Client => Right::Write,
         Role::Backup => Right::Backup,
         Role::Restore => Right::Restore,
+        Role::Link => Right::Link,
         // A node could do all of this through its peers anyway.
         Role::Admin | Role::Node => Right::Admin,
     }

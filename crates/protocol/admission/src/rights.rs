@@ -14,8 +14,10 @@ pub enum Right {
     List,
     /// Scan all buckets and DynamoDB tables, and read their streams.
     Backup,
-    /// Create buckets and DynamoDB tables, store records in them, and run the archiver.
+    /// Create buckets and DynamoDB tables, store records in them, and run the archiver and the replicator.
     Restore,
+    /// Speak for another region, about the tables that are replicated with it.
+    Link,
     /// Create and delete buckets and DynamoDB tables, and change the ring.
     Admin,
 }
@@ -24,7 +26,7 @@ impl Right {
     /// `Write` does not include `List`: an application may rely on keys that its users can't guess.
     fn includes(self, other: Self) -> bool {
         let next: &[Self] = match self {
-            Self::Metrics => &[],
+            Self::Metrics | Self::Link => &[],
             Self::Read => &[Self::Metrics],
             Self::Write | Self::List => &[Self::Read],
             Self::Backup => &[Self::List],
@@ -43,6 +45,7 @@ impl Right {
             Self::List => "a token of role `list`, or a token or a certificate of role `backup`, `restore` or `admin`",
             Self::Backup => "a token or a certificate of role `backup`, `restore` or `admin`",
             Self::Restore => "a token or a certificate of role `restore` or `admin`",
+            Self::Link => "a token or a certificate of role `link`",
             Self::Admin => "a token or a certificate of an administrator",
         }
     }

@@ -26,6 +26,8 @@ pub enum Feature {
     Tables,
     /// Tables with logs, locks and streams.
     Logs,
+    /// Tables in several regions.
+    Regions,
 }
 
 /// The cluster, the clocks and chance.
@@ -44,6 +46,8 @@ pub trait Backend: Send + Sync {
     fn partitions(&self) -> PartitionCount;
     /// A number that grows whenever the cluster may have lost acknowledged writes. All nodes come to the same one.
     fn losses(&self) -> u64;
+    /// Whether the cluster reports a possible loss that no administrator has accepted yet.
+    fn awaits_acceptance(&self) -> bool;
     /// Waits.
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()>;
     /// A monotonic clock.
@@ -57,6 +61,14 @@ pub trait Backend: Send + Sync {
     /// How long a client may repeat a transaction with the same token. Only the simulator shortens it.
     fn token_ms(&self) -> u64 {
         10 * 60 * 1000
+    }
+    /// How long a tombstone stays at least. Only tests shorten it.
+    fn tombstone_ms(&self) -> u64 {
+        24 * 3600 * 1000
+    }
+    /// The time below which this region needs no more origins. 0 while the node has not heard most clocks.
+    fn promise_us(&self) -> u64 {
+        self.cluster_ms().map_or(0, |now_ms| now_ms.saturating_sub(self.tombstone_ms()) * 1000)
     }
     /// How long shards stay open, and how long records stay.
     fn stream_limits(&self) -> StreamLimits;

@@ -50,7 +50,8 @@ struct Cached<S> {
     asked_ms: u64,
 }
 
-pub(crate) fn partition(backend: &dyn Backend) -> u16 {
+/// The partition of the catalog, and of the [desk](crate::desk).
+pub fn partition(backend: &dyn Backend) -> u16 {
     partition_of(backend.partitions(), PARTITION_KEY)
 }
 
@@ -194,20 +195,24 @@ impl<S: TableSchema> Catalog<S> {
         }
     }
 
-    /// Deletes a table if `allow` agrees, and returns its last definition. `None` if there is no such table.
+    /// Deletes a table if `allow` returns true, and otherwise only stores its edit. Returns the last definition, or
+    /// `None` if there is no such table.
     pub async fn delete<E: From<DatabaseError>>(
         &self,
         backend: &dyn Backend,
         name: &str,
-        allow: fn(&Definition) -> Result<(), E>,
+        allow: fn(&mut Definition) -> Result<bool, E>,
     ) -> Result<Option<Arc<Table<S>>>, E> {
         let decide = |definition: &mut Definition| {
-            definition.streams.iter_mut().for_each(Stream::disable);
-            allow(definition).map(|()| definition.deleting = true)
+            definition.deleting = allow(definition)?;
+            definition.streams.iter_mut().filter(|_| definition.deleting).for_each(Stream::disable);
+            Ok::<_, E>(())
         };
         let Some(table) = self.edit_unless_deleting(backend, name, &decide).await? else { return Ok(None) };
         // The deletion is decided. If a partition is down, a background task finishes the work.
-        self.finish_deletion(backend, table.clone()).await.ok();
+        if table.definition.deleting {
+            self.finish_deletion(backend, table.clone()).await.ok();
+        }
         Ok(Some(table))
     }
 
@@ -298,7 +303,7 @@ impl<S: TableSchema> Catalog<S> {
         match backend.request(write_request(backend, TableId::CATALOG, entry_key(name), mutation)).await? {
             Response::Written { applied: false, .. } => Ok(None),
             Response::Written { version: Some(version), .. } => {
-                self.remember(name, &Item { version, value, index_keys: Vec::new() }, asked_ms).map(Some)
+                self.remember(name, &Item::new(version, value), asked_ms).map(Some)
             }
             _ => Err(DatabaseError::StrangeResponse),
         }

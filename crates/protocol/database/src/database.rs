@@ -10,6 +10,7 @@ use crate::{
     catalog::Catalog,
     delivery::Delivery,
     indexes::{Checker, OwnWrites},
+    regions::Heads,
     tasks::{TaskBackend, TaskReport, Tasks, Worked},
 };
 
@@ -20,6 +21,8 @@ pub struct Database<S> {
     pub catalog: Catalog<S>,
     /// What this node's clients have lately changed in global indexes.
     pub own_writes: OwnWrites,
+    /// The logs that the replicator watches.
+    pub heads: Heads,
     tasks: Tasks<S>,
     delivery: Delivery<S>,
     checker: Checker,
@@ -27,8 +30,8 @@ pub struct Database<S> {
 
 impl<S> Default for Database<S> {
     fn default() -> Self {
-        let (catalog, own_writes, tasks, delivery, checker) = Default::default();
-        Database { catalog, own_writes, tasks, delivery, checker }
+        let (catalog, own_writes, heads, tasks, delivery, checker) = Default::default();
+        Database { catalog, own_writes, heads, tasks, delivery, checker }
     }
 }
 
@@ -47,6 +50,7 @@ impl<S: TableSchema> Database<S> {
     /// See [`Delivery::on_logged`].
     pub fn on_logged(&self, logged: Logged, now_ms: u64) {
         self.delivery.on_logged(logged, now_ms);
+        self.heads.on_logged(logged);
     }
 
     /// For each table, the items that the checker has had repaired since the last call.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::desk::Restore,
+    regions::Global,
     streams::{Phase, Stream},
 };
 
@@ -61,6 +62,9 @@ pub struct Definition {
     /// Set if a call of the API has made it from a backup or from the archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
+    /// Set if it has had other regions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub global: Option<Global>,
 }
 
 /// A global index. Its entries are the items of a table of their own.
@@ -112,6 +116,11 @@ impl Definition {
         let streams = self.streams.iter().enumerate().filter(|(_, its)| its.phase < Phase::Closing);
         let consumer = |(index, its): (_, &Stream)| Consumer { id: its.table(), index, is_original: its.is_original };
         self.index_tables().chain(streams.map(consumer))
+    }
+
+    /// Whether clients can use it, as far as its regions go.
+    pub fn is_open(&self) -> bool {
+        self.global.as_ref().is_none_or(Global::is_open)
     }
 
     /// Its stream, unless that is switched off.

@@ -13,6 +13,8 @@
 //! | [`indexes`] | checks the indexes, and lets clients read their own writes there |
 //! | [`streams`] | begins and ends streams, replaces their shards, and reads their records |
 //! | [`archive`] | collects the entries of logs for the archiver, and replays them up to a time |
+//! | [`regions`] | sends the writes of tables to other regions, and takes theirs |
+//! | [`desk`] | the records through which nodes talk with the archiver and the replicator |
 //! | [`transactions`] | coordinates transactions, and lets other requests wait for them |
 //! | [`tasks`] | the background tasks of a partition's leader |
 //!
@@ -26,8 +28,10 @@ pub mod catalog;
 mod database;
 pub mod definition;
 pub mod delivery;
+pub mod desk;
 mod error;
 pub mod indexes;
+pub mod regions;
 pub mod streams;
 pub mod tasks;
 pub mod transactions;

@@ -30,14 +30,18 @@ pub trait Codec: Sized {
 }
 
 /// Encodes the named fields of a struct, in this order. Fields behind a semicolon were added later, and get their
-/// default if the input ends before them.
+/// default if the input ends before them. A field behind a second semicolon is an `Option` that takes no bytes while
+/// it is `None`, so earlier releases can read the rest. Such a struct must end its input.
 #[macro_export]
 macro_rules! struct_codec {
-    ($name:ty { $($field:tt),* $(,)? $(; $($later:ident),*)? }) => {
+    ($name:ty { $($field:tt),* $(,)? $(; $($later:ident),* $(; $last:ident)?)? }) => {
         impl $crate::codec::Codec for $name {
             fn put(&self, out: &mut Vec<u8>) {
                 $($crate::codec::Codec::put(&self.$field, out);)*
-                $($($crate::codec::Codec::put(&self.$later, out);)*)?
+                $(
+                    $($crate::codec::Codec::put(&self.$later, out);)*
+                    $(self.$last.iter().for_each(|last| $crate::codec::Codec::put(last, out));)?
+                )?
             }
 
             fn take(input: &mut $crate::codec::Bytes) -> Option<Self> {
@@ -46,7 +50,10 @@ macro_rules! struct_codec {
                     $($($later: match input.is_empty() {
                         true => Default::default(),
                         false => $crate::codec::Codec::take(input)?,
-                    },)*)?
+                    },)* $($last: match input.is_empty() {
+                        true => None,
+                        false => Some($crate::codec::Codec::take(input)?),
+                    },)?)?
                 })
             }
         }
@@ -124,6 +131,17 @@ impl Codec for Bytes {
     fn take(input: &mut Bytes) -> Option<Self> {
         let length = u32::take(input)? as usize;
         (length <= input.len()).then(|| input.split_to(length))
+    }
+}
+
+impl Codec for String {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.len() as u32).put(out);
+        out.extend_from_slice(self.as_bytes());
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        String::from_utf8(<Bytes as Codec>::take(input)?.into()).ok()
     }
 }
 

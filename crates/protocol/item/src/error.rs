@@ -59,6 +59,9 @@ pub enum Error {
     /// A shard takes no more records.
     #[error("the stream's shard is closed, and its child is not known yet: the changes wait in the table's log")]
     ShardClosed,
+    /// Another region's writes were read under another [generation](crate::region::Generation).
+    #[error("the regions are changing the table's members: nothing was written; the replicator tries again")]
+    OtherGeneration,
 }
 
 enum_codec!(Error {
@@ -74,4 +77,5 @@ enum_codec!(Error {
     10 => TimedOut,
     11 => Behind,
     12 => ShardClosed,
+    13 => OtherGeneration,
 });

@@ -11,6 +11,7 @@ mod error;
 pub mod log;
 mod mutation;
 mod record;
+pub mod region;
 mod request;
 mod stamp;
 pub mod stream;

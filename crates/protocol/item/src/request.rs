@@ -11,6 +11,7 @@ use crate::{
         LogAction, LogState, Shipment,
         archive::{Resolve, Resolved},
     },
+    region::{RegionStep, Rounded, Version},
     stream::{ShardAction, ShardState},
     struct_codec,
     transaction::{Decided, Finding, Intent, Locked, Step},
@@ -111,6 +112,8 @@ pub enum Action {
     },
     /// Raises the partition's clock for the archiver, whatever the request's table is: [`Response::Resolved`].
     Resolve(Box<Resolve>),
+    /// A write for a table with several regions.
+    Region(Box<RegionStep>),
 }
 
 /// An action that reads, and that locks can block.
@@ -237,12 +240,16 @@ pub enum Response {
         /// How many of these still had their lock.
         ended: u32,
     },
-    /// The response to [`Step::Forget`].
+    /// The response to [`Step::Forget`] and [`RegionStep::Forget`].
     Forgotten,
     /// The shard after the write, if it exists.
     Shard(Option<Box<ShardState>>),
     /// The logs after the write.
     Resolved(Box<Resolved>),
+    /// The response to [`RegionStep::Round`].
+    Rounded(Box<Rounded>),
+    /// The partition has so many of the first versions, or newer ones.
+    Received(u32),
 }
 
 struct_codec!(Key { partition_key, sort_key });
@@ -265,6 +272,7 @@ enum_codec!(Action {
     12 => PastLocks(read),
     13 => Shard { id, change },
     14 => Resolve(resolve),
+    15 => Region(step),
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -282,6 +290,8 @@ enum_codec!(Response {
     13 => Forgotten,
     14 => Shard(state),
     15 => Resolved(resolved),
+    16 => Rounded(rounded),
+    17 => Received(taken),
 });
 
 impl Action {
@@ -304,6 +314,7 @@ impl Action {
                     found(shipment.index.positions(), &shipment.position_key());
                 }
             }
+            Action::Region(step) => step.versions().for_each(|version| found(table, &version.key)),
             _ => self.mutations().for_each(|(key, _)| found(table, key)),
         }
     }
@@ -349,6 +360,7 @@ impl Action {
                 Step::Lock { intents, .. } | Step::AtOnce { intents, .. } => intents.iter().map(Intent::bytes).sum(),
                 _ => 0,
             },
+            Action::Region(step) => step.versions().map(Version::bytes).sum(),
             _ => self.mutations().map(|(key, mutation)| key.bytes() + mutation.bytes()).sum(),
         }
     }
@@ -377,7 +389,10 @@ impl Request {
             Action::Shard { .. } => true,
             // Only the archiver's confirmations let a log be trimmed.
             Action::Resolve(_) => true,
-            action if matches!(self.table, TableId::ENDED_STREAMS | TableId::RECOVERY) => action.is_write(),
+            Action::Region(step) => step.versions().all(|version| version.value.is_none()),
+            action if matches!(self.table, TableId::ENDED_STREAMS | TableId::RECOVERY | TableId::REGIONS) => {
+                action.is_write()
+            }
             // A lock that stays blocks reads, so all that ends one gets through.
             Action::Transact(step) => match &**step {
                 Step::Lock { intents, .. } | Step::AtOnce { intents, .. } => {
@@ -411,6 +426,12 @@ impl Request {
                 Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),
             },
             Action::PastLocks(_) => false,
+            Action::Region(step) => match &**step {
+                _ if !self.table.is_dynamodb() => false,
+                RegionStep::Round(round) => round.links.iter().all(|its| its.link.is(Reader::Link)),
+                RegionStep::Receive { .. } => step.versions().all(|version| is_key(&version.key)),
+                RegionStep::Forget(keys) => keys.iter().all(is_key),
+            },
             Action::Shard { .. } => self.table.is(Reader::Stream),
             Action::Resolve(resolve) => {
                 resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.span.is(Reader::Span))

@@ -6,6 +6,9 @@
 //! | `x1xxxxxx` | the drop marker of the table with the other bits |
 //! | `001xxxxx` | a DynamoDB table |
 //! | `0001xxxx` | a DynamoDB table that was created with global indexes or a stream |
+//! | 9 | a link to another region. It has a cursor in logs, and no items |
+//! | 8 | the fence of the table with the same other bytes |
+//! | 7 | its tombstones |
 //! | 6 | a span of the archive. It has a cursor in logs, and no items |
 //! | 5 | the shards of a stream |
 //! | 4 | the locks on the items of the table with the same other bytes |
@@ -31,6 +34,8 @@ pub enum Reader {
     Stream,
     /// A span of the [archive](crate::log::archive).
     Span,
+    /// A link to another [region](crate::region).
+    Link,
 }
 
 impl Reader {
@@ -54,10 +59,15 @@ impl TableId {
     pub const CLOCKS: TableId = TableId(4);
     /// The table in which the archiver and the API's calls about backups meet.
     pub const RECOVERY: TableId = TableId(5);
+    /// The table in which the replicator, the other regions and the API's calls meet.
+    pub const REGIONS: TableId = TableId(6);
     const BUCKET: u64 = 1 << 63;
     const MARKER: u64 = 1 << 62;
     const CREATED: u64 = 1 << 61;
     const BORN_WITH_LOG: u64 = 1 << 60;
+    const LINK: u8 = 9;
+    const FENCE: u8 = 8;
+    const TOMBSTONES: u8 = 7;
     const SPAN: u8 = 6;
     const STREAM: u8 = 5;
     const LOCKS: u8 = 4;
@@ -114,12 +124,18 @@ impl TableId {
         Self::of_kind(Self::SPAN, random >> 8)
     }
 
+    /// The id of a link to another region.
+    pub fn of_link(hash: u64) -> TableId {
+        Self::of_kind(Self::LINK, hash)
+    }
+
     /// The kind of consumer that has this id, if any.
     pub fn reader(self) -> Option<Reader> {
         match self.kind() {
             Self::INDEX => Some(Reader::Index),
             Self::STREAM => Some(Reader::Stream),
             Self::SPAN => Some(Reader::Span),
+            Self::LINK => Some(Reader::Link),
             _ => None,
         }
     }
@@ -162,16 +178,28 @@ impl TableId {
         Self::of_kind(Self::POSITIONS, self.0)
     }
 
-    /// The table whose items go with this one's: a table's log, or an index's positions.
+    /// The table that holds the tombstones of this one's items, if it has several [regions](crate::region).
     #[must_use]
-    pub fn companion(self) -> TableId {
-        if self.kind() == Self::INDEX { self.positions() } else { self.log() }
+    pub fn tombstones(self) -> TableId {
+        Self::of_kind(Self::TOMBSTONES, self.0)
     }
 
-    /// Whether it serves indexes, streams, transactions or the archive, so that no client has written its items.
+    /// The table that holds this one's [fence](crate::region::Fence).
+    #[must_use]
+    pub fn fence(self) -> TableId {
+        Self::of_kind(Self::FENCE, self.0)
+    }
+
+    /// The tables whose items go with this one's: an index's positions, or a table's tombstones, fence and log.
+    pub fn companions(self) -> impl Iterator<Item = TableId> {
+        let all = [self.positions(), self.tombstones(), self.fence(), self.log()];
+        all.into_iter().filter(move |its| (its.kind() == Self::POSITIONS) == (self.kind() == Self::INDEX))
+    }
+
+    /// Whether it serves indexes, streams, transactions, the archive or regions, so that no client has written its
+    /// items.
     pub fn is_derived(self) -> bool {
-        matches!(self.kind(), Self::LOG | Self::POSITIONS | Self::INDEX | Self::LOCKS | Self::STREAM)
-            || matches!(self, Self::DECISIONS | Self::HORIZONS | Self::ENDED_STREAMS | Self::CLOCKS | Self::RECOVERY)
+        matches!(self.kind(), Self::LOG..=Self::LINK) || (Self::DECISIONS..=Self::REGIONS).contains(&self)
     }
 
     /// The table that marks this one as deleted. While it has an item in a partition, requests to this table fail

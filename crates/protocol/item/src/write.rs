@@ -5,6 +5,7 @@ use crate::{
     Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Reader,
     Response, Stamp, TableId, WallClock,
     log::{self, Change, write::Appender},
+    region::{self, Origin},
     stream,
     transaction::{self, write::lock_on},
 };
@@ -76,6 +77,7 @@ pub fn write<D: Draft>(
         Action::Deliver { shipments, .. } => log::deliver::deliver(draft, shipments).map(|()| Response::Delivered),
         Action::Resolve(resolve) => Ok(Response::Resolved(Box::new(log::archive::resolve(draft, resolve)?))),
         Action::Transact(step) => transaction::write::act(draft, step, evaluate),
+        Action::Region(step) => region::write::act(draft, table, step),
         _ => Err(Error::Invalid.into()),
     }
 }
@@ -92,6 +94,7 @@ fn mutate<D: Draft>(
     if let Some(lock) = lock_on(draft, table, key)? {
         return Ok((Response::Blocked { locks: vec![lock], is_all: true }, 0));
     }
+    log.as_ref().map_or(Ok(()), |log| log.check_open())?;
     let if_damaged = match mutation {
         // An index would keep the entry of the old value.
         _ if log.is_some() => IfDamaged::Fail,
@@ -107,7 +110,7 @@ fn mutate<D: Draft>(
             return Ok((Response::Written { applied: false, version: old.map(|item| item.version), answer }, 0));
         }
         Decision::Delete => None,
-        Decision::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys }),
+        Decision::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys, origin_us: 0 }),
     };
     let version = new.as_ref().map(|item| item.version);
     let cause = if matches!(mutation, Mutation::Expire(_)) { Cause::Expiry } else { Cause::Write };
@@ -120,6 +123,8 @@ fn mutate<D: Draft>(
 pub(crate) enum Cause {
     Write,
     Expiry,
+    /// Another region has made the change.
+    Received(Origin),
     /// An unlock. Its lock has had room in the log. Of a deleted table, only the log gets the change.
     Commit {
         time_us: u64,
@@ -133,20 +138,23 @@ pub(crate) fn apply_change<D: Draft>(
     table: TableId,
     log: Option<&mut Appender>,
     key: &Key,
-    [old, new]: [Option<Item>; 2],
+    [old, mut new]: [Option<Item>; 2],
     cause: Cause,
 ) -> Result<usize, D::Failure> {
     let (is_dropped, mut bytes) = (matches!(cause, Cause::Commit { is_dropped: true, .. }), 0);
     if let Some(log) = log {
+        let date = |fence| region::write::date(draft, (table, &fence), key, (old.as_ref(), new.as_mut()), cause);
+        let origin = log.fence.filter(|_| !is_dropped).map(date).transpose()?;
+        let origin = origin.filter(|_| !matches!(cause, Cause::Received(_)));
         let (old, new) = (old.map(|item| item.value), new.as_ref().map(|item| item.value.clone()));
-        if old != new || is_dropped {
+        if log.is_on() && (old != new || is_dropped || origin.is_some()) {
             bytes = old.iter().chain(&new).map(|value| value.len()).sum();
             let time_us = match cause {
                 Cause::Commit { time_us, .. } => time_us,
                 _ => log.check_room(draft).and_then(|()| log.next_time(draft))?,
             };
             let is_expiry = cause == Cause::Expiry;
-            log.append_change(draft, Change { key: key.clone(), old, new, time_us, is_expiry })?;
+            log.append_change(draft, Change { key: key.clone(), old, new, time_us, is_expiry, origin })?;
         }
     }
     if is_dropped { Ok(bytes) } else { draft.set(table, key, new).map(|()| bytes) }

@@ -44,7 +44,18 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
         };
         Candidate { node, home: place < homes, state, latency_us }
     };
-    let candidates = walk.iter().enumerate().map(candidate).collect();
+    let mut candidates: Candidates = walk.iter().enumerate().map(candidate).collect();
+    // A home in another zone that has not answered yet must not pass for the quickest.
+    let (me, is_untried) = (host.me(), |its: &Candidate| its.home && its.latency_us == 0 && its.node != host.me());
+    if candidates.iter().any(is_untried)
+        && !candidates.iter().any(|its| its.home && its.node == me)
+        && let Some(near) =
+            candidates.iter().find(|its| its.home && its.latency_us != LAST_RESORT_US && ring.share_zone(its.node, me))
+    {
+        let latency_us = near.latency_us + 1;
+        let far = candidates.iter_mut().filter(|its| is_untried(its) && !ring.share_zone(its.node, me));
+        far.for_each(|its| its.latency_us = latency_us);
+    }
     if asks_down_node {
         host.observe(Observation::AsksDownNode);
     }

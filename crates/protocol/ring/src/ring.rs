@@ -126,6 +126,11 @@ impl Ring {
         self.index(id).map(|index| &self.members[index])
     }
 
+    /// Whether both are members in the same zone.
+    pub fn share_zone(&self, one: NodeId, other: NodeId) -> bool {
+        self.member(one).zip(self.member(other)).is_some_and(|(one, other)| one.zone == other.zone)
+    }
+
     /// The owner of a partition's token. It is the first home, and coordinates the partition's writes while it is up
     /// (§4.5).
     /// # Panics

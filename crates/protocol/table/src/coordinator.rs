@@ -226,12 +226,19 @@ impl Coordinator {
 }
 
 /// The home that a member asks first for eventually consistent reads, unless it is a home itself. The other members
-/// take the homes in turn. The first home comes last, because it usually leads.
+/// take the homes of their zone in turn, or else all homes. The first home comes last, because it usually leads.
 fn home_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
-    let homes = &ring.walk_ids(partition)[..ring.homes()];
-    let own = ring.members().binary_search_by_key(&me, |member| member.id).ok()? as u16;
-    let rank = usize::from(own) - homes.iter().filter(|home| **home < own).count();
-    (!homes.contains(&own)).then(|| ring.members()[usize::from(homes[(rank + 1) % homes.len()])].id)
+    let (homes, members) = (&ring.walk_ids(partition)[..ring.homes()], ring.members());
+    let own =
+        members.binary_search_by_key(&me, |member| member.id).ok().filter(|own| !homes.contains(&(*own as u16)))?;
+    let rank = own - homes.iter().filter(|home| usize::from(**home) < own).count();
+    let all = || homes.iter().map(|home| &members[usize::from(*home)]);
+    let near = || all().filter(|home| home.zone == members[own].zone);
+    let home = match near().count() {
+        0 => all().nth((rank + 1) % homes.len()),
+        count => near().nth((rank + 1) % count),
+    };
+    home.map(|home| home.id)
 }
 
 impl Pending {

@@ -187,7 +187,11 @@ impl Tables {
                     Some(replica) if request.is_eventual() && before.is_some() && !replica.is_in_touch(node) => {
                         Served::retry(replica.leader(node))
                     }
-                    Some(replica) => return replica.serve(request, at_least, witness, Origin::Peer(place), node),
+                    Some(replica) => {
+                        // The coordinator may have heard of a write before a distant leader has told this home.
+                        replica.learn_chosen(at_least);
+                        return replica.serve(request, at_least, witness, Origin::Peer(place), node);
+                    }
                 })
             }
             Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {

@@ -57,6 +57,8 @@ pub(crate) struct Controller {
     settings: SliceSettings,
     /// The rate that holds while there is foreground traffic and no rest.
     rate_bytes_per_s: u64,
+    /// What a request may spend between zones.
+    pub(crate) travel_us: u64,
     idle: bool,
     p99_us: Option<u64>,
     /// The foreground's percentile without background work.
@@ -79,6 +81,7 @@ impl Controller {
         Controller {
             rate_bytes_per_s: settings.rate_min_bytes_per_s,
             settings,
+            travel_us: 0,
             idle: false,
             p99_us: None,
             quiet_us: None,
@@ -116,7 +119,7 @@ impl Controller {
 
     /// The latency below which the foreground's percentile has to stay.
     pub(crate) fn target_us(&self) -> u64 {
-        let most = self.settings.p99_target_us;
+        let most = self.settings.p99_target_us.saturating_add(self.travel_us);
         self.quiet_us.map_or(most, |quiet| {
             let bearable = u128::from(quiet) * u128::from(self.settings.bearable_percent) / 100;
             u64::try_from(bearable).unwrap_or(u64::MAX).max(UNFELT_US).min(most)

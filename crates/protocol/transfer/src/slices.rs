@@ -174,6 +174,12 @@ impl Slices {
         self.controller.on_sample(p99_us, busy_permille, work, now);
     }
 
+    /// Says how long a round trip to the most distant zone takes. A request may need two: to its leader, and to a
+    /// quorum. Less background work would not shorten them, so the target rises by that much.
+    pub fn on_distance(&mut self, round_trip_us: u64) {
+        self.controller.travel_us = round_trip_us.saturating_mul(2);
+    }
+
     /// What the driver waits for before the next sample.
     pub fn watch(&self) -> Watch {
         self.controller.watch()

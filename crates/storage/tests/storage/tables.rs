@@ -355,7 +355,7 @@ fn a_write_of_several_items_takes_one_stamp_or_changes_nothing() {
     let Detail::Served { result, .. } = &made.detail else { panic!("{made:?}") };
     assert_eq!(*result, Ok(Response::WrittenMany(vec![true, true, false, true])));
     assert_eq!((made.state.applied, changes(made).len()), (FIRST.at(1), 2));
-    let item = Item { version: FIRST.at(1), value: "2".into(), index_keys: Vec::new() };
+    let item = Item::new(FIRST.at(1), "2".into());
     assert_eq!(serve(&store, TABLE, Action::Get(key(b"b", b""))), Ok(Response::Item(Some(item))));
 
     let before = stored(&engine, Space::Data);

@@ -29,7 +29,7 @@ use rustls::crypto::CryptoProvider;
 
 pub use caller::{Caller, CallerFiles};
 pub use connector::{Connector, Dial, Stream};
-pub use material::{Files, LoadError, Material, Trust, fingerprint};
+pub use material::{Files, LoadError, Material, Trust, fingerprint, not_after_s};
 pub use name::{ANY, Name, Role, names_of};
 pub use refusal::{Stranger, refusal};
 pub use rustls::{ClientConfig, ServerConfig, pki_types::CertificateDer};

@@ -22,6 +22,8 @@ pub enum Role {
     Backup,
     /// Lists, reads and writes all keys, and creates the buckets and tables for them.
     Restore,
+    /// Speaks for another region, about the tables that are replicated with it.
+    Link,
     /// Changes the ring and creates buckets.
     Admin,
     /// Is one of the nodes.
@@ -29,7 +31,7 @@ pub enum Role {
 }
 
 impl Role {
-    const ALL: [Self; 5] = [Self::Client, Self::Backup, Self::Restore, Self::Admin, Self::Node];
+    const ALL: [Self; 6] = [Self::Client, Self::Backup, Self::Restore, Self::Link, Self::Admin, Self::Node];
 
     /// Its name in a certificate.
     pub fn word(self) -> &'static str {
@@ -37,6 +39,7 @@ impl Role {
             Self::Client => "client",
             Self::Backup => "backup",
             Self::Restore => "restore",
+            Self::Link => "link",
             Self::Admin => "admin",
             Self::Node => "node",
         }

@@ -51,6 +51,32 @@ pub enum KnownBad {
     Backup(BadBackup),
     /// A rule of sets, maps and counters is missing.
     Types(BadTypes),
+    /// A rule of regions is missing.
+    Regions(BadRegions),
+}
+
+/// A missing rule of regions (docs/internals/REGIONS.md).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(not(feature = "known-bad"), allow(dead_code, reason = "only the list of variants makes them"))]
+pub enum BadRegions {
+    /// Rule 1: an origin is only the log's time, and may be below that of the item that it replaces.
+    OriginByClock,
+    /// Rule 1: a write that changes nothing is not sent.
+    SameNotSent,
+    /// Rule 2: a received write does not reach the indexes.
+    ReceivedNotLogged,
+    /// Rule 3: the floor follows the clock, whatever the links report.
+    FloorByAge,
+    /// Rule 3: a partition takes writes up to its floor.
+    FloorIgnored,
+    /// Rule 4: an expiry is an ordinary deletion.
+    ExpiryIsDeletion,
+    /// Rule 5: only the first generation has copies.
+    NoCopy,
+    /// Rule 6: a dropped cursor begins no generation.
+    NoRestart,
+    /// Rule 6: a region that leaves does not close its partitions.
+    LeavesOpen,
 }
 
 /// A missing rule of sets, maps and counters.
@@ -212,7 +238,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 88] = [
+    pub const ALL: [(Self, &'static str); 97] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -301,6 +327,15 @@ impl KnownBad {
         (Self::Types(BadTypes::RemovalsKept), "types-removals-kept"),
         (Self::Types(BadTypes::EqualSharesJoined), "types-equal-shares-joined"),
         (Self::Types(BadTypes::MergesLimited), "types-merges-limited"),
+        (Self::Regions(BadRegions::OriginByClock), "region-origin-by-clock"),
+        (Self::Regions(BadRegions::SameNotSent), "region-same-not-sent"),
+        (Self::Regions(BadRegions::ReceivedNotLogged), "region-received-not-logged"),
+        (Self::Regions(BadRegions::FloorByAge), "region-floor-by-age"),
+        (Self::Regions(BadRegions::FloorIgnored), "region-floor-ignored"),
+        (Self::Regions(BadRegions::ExpiryIsDeletion), "region-expiry-is-deletion"),
+        (Self::Regions(BadRegions::NoCopy), "region-no-copy"),
+        (Self::Regions(BadRegions::NoRestart), "region-no-restart"),
+        (Self::Regions(BadRegions::LeavesOpen), "region-leaves-open"),
     ];
 
     /// The part of the variant that concerns operators, if there is one.

@@ -34,6 +34,8 @@ mod node;
 mod operator;
 pub mod plan;
 mod promise;
+pub mod region_plan;
+mod regions;
 mod run;
 mod scenario;
 mod scenarios;

@@ -72,6 +72,8 @@ pub struct Network {
     nodes: usize,
     latency_us: u64,
     jitter_us: u64,
+    zone_us: u64,
+    zones: u8,
     ways: Vec<Way>,
     streams: Vec<Stream>,
     /// When anything last changed on which the promised answers depend.
@@ -95,6 +97,8 @@ impl Network {
             nodes,
             latency_us: plan.network.latency_us.into(),
             jitter_us: plan.network.jitter_us.into(),
+            zone_us: plan.network.zone_us.into(),
+            zones: plan.cluster.zones,
             ways: (0..endpoints * endpoints).map(way).collect(),
             streams: (0..nodes * nodes * 2).map(|_| Stream::default()).collect(),
             changed_us: 0,
@@ -134,7 +138,9 @@ impl Network {
     }
 
     fn latency(&mut self, from: u8, to: u8) -> u64 {
-        let (base, jitter) = (self.latency_us, self.jitter_us);
+        // A client is in the zone of the node that it asks.
+        let is_far = usize::from(from.max(to)) < self.nodes && from % self.zones != to % self.zones;
+        let (base, jitter) = (self.latency_us + if is_far { self.zone_us } else { 0 }, self.jitter_us);
         let way = self.way(from, to);
         // The square of an even distribution: most values are near the minimum, and some are three times the mean.
         let chance = way.chance.below(1 << 16);

@@ -11,6 +11,7 @@ use crate::{
     edit::TimedEdit,
     fault::{Fault, TimedFault},
     kubernetes::KubernetesPlan,
+    region_plan::{Act, ActKind, RegionsPlan},
     table_plan::TablePlan,
 };
 
@@ -58,6 +59,9 @@ pub struct Plan {
     /// The backups and their restores.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<PlannedBackup>,
+    /// Set if the cluster is a region. It needs `table`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub regions: Option<RegionsPlan>,
 }
 
 /// The nodes of a run.
@@ -115,6 +119,9 @@ pub struct NetworkPlan {
     pub latency_us: u32,
     /// The mean of the random time that is added, microseconds.
     pub jitter_us: u32,
+    /// What is added between two zones, microseconds.
+    #[serde(default)]
+    pub zone_us: u32,
 }
 
 /// A planned operation of a client.
@@ -154,6 +161,11 @@ impl Plan {
         self.calls.iter().any(|call| call.what.table() == table)
     }
 
+    /// Whether its nodes deliver logs to indexes and streams.
+    pub fn has_indexes(&self) -> bool {
+        self.calls_table(crate::api_plan::TAGGED) || self.regions.is_some()
+    }
+
     /// When all faults end and clients stop, microseconds.
     pub fn run_us(&self) -> u64 {
         u64::from(self.run_ms) * 1000
@@ -172,7 +184,10 @@ impl Plan {
     /// The number of operations of all clients.
     pub fn operations(&self) -> usize {
         let requests = self.table.as_ref().map_or(0, |table| table.requests.len());
-        self.clients.iter().map(Vec::len).sum::<usize>() + requests + self.calls.len()
+        self.clients.iter().map(Vec::len).sum::<usize>()
+            + requests
+            + self.calls.len()
+            + self.regions.as_ref().map_or(0, |its| its.acts.len())
     }
 
     /// Whether a lost disk or a power failure may take acknowledged writes with it, by the promised durability. Such a
@@ -236,6 +251,14 @@ impl Plan {
         }
         if self.calls.iter().any(|call| self.table.is_none() || !known(call.via)) {
             return Err("a call of the API needs a table, and a node that exists".into());
+        }
+        if let Some(RegionsPlan { others, acts, .. }) = &self.regions {
+            others.iter().try_for_each(Plan::check)?;
+            let is_wrong =
+                |act: &Act| usize::from(act.region) > others.len() || (act.region, act.what) == (0, ActKind::Destroy);
+            if self.table.is_none() || acts.iter().any(is_wrong) {
+                return Err("a region needs a table, and an act needs a region that exists".into());
+            }
         }
         let exists = |backup: &PlannedBackup| match backup.buckets.iter().max() {
             Some(last) => usize::from(*last) < self.buckets.len(),

@@ -3,11 +3,12 @@
 use dynamo_version::{Payload, SiblingSet};
 
 use crate::{
-    check::{check_losses, types::Sighting},
+    check::{Distance, check_losses, types::Sighting},
     coverage::{self, Coverage},
     history::{Ending, Evidence, Violation, check, tables},
     known_bad::KnownBad,
     plan::Plan,
+    regions::Regions,
     trace::Trace,
     world::World,
 };
@@ -66,8 +67,13 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     // Drops the counts of an earlier run on this thread that ended in a panic.
     drop(coverage::take());
     let mut world = World::new(plan.clone(), trace, variant.map(|variant| variant.0));
-    world.run();
+    let mut regions = Regions::new(&world);
+    match &mut regions {
+        Some(regions) => regions.run(&mut world),
+        None => world.run(),
+    }
     let unsettled = world.settle();
+    let of_regions = regions.filter(|_| unsettled.is_none()).and_then(|mut regions| regions.finish(&mut world));
     let unanswered = world.last_table_requests(unsettled.is_none());
     let of_calls = world.check_api(unsettled.is_none());
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
@@ -79,7 +85,14 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let broken = world.kernel.violation.clone().or(of_types);
     let violation = broken.or_else(|| check(&Evidence::new(&terms, history, &endings)));
     let clients = &world.kernel.table_clients;
-    let violation = violation.or_else(|| tables::check(&clients.history)).or(of_calls).or(unsettled).or(unanswered);
+    let slow = Distance::slow_read(plan, &clients.history).map(|what| Violation::new("distance", None, what));
+    let violation = violation
+        .or_else(|| tables::check(&clients.history))
+        .or(of_calls)
+        .or(of_regions)
+        .or(slow)
+        .or(unsettled)
+        .or(unanswered);
     let (writes, reads) = clients.successes();
     // The last sighting of each key is its end.
     let reads = reads + world.kernel.typed_keys.values().map(|key| key.sightings.len() as u64 - 1).sum::<u64>();

@@ -31,6 +31,7 @@ pub fn shrink(plan: &Plan, violation: &Violation, variant: Option<Variant>, runs
         shrinker.operations();
         shrinker.table_requests();
         shrinker.calls();
+        shrinker.regions();
         shrinker.end_sooner();
         shrinker.shorter_faults();
         if shrinker.size() == before || shrinker.spent() {
@@ -118,6 +119,19 @@ impl Shrinker {
         self.chunks(|plan| plan.calls.len(), |plan, from, to| drop(plan.calls.drain(from..to)));
     }
 
+    fn regions(&mut self) {
+        for other in 0..self.best.plan.regions.as_ref().map_or(0, |regions| regions.others.len()) {
+            self.chunks(
+                |plan| plan.regions.as_ref().map_or(0, |regions| regions.others[other].faults.len()),
+                |plan, from, to| plan.regions.iter_mut().for_each(|its| drop(its.others[other].faults.drain(from..to))),
+            );
+        }
+        self.chunks(
+            |plan| plan.regions.as_ref().map_or(0, |regions| regions.acts.len()),
+            |plan, from, to| plan.regions.iter_mut().for_each(|regions| drop(regions.acts.drain(from..to))),
+        );
+    }
+
     /// Removes parts of a list, large ones first.
     fn chunks(&mut self, length: impl Fn(&Plan) -> usize, take: impl Fn(&mut Plan, usize, usize)) {
         let mut chunk = length(&self.best.plan);
@@ -146,6 +160,7 @@ impl Shrinker {
         let requests = plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms);
         let last = last.chain(plan.backups.iter().map(|backup| backup.at_ms));
         let last = last.chain(plan.calls.iter().map(|call| call.at_ms));
+        let last = last.chain(plan.regions.iter().flat_map(|regions| &regions.acts).map(|act| act.at_ms));
         let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(deeds).chain(requests).max();
         plan.run_ms = plan.run_ms.min(last.unwrap_or(0) + 2_000);
         if plan.run_ms < self.best.plan.run_ms {

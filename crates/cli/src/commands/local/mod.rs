@@ -1,6 +1,7 @@
 //! `dynamo local`: runs a whole cluster on this machine. Its subcommands kill, restart, add, remove and replace nodes.
 
 mod add_node;
+mod link;
 mod members;
 mod remove_node;
 mod replace_node;
@@ -23,10 +24,11 @@ use crate::{
         balancer::{self, Target},
         control::{self, Control, Request},
         layout::{Layout, check_ports},
+        links,
         settings::{Asked, Flags, REPLICAS_DEFAULT, Settings},
         supervisor::Supervisor,
     },
-    output,
+    output, replicator,
     tables::seed::{SeedFlags, Seeds},
 };
 
@@ -44,6 +46,9 @@ Examples:
   dynamo local restart-node node-2
   dynamo local add-node                         # a sixth node, which joins the ring
   dynamo local remove-node node-1               # it leaves the ring, and stops
+  dynamo local --zone-delay 100ms               # the zones are sites, 200 ms apart there and back
+  dynamo local --region eu --link us=../us      # a region. The cluster in ../us may start later
+  dynamo local link us --cut                    # --delay 100ms, --heal
   dynamo local --tls --dir /tmp/safe            # with an authority of its own
   dynamo get k --profile /tmp/safe/profile.json
 
@@ -100,6 +105,15 @@ pub struct Command {
     /// DynamoDB API, which has access keys
     #[arg(long)]
     tls: bool,
+    /// Make each message between two zones take this long, as between sites
+    #[arg(long, value_name = "DURATION", value_parser = crate::patience::duration)]
+    zone_delay: Option<Duration>,
+    /// Make the cluster a region of this name, for global tables
+    #[arg(long, value_name = "NAME", value_parser = replicator::region_name)]
+    region: Option<String>,
+    /// Another region, and the --dir of its local cluster; may be given often
+    #[arg(long = "link", value_name = "NAME=DIR", requires = "region", value_parser = replicator::named_place)]
+    links: Vec<(String, String)>,
     /// Any other setting of the nodes, as in their YAML file; may be given often
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     sets: Vec<String>,
@@ -136,6 +150,7 @@ enum Action {
     Remove(remove_node::Command),
     #[command(name = "replace-node")]
     Replace(replace_node::Command),
+    Link(link::Command),
 }
 
 /// When a write is acknowledged (§6.1).
@@ -174,6 +189,7 @@ impl Command {
             Some(Action::Add(command)) => command.run().await,
             Some(Action::Remove(command)) => command.run().await,
             Some(Action::Replace(command)) => command.run().await,
+            Some(Action::Link(command)) => command.run(),
             None => self.serve().await,
         }
     }
@@ -181,8 +197,15 @@ impl Command {
     async fn serve(self) -> Result<(), Failure> {
         dynamo_output::in_background();
         let seeds = self.seeds.read()?;
+        self.region.iter().try_for_each(|region| replicator::check_links(region, &self.links))?;
         let layout = Layout::new(&self.dir.dir)?;
         let _lock = layout.lock()?;
+        if self.region.is_some() {
+            links::set_faults(
+                layout.dir(),
+                &self.links.iter().map(|(name, _)| (name.clone(), Default::default())).collect(),
+            )?;
+        }
         let asked = Asked {
             nodes: self.nodes,
             zones: self.zones,
@@ -203,7 +226,12 @@ impl Command {
             dynamodb_port: self.dynamodb_port,
             balancer: balancer.to_string(),
             allowed_origins: self.allowed_origins,
-            sets: self.sets,
+            sets: self
+                .zone_delay
+                .map(|delay| format!("runtime.zone_delay_ms={}", delay.as_millis()))
+                .into_iter()
+                .chain(self.sets)
+                .collect(),
         };
         // Before the first node starts, so that a signal during the start leaves no nodes behind.
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
@@ -215,8 +243,8 @@ impl Command {
             ended = async {
                 let _control = Control::listen(&layout, sender)?;
                 supervisor.ready(is_new).await?;
-                let endpoints = supervisor.rows().into_iter().map(|row| row.endpoint).collect();
-                let mut archiver = Box::pin(archiver::run(&layout, endpoints));
+                let endpoints = Vec::from_iter(supervisor.rows().into_iter().map(|row| row.endpoint));
+                let mut archiver = Box::pin(archiver::run(&layout, endpoints.clone()));
                 if let Some(seeds) = &seeds {
                     // A seed may switch recovery on, which needs the archiver.
                     tokio::select! {
@@ -228,10 +256,11 @@ impl Command {
                 if is_new {
                     founded(&supervisor, &layout).await;
                 }
-                show(&supervisor, &layout, port, replicas, &url);
+                show(&supervisor, &layout, (port, replicas), &url, self.region.as_deref());
                 tokio::select! {
                     never = supervisor.supervise(&mut requests) => match never {},
                     never = archiver => match never {},
+                    never = Box::pin(links::run(&layout, endpoints, self.region, &self.links)) => match never {},
                     never = balancer::serve(front, || targets(&layout)) => match never {},
                     never = console => match never {},
                 }
@@ -273,7 +302,7 @@ async fn founded(supervisor: &Supervisor, layout: &Layout) {
 }
 
 /// Tells the user that the nodes are ready. The cluster continues if this message can't be written.
-fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8, console: &str) {
+fn show(supervisor: &Supervisor, layout: &Layout, (port, replicas): (u16, u8), console: &str, region: Option<&str>) {
     let nodes = supervisor.rows();
     let victim = nodes.get(1).or(nodes.first()).map(|row| row.id.clone()).unwrap_or_default();
     let first = nodes.first().map(|row| row.endpoint.clone()).unwrap_or_default();
@@ -293,7 +322,7 @@ fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8, conso
         );
     }
     if let Some(endpoint) = supervisor.dynamodb() {
-        dynamo_output::outln!("\n{}", endpoint.advice(layout));
+        dynamo_output::outln!("\n{}", endpoint.advice(layout, region.unwrap_or("us-east-1")));
     }
     dynamo_output::outln!("\nThe console is at {console}");
     let endpoint = match port {

@@ -110,7 +110,12 @@ fn print(table: &Description) -> Result<(), Failure> {
         ("Protection", or_off((own["DeletionProtectionEnabled"] == true).then(|| "on".to_owned()))),
         ("Tags", if tags.is_empty() { "none".to_owned() } else { tags.join(", ") }),
     ];
-    facts.iter().try_for_each(|(name, fact)| output::line(format!("{name:12}{}", inert(fact.trim_end()))))?;
+    let replica = |its: &Value| format!("{} ({})", text(&its["RegionName"]), plain(&its["ReplicaStatus"]));
+    let regions = own.get("Replicas").map(|all| ("Regions", Vec::from_iter(list(all).map(replica)).join(", ")));
+    facts
+        .iter()
+        .chain(&regions)
+        .try_for_each(|(name, fact)| output::line(format!("{name:12}{}", inert(fact.trim_end()))))?;
     let row = |index: &Value| {
         let (is_global, projection) = (index.get("IndexStatus").is_some(), &index["Projection"]);
         let [state, items] = match is_global {

@@ -1,9 +1,10 @@
-// The page Activity: the clients' reads and writes since the console was opened, and the nodes' background work.
+// The page Activity: the clients' reads and writes since the console was opened, and the work behind them.
 
 import { call, repeat } from "./api.js";
 import { chart } from "./chart.js";
 import { bar, card, failure, h, heading, muted, notice, pill, refresh, table } from "./dom.js";
 import { compare, number } from "./format.js";
+import { regionCard } from "./regions.js";
 
 /**
  * @typedef {Record<"failed" | "rejected" | "throttled", number> & {calls: Record<string, number>}} Traffic
@@ -118,14 +119,16 @@ function taskCard({ nodes, not_listed }) {
 
 /** @type {import("./main.js").View} */
 export async function activityView({ signal }) {
-  const [figures, tasks] = [h("div", "charts"), h("div", "stack")];
+  const [figures, regions, tasks] = [h("div", "charts"), h("div", "stack"), h("div", "stack")];
   const old = () => hasOldNodes && notice("warn", "Some nodes have a release that reports no traffic.");
   const draw = async () => refresh(figures, ...charts(), old());
   const list = async () => refresh(tasks, await call("tasks", {}, signal).then(taskCard, failure));
-  for (const update of [draw, list]) {
+  // A cluster of an older release has no regions.
+  const link = async () => refresh(regions, await call("regions", {}, signal).then(regionCard, () => false));
+  for (const update of [draw, link, list]) {
     update();
     repeat(update === draw ? PAUSE_MS / 2 : PAUSE_MS, signal, update);
   }
   const below = "The reads and writes of all tables and buckets, since you opened the console";
-  return [heading("Activity", { below }), figures, tasks];
+  return [heading("Activity", { below }), figures, regions, tasks];
 }

@@ -54,7 +54,9 @@ impl DynamoDbAdminService {
         let (kind, dataset) = operation.preview(json.as_bytes());
         let intent = Intent::new(operation.name(), kind, dataset);
         let ticket = front::admit(&self.api.node, visitor, intent).await?;
-        let outcome = self.api.call(&ticket, operation, json.into(), &Setting::of_region("us-east-1")).await;
+        let site = dynamo_dynamodb::regions::site(&self.api.background()).await?;
+        let setting = Setting::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
+        let outcome = self.api.call(&ticket, operation, json.into(), &setting).await;
         outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())
     }
 }

@@ -183,7 +183,8 @@ impl Port {
                 drop(for_body);
                 let (volumes_encrypted, allow_unused_attributes) =
                     (self.volumes_encrypted, self.allow_unused_attributes);
-                let setting = Setting { region: &region, host, volumes_encrypted, allow_unused_attributes };
+                let setting =
+                    Setting { region: &region, is_signed: true, host, volumes_encrypted, allow_unused_attributes };
                 return (self.api.call(ticket, operation, body, &setting).await, reservation);
             }
             Err(overrun) => overrun.into(),

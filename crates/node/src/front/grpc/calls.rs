@@ -47,6 +47,10 @@ const CALLS: &[(&str, Right, Kind)] = &[
     ("Records/CreateDataset", Right::Restore, Kind::Change),
     ("Records/Store", Right::Restore, Kind::Bulk),
     ("Records/Archive", Right::Restore, Kind::Bulk),
+    ("Regions/Describe", Right::Read, Kind::Look),
+    ("Regions/Order", Right::Admin, Kind::Change),
+    ("Regions/Replicate", Right::Restore, Kind::Bulk),
+    ("Regions/Link", Right::Link, Kind::Bulk),
     // Its service admits the operation inside, which may be a change.
     ("DynamoDbAdmin/Call", Right::Admin, Kind::Look),
     ("DynamoDbAdmin/ListAccessKeys", Right::Admin, Kind::Look),
@@ -127,6 +131,7 @@ mod tests {
             "/dynamo.v1.RingAdmin/Apply",
             "/dynamo.v1.RingAdmin/Cancel",
             "/dynamo.v1.Losses/Accept",
+            "/dynamo.v1.Regions/Order",
             "/dynamo.v1.DynamoDbAdmin/Call",
             "/dynamo.v1.DynamoDbAdmin/ListAccessKeys",
             "/dynamo.v1.DynamoDbAdmin/Suspend",
@@ -152,6 +157,8 @@ mod tests {
                 "/dynamo.v1.Records/ListKeys" => Right::List,
                 "/dynamo.v1.Records/DescribeDatasets" | "/dynamo.v1.Records/Scan" => Right::Backup,
                 "/dynamo.v1.Records/ReadStream" => Right::Backup,
+                "/dynamo.v1.Regions/Replicate" => Right::Restore,
+                "/dynamo.v1.Regions/Link" => Right::Link,
                 path if path.starts_with("/dynamo.v1.Records/") => Right::Restore,
                 _ => Right::Read,
             };

@@ -6,6 +6,7 @@ pub mod buckets;
 mod calls;
 pub(super) mod gate;
 pub mod kv;
+pub mod regions;
 pub mod ring;
 pub mod tables;
 pub mod tasks;

@@ -90,6 +90,7 @@ fn of_leader(report: TaskReport) -> Task {
         TaskKind::EndedStreams => ("ended-streams", "items"),
         TaskKind::Archive => ("archive", "items"),
         TaskKind::LogLimit => ("log-limit", "entries"),
+        TaskKind::Tombstones => ("table-tombstones", "items"),
         TaskKind::Check => ("index-check", "partitions"),
     };
     let progress = report.progress.map(|progress| (0, progress.left));

@@ -231,7 +231,7 @@ pub fn refusal(error: Error) -> Refused {
         Error::NotReady => ErrorCode::NotReady,
         Error::Dropped => ErrorCode::UnknownBucket,
         Error::Damaged | Error::NewerFormat => ErrorCode::Internal,
-        Error::Invalid => ErrorCode::InvalidArgument,
+        Error::Invalid | Error::OtherGeneration => ErrorCode::InvalidArgument,
     };
     Refused::new(code, error.to_string())
 }

@@ -5,7 +5,7 @@ use dynamo_item::{
     Action, Condition, Count, Error, Item, Key, Mutation, PageSize, Request, Response, TableId,
     codec::Codec,
     log::{
-        self, Entry, LogAction,
+        self, Entry,
         archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, SpanWish},
     },
     struct_codec,
@@ -177,10 +177,8 @@ pub fn collect(
             resolved_us = resolved_us.filter(|_| run.as_ref().is_none_or(|run| run.last == state.head.last));
             logs.push(CollectedLog { run, is_final: is_dropped && !has_locks });
             // A failure only leaves the entries for the next time. A deleted table's log is purged instead.
-            let passed = state.passed();
-            while !is_dropped && state.cursors.trimmed < passed.min(state.passed()) {
-                let Ok(trimmed) = log.change(LogAction::Advance(Vec::new())).await else { break };
-                state = trimmed;
+            if !is_dropped {
+                log.trim(state).await.ok();
             }
         }
         let (doubts, now) = (clock_record(backend, partition, DOUBTS).await?, backend.wall_clock());

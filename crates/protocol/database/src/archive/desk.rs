@@ -1,32 +1,14 @@
 //! The records through which the archiver and the API's calls about backups talk. Nodes have no access to the archive,
 //! so the archiver tells them what it holds, and they leave orders for it.
-//!
-//! The records are JSON, in items of [`TableId::RECOVERY`] in the catalog's partition.
 
-use bytes::Bytes;
-use dynamo_item::{
-    Action, Condition, Error, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId, log::archive::Doubt,
-};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use dynamo_item::log::archive::Doubt;
+use serde::{Deserialize, Serialize};
 
-use crate::{
-    Backend, DatabaseError, backend::ResponseExt, catalog, definition::Encryption, error::Result, streams::View,
-};
+pub use crate::desk::{DeskRecord, delete, get, list, put};
+use crate::{definition::Encryption, streams::View};
 
-const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 /// An archiver that has not reported for this long counts as gone.
 const SILENCE_MS: u64 = 60_000;
-
-/// A kind of record.
-pub trait DeskRecord: Serialize + DeserializeOwned + Send + Sync {
-    /// The partition key of all such records.
-    const KIND: &'static str;
-
-    /// Its sort key.
-    fn name(&self) -> String {
-        String::new()
-    }
-}
 
 /// The cluster's one archiver.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,51 +158,4 @@ impl ArchiverState {
     pub fn is_alive(&self, now_ms: u64) -> bool {
         now_ms.abs_diff(self.seen_ms) < SILENCE_MS
     }
-}
-
-async fn request(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
-    let (partition, table) = (catalog::partition(backend), TableId::RECOVERY);
-    backend.request(Request { partition, table, consistent: true, action }).await
-}
-
-/// The records of a kind whose names begin with a prefix, in order, each with its version.
-pub async fn list<T: DeskRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, Stamp)>> {
-    let (mut all, mut from) = (Vec::new(), Bytes::from(prefix.to_owned()));
-    let until = Some(Bytes::from([prefix.as_bytes(), &[0xff]].concat()));
-    loop {
-        let (partition_key, until) = (T::KIND.into(), until.clone());
-        let query = Query { partition_key, index: None, from: from.clone(), until, backward: false, size: PAGE };
-        let (items, end) = request(backend, Action::Query(query)).await.page()?;
-        for (key, item) in items {
-            all.push((serde_json::from_slice(&item.value).map_err(|_| Error::NewerFormat)?, item.version));
-            from = [&key.sort_key[..], &[0]].concat().into();
-        }
-        if end {
-            return Ok(all);
-        }
-    }
-}
-
-/// The record with this name, and its version.
-pub async fn get<T: DeskRecord>(backend: &dyn Backend, name: &str) -> Result<Option<(T, Stamp)>> {
-    Ok(list::<T>(backend, name).await?.into_iter().find(|(record, _)| record.name() == name))
-}
-
-async fn write<T: DeskRecord>(backend: &dyn Backend, record: &T, mutation: Mutation) -> Result<bool> {
-    let key = Key { partition_key: T::KIND.into(), sort_key: record.name().into() };
-    match request(backend, Action::Write { key, mutation }).await? {
-        Response::Written { applied, .. } => Ok(applied),
-        _ => Err(DatabaseError::StrangeResponse),
-    }
-}
-
-/// Stores a record. Returns whether the condition has held.
-pub async fn put<T: DeskRecord>(backend: &dyn Backend, record: &T, condition: Condition) -> Result<bool> {
-    let value = serde_json::to_vec(record).expect("a record has only strings as keys").into();
-    write(backend, record, Mutation::Put { condition, value }).await
-}
-
-/// Deletes a record.
-pub async fn delete<T: DeskRecord>(backend: &dyn Backend, record: &T) -> Result<()> {
-    write(backend, record, Mutation::Delete(Condition::Always)).await.map(drop)
 }

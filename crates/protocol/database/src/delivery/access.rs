@@ -71,6 +71,15 @@ impl<'a> LogAccess<'a> {
         self.request(self.table, Action::Log(Box::new(action))).await.log()
     }
 
+    /// Deletes the entries that all cursors have passed in this state.
+    pub async fn trim(self, mut state: LogState) -> Result<LogState> {
+        let passed = state.passed();
+        while state.cursors.trimmed < passed.min(state.passed()) {
+            state = self.change(LogAction::Advance(Vec::new())).await?;
+        }
+        Ok(state)
+    }
+
     /// The state, in which each consumer of the definition has a cursor.
     pub async fn subscribe(self, definition: &Definition) -> Result<LogState> {
         let state = self.state().await?;

@@ -92,11 +92,7 @@ impl<S: TableSchema> Work<'_, S> {
             let is_gone = |id: &TableId| newest.definition.consumers().all(|consumer| consumer.id != *id);
             stored = log.change(LogAction::Unsubscribe(strangers.iter().copied().filter(is_gone).collect())).await?;
         }
-        let passed = stored.passed();
-        while stored.cursors.trimmed < passed.min(stored.passed()) {
-            stored = log.change(LogAction::Advance(Vec::new())).await?;
-        }
-        Ok(stored)
+        log.trim(stored).await
     }
 }
 

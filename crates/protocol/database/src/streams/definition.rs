@@ -122,7 +122,7 @@ impl Stream {
         open.find(|shard| shard.sources.contains(&partition.into())).expect("each partition has an open shard")
     }
 
-    pub(crate) fn record_of(&self, Change { key, old, new, time_us, is_expiry }: &Change) -> Record {
+    pub(crate) fn record_of(&self, Change { key, old, new, time_us, is_expiry, .. }: &Change) -> Record {
         let event = match (old, new) {
             (None, _) => Event::Insert,
             (_, Some(_)) => Event::Modify,

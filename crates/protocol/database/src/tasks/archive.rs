@@ -1,9 +1,11 @@
 //! The two tasks of the archive. One reports its age. The other one keeps a log from growing without end while the
-//! archiver or its storage is away.
+//! archiver, its storage or another region is away.
+
+use std::collections::BTreeMap;
 
 use dynamo_item::{
     TableId,
-    log::{Entry, GROUP, LogAction},
+    log::{Cursor, Entry, GROUP, LogAction},
 };
 use futures_util::future::BoxFuture;
 
@@ -54,17 +56,17 @@ impl<S: TableSchema> Task<S> for ArchiveAge {
     }
 }
 
-/// It runs for each log with entries, in a partition that an archiver has visited.
+/// It runs for each log with entries, in a partition that an archiver or a replicator has visited.
 pub(super) struct LogLimit {
     /// Whether the node's logs take too much, and this table's take the most.
     is_too_large: bool,
-    /// The cursor's position, and since when it is there.
-    seen: Option<(u64, u64)>,
+    /// Each cursor's position, and since when it is there.
+    seen: BTreeMap<TableId, (u64, u64)>,
 }
 
 impl LogLimit {
     pub fn new(is_too_large: bool) -> Self {
-        LogLimit { is_too_large, seen: None }
+        LogLimit { is_too_large, seen: BTreeMap::new() }
     }
 }
 
@@ -75,20 +77,24 @@ impl<S: TableSchema> Task<S> for LogLimit {
             let way = Way::Leading(turn.backend, turn.leadership.chosen.ballot);
             let log = LogAccess { way, partition: turn.leadership.partition, table: turn.table };
             let state = log.state().await?;
-            let spans: Vec<TableId> = state.spans().map(|cursor| cursor.consumer).collect();
-            let Some(now_ms) = turn.backend.cluster_ms().filter(|_| !spans.is_empty()) else { return Ok(rest) };
-            let position = state.spans().map(|cursor| cursor.position).min().unwrap_or_default();
-            let entries = log.entries(position, state.head.last.min(position + GROUP), Some(spans[0]), 1 << 16).await?;
-            let first = entries.list.iter().find_map(|(_, entry)| match entry {
-                Entry::Changed(change) => Some(change.time_us).filter(|time_us| *time_us > state.head.last),
-                Entry::Copied { .. } | Entry::Listed { .. } => None,
-            });
-            // An entry without a time, or with one in the future, waits from now on.
-            let seen = self.seen.filter(|(at, _)| *at == position).unwrap_or((position, now_ms));
-            let since_ms = self.seen.insert(seen).1.min(first.map_or(u64::MAX, |time_us| time_us / 1000));
-            let wait_ms = if self.is_too_large { WAIT_MIN_MS } else { WAIT_MAX_MS };
-            if position < state.head.last && now_ms.saturating_sub(since_ms) >= wait_ms {
-                log.change(LogAction::Unsubscribe(spans)).await?;
+            let Some(now_ms) = turn.backend.cluster_ms() else { return Ok(rest) };
+            let (before, wait_ms) =
+                (std::mem::take(&mut self.seen), if self.is_too_large { WAIT_MIN_MS } else { WAIT_MAX_MS });
+            for &Cursor { consumer, position, .. } in state.cursors.list.iter().filter(|cursor| !cursor.is_fed()) {
+                let entries =
+                    log.entries(position, state.head.last.min(position + GROUP), Some(consumer), 1 << 16).await?;
+                let first = entries.list.iter().find_map(|(_, entry)| match entry {
+                    Entry::Changed(change) => Some(change.time_us).filter(|time_us| *time_us > state.head.last),
+                    Entry::Copied { .. } | Entry::Listed { .. } => None,
+                });
+                // An entry without a time, or with one in the future, waits from now on.
+                let seen =
+                    before.get(&consumer).copied().filter(|(at, _)| *at == position).unwrap_or((position, now_ms));
+                self.seen.insert(consumer, seen);
+                let since_ms = seen.1.min(first.map_or(u64::MAX, |time_us| time_us / 1000));
+                if position < state.head.last && now_ms.saturating_sub(since_ms) >= wait_ms {
+                    log.change(LogAction::Unsubscribe(vec![consumer])).await?;
+                }
             }
             Ok(rest)
         })

@@ -42,8 +42,8 @@ pub(super) struct Purge {
 }
 
 impl Purge {
-    pub fn of_companion(table: TableId) -> Purge {
-        Purge { left: None, log_of: table.is_dynamodb().then_some(table) }
+    pub fn of_companion(table: TableId, companion: TableId) -> Purge {
+        Purge { left: None, log_of: (table.is_dynamodb() && companion.is_log()).then_some(table) }
     }
 }
 

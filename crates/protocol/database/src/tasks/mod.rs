@@ -14,6 +14,7 @@ mod stream_debt;
 mod streams;
 mod survey;
 mod task;
+mod tombstones;
 mod transactions;
 
 use std::{
@@ -199,7 +200,7 @@ impl<S: TableSchema> Tasks<S> {
 
 /// All ids under which a table has items, each with the table's name.
 fn names_of<S>(table: &Table<S>) -> impl Iterator<Item = (TableId, Arc<str>)> {
-    let own = table.definition.ids().flat_map(|id| [id, id.companion(), id.locks()]);
+    let own = table.definition.ids().flat_map(|id| [id, id.locks()].into_iter().chain(id.companions()));
     own.chain(table.definition.streams.iter().map(Stream::table)).map(|id| (id, table.name.clone()))
 }
 

@@ -16,6 +16,7 @@ use super::{
     indexing::{Fill, Upkeep},
     streams::{EndedStreams, Shards, Switch},
     task::{Task, TaskBackend, TaskKind},
+    tombstones::Tombstones,
     transactions::{Forget, Resolve},
 };
 use crate::{TableSchema, backend::eventual, catalog, definition::Table};
@@ -78,6 +79,7 @@ pub(super) fn wanted<S: TableSchema>(
             .for_each(|shard| _ = shards.entry(shard.partition).or_default().insert(stream.table(), table));
     }
     let owners: BTreeMap<_, _> = alive().map(|table| (table.id.log(), table.id)).collect();
+    let globals = Vec::from_iter(alive().filter_map(|table| Some((table.id, table.definition.global.as_ref()?))));
     let largest_log = largest_of_too_large_logs(backend, census, &owners);
     for (Leadership { partition, chosen }, counts) in census {
         let mut want = |kind, table, setting, task: Box<dyn Task<S>>| {
@@ -86,12 +88,15 @@ pub(super) fn wanted<S: TableSchema>(
         };
         for id in counts.keys() {
             let living = tables.get(id).map(|table| &table.definition).filter(|definition| !definition.deleting);
+            let living = living.filter(|definition| definition.is_open());
             match (id.marks(), living.and_then(|definition| definition.ttl_attribute.as_ref())) {
                 (Some(table), _) if counts.contains_key(&table) => {
                     want(TaskKind::Purge, table, None, Box::<Purge>::default());
                 }
-                (Some(table), _) if counts.contains_key(&table.companion()) => {
-                    want(TaskKind::Purge, table.companion(), None, Box::new(Purge::of_companion(table)));
+                (Some(table), _) if table.companions().any(|its| counts.contains_key(&its)) => {
+                    for companion in table.companions().filter(|its| counts.contains_key(its)) {
+                        want(TaskKind::Purge, companion, None, Box::new(Purge::of_companion(table, companion)));
+                    }
                 }
                 // Tests delete thousands of tables a day, so the partitions of each take turns.
                 (Some(table), _) if marked.insert(table) => want(TaskKind::Marker, table, None, Box::new(Marker)),
@@ -101,8 +106,10 @@ pub(super) fn wanted<S: TableSchema>(
                 _ if id.is_locks() => want(TaskKind::Resolve, *id, None, Box::<Resolve>::default()),
                 _ if *id == TableId::DECISIONS => want(TaskKind::Forget, *id, None, Box::<Forget>::default()),
                 _ if *id == TableId::RECOVERY => want(TaskKind::Archive, *id, None, Box::<ArchiveAge>::default()),
-                _ if id.is_log() && counts[id].items > log::EMPTY_RECORDS && counts.contains_key(&TableId::CLOCKS) => {
-                    let Some(table) = owners.get(id) else { continue };
+                _ if id.is_log() && counts[id].items > log::EMPTY_RECORDS => {
+                    let is_read =
+                        |table: &&TableId| [TableId::CLOCKS, table.fence()].iter().any(|its| counts.contains_key(its));
+                    let Some(table) = owners.get(id).filter(is_read) else { continue };
                     let is_too_large = largest_log == Some(*id);
                     want(
                         TaskKind::LogLimit,
@@ -119,6 +126,13 @@ pub(super) fn wanted<S: TableSchema>(
         }
         for (stream, table) in shards.remove(partition).unwrap_or_default() {
             want(TaskKind::Shards, stream, version(table), Box::new(Shards::new(table.clone())));
+        }
+        for (table, global) in globals.iter().filter(|(table, _)| counts.contains_key(&table.fence())) {
+            let alone = global.is_alone().then(|| global.membership.generation());
+            if alone.is_some() || counts.contains_key(&table.tombstones()) {
+                let task = Box::new(Tombstones::new(*table, alone));
+                want(TaskKind::Tombstones, table.tombstones(), Some(format!("{alone:?}")), task);
+            }
         }
         for table in &filling {
             want(TaskKind::Fill, table.id, version(table), Box::new(Fill::new(Arc::clone(table))));

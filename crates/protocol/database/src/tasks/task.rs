@@ -63,8 +63,10 @@ pub enum TaskKind {
     EndedStreams,
     /// Watches how far the archiver has come.
     Archive,
-    /// Takes the archive's cursor from a log that has grown too old or too large.
+    /// Takes the cursors of the archive and of links from a log that has grown too old or too large.
     LogLimit,
+    /// Drops the tombstones whose deletions all regions have.
+    Tombstones,
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the

@@ -18,7 +18,7 @@ pub(crate) mod write;
 
 use bytes::Bytes;
 
-use crate::{Ballot, Error, Item, Key, Reader, TableId, codec::Codec, enum_codec, struct_codec};
+use crate::{Ballot, Error, Item, Key, Reader, TableId, codec::Codec, enum_codec, region::Origin, struct_codec};
 
 /// The leader refuses writes to a table while an index or a stream lacks this much of its log in the partition.
 pub const BYTES_MAX: u64 = 64 << 20;
@@ -93,6 +93,9 @@ pub struct Change {
     pub time_us: u64,
     /// Whether the item was deleted because its time had passed.
     pub is_expiry: bool,
+    /// Set for this region's own writes to a table with several regions. Links send only these. Such a write is
+    /// logged even if the value stays the same.
+    pub origin: Option<Origin>,
 }
 
 /// One step of a log.
@@ -192,7 +195,7 @@ pub struct Logged {
 }
 
 struct_codec!(Head { last, is_on; clock_us });
-struct_codec!(Change { key, old, new; time_us, is_expiry });
+struct_codec!(Change { key, old, new; time_us, is_expiry; origin });
 struct_codec!(Cursors { trimmed, is_new, list });
 struct_codec!(Cursor { consumer, position, copying });
 struct_codec!(LogState { head, cursors });
@@ -241,6 +244,12 @@ impl LogState {
     pub fn passed(&self) -> u64 {
         let positions = self.cursors.list.iter().map(|cursor| cursor.position);
         if self.cursors.is_new { 0 } else { positions.min().unwrap_or(self.head.last) }
+    }
+
+    /// The last position that was used. After a loss of disks the head may be older than the cursors.
+    pub(crate) fn highest_position(&self) -> u64 {
+        let positions = self.cursors.list.iter().map(|cursor| cursor.position);
+        positions.fold(self.head.last.max(self.cursors.trimmed), u64::max)
     }
 
     /// The cursors of the archive.

@@ -4,7 +4,11 @@ use super::{
     BYTES_MAX, CURSORS, Change, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, archive, decode,
     entry_key,
 };
-use crate::{Draft, Error, IfDamaged, Item, Key, Reader, TableId, codec::Codec};
+use crate::{
+    Draft, Error, IfDamaged, Item, Key, Reader, TableId,
+    codec::Codec,
+    region::{self, Fence},
+};
 
 /// The entries that one write deletes, and about the bytes that it reads for this. Other writes wait meanwhile.
 const TRIM_ENTRIES_MAX: u64 = 512;
@@ -16,10 +20,12 @@ const LISTED_MAX: usize = 32;
 pub(crate) struct Appender {
     log: TableId,
     head: Head,
+    /// Set if the table has had several regions.
+    pub fence: Option<Fence>,
 }
 
 impl Appender {
-    /// `None` if the table's writes are not logged. For a table without a log that costs one lookup in memory.
+    /// `None` if the table's writes get neither entries nor origins. Without a log that costs one lookup in memory.
     pub fn open<D: Draft>(draft: &mut D, table: TableId) -> Result<Option<Appender>, D::Failure> {
         let log = table.log();
         if !table.is_dynamodb() || !table.is_born_with_log() && draft.count(log).items == 0 {
@@ -29,10 +35,21 @@ impl Appender {
             Some(head) => decode(head)?,
             None => load(draft, table)?.head,
         };
-        Ok(head.is_on.then_some(Appender { log, head }))
+        let fence = region::write::fence(draft, table)?;
+        Ok((head.is_on || fence.is_some()).then_some(Appender { log, head, fence }))
     }
 
-    /// Refuses a client's write while an index or a stream is too far behind. The archive holds up no write.
+    /// Whether the table's writes get entries.
+    pub fn is_on(&self) -> bool {
+        self.head.is_on
+    }
+
+    /// Refuses a client's write once the region leaves the table.
+    pub fn check_open(&self) -> Result<(), Error> {
+        if self.fence.is_some_and(|fence| fence.is_closed) { Err(Error::Dropped) } else { Ok(()) }
+    }
+
+    /// Refuses a client's write while an index or a stream is too far behind. The archive and links hold up none.
     pub fn check_room<D: Draft>(&self, draft: &mut D) -> Result<(), D::Failure> {
         let size = draft.count(self.log);
         if size.bytes < BYTES_MAX {
@@ -84,10 +101,10 @@ impl Appender {
 }
 
 pub(crate) fn store<D: Draft>(draft: &mut D, table: TableId, key: &Key, value: &impl Codec) -> Result<(), D::Failure> {
-    draft.set(table, key, Some(Item { version: draft.stamp(), value: value.encode(), index_keys: Vec::new() }))
+    draft.set(table, key, Some(Item::new(draft.stamp(), value.encode())))
 }
 
-pub(super) fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, D::Failure> {
+pub(crate) fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, D::Failure> {
     let head = draft.get(table.log(), &HEAD, IfDamaged::Fail)?;
     Ok(LogState::of(table, head, draft.get(table.log(), &CURSORS, IfDamaged::Fail)?)?)
 }
@@ -106,7 +123,7 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, action: &LogAction) -
             let expected = Copying::After(after.clone());
             let mut cursors = state.cursors.list.iter_mut();
             if let Some(cursor) = cursors.find(|cursor| cursor.consumer == *consumer && cursor.copying == expected) {
-                let mut appender = Appender { log, head: state.head };
+                let mut appender = Appender { log, head: state.head, fence: None };
                 for keys in keys.chunks(LISTED_MAX) {
                     appender.append(draft, &Entry::Listed { consumer: *consumer, keys: keys.to_vec() })?;
                     cursor.copying = Copying::After(keys.last().cloned());
@@ -120,7 +137,7 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, action: &LogAction) -
         LogAction::Repair { consumer, key, suspect } if state.cursor(*consumer).is_some() => {
             let value = draft.get(table, key, IfDamaged::Fail)?.map(|item| item.value);
             let entry = Entry::Copied { consumer: *consumer, key: key.clone(), value, suspect: Some(suspect.clone()) };
-            let mut appender = Appender { log, head: state.head };
+            let mut appender = Appender { log, head: state.head, fence: None };
             appender.append(draft, &entry)?;
             state.head = appender.head;
         }
@@ -136,9 +153,7 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, action: &LogAction) -
 }
 
 fn subscribe(state: &mut LogState, consumers: &[(TableId, bool)], has_items: bool) {
-    // After a loss of disks the head may be older than the cursors.
-    let positions = state.cursors.list.iter().map(|cursor| cursor.position);
-    let last = positions.fold(state.head.last.max(state.cursors.trimmed), u64::max);
+    let last = state.highest_position();
     for &(consumer, is_as_old) in consumers {
         let (position, copying) = match (is_as_old && state.cursors.is_new, has_items) {
             _ if state.cursor(consumer).is_some() => continue,
@@ -152,7 +167,7 @@ fn subscribe(state: &mut LogState, consumers: &[(TableId, bool)], has_items: boo
     state.head = Head { last, is_on: !state.cursors.list.is_empty(), ..state.head };
 }
 
-fn advance<D: Draft>(
+pub(crate) fn advance<D: Draft>(
     draft: &mut D,
     log: TableId,
     state: &mut LogState,

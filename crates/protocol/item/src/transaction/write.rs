@@ -86,6 +86,7 @@ fn lock<D: Draft>(
     let mut time_us = 0;
     for (Intent { table, .. }, _) in intents.iter().zip(&pendings).filter(|(_, pending)| **pending != Pending::Keep) {
         if let Some(log) = Appender::open(draft, *table)? {
+            log.check_open()?;
             log.check_room(draft)?;
             time_us = time_us.max(log.next_time(draft)?);
         }
@@ -137,7 +138,7 @@ fn unlock<D: Draft>(
             (Pending::Keep, _) | (_, None) => continue,
             (Pending::Delete, Some(us)) => (None, us),
             (Pending::Put { value, index_keys }, Some(us)) => {
-                (Some(Item { version: draft.stamp(), value, index_keys }), us)
+                (Some(Item { version: draft.stamp(), value, index_keys, origin_us: 0 }), us)
             }
         };
         let (is_dropped, mut log) = (is_dropped(draft, *table), Appender::open(draft, *table)?);

@@ -330,6 +330,11 @@ impl Maintenance {
         self.slices.on_sample(p99_us, None, now);
     }
 
+    /// Says how long a round trip to the most distant zone takes.
+    pub fn on_distance(&mut self, round_trip_us: u64) {
+        self.slices.on_distance(round_trip_us);
+    }
+
     /// Says how far the items of tables have moved under the present ring configuration.
     pub fn on_tables(&mut self, report: TableReport) {
         self.handover.on_tables(report);

@@ -31,16 +31,13 @@ pub(super) fn can_coordinate(candidate: &Candidate) -> bool {
 }
 
 impl Forward {
-    /// The homes are tried in the order of the preference list, suspects last.
+    /// The homes are tried in the order of the preference list, those in this node's zone first and suspects last.
     pub fn new(candidates: &[Candidate], host: &mut impl Host) -> Self {
         host.observe(Observation::Forwarded);
-        let homes = |suspect: bool| {
-            let wanted =
-                move |home: &&Candidate| can_coordinate(home) && (home.latency_us == LAST_RESORT_US) == suspect;
-            candidates.iter().filter(wanted).map(|home| home.node)
-        };
+        let mut homes: SmallVec<[&Candidate; 4]> = candidates.iter().filter(|home| can_coordinate(home)).collect();
+        homes.sort_by_key(|home| (home.latency_us == LAST_RESORT_US, !host.ring().share_zone(home.node, host.me())));
         let deadline_us = host.now_us() + host.settings().deadline_us;
-        Self { homes: homes(false).chain(homes(true)).collect(), full: SmallVec::new(), deadline_us }
+        Self { homes: homes.iter().map(|home| home.node).collect(), full: SmallVec::new(), deadline_us }
     }
 
     /// The home that has the write, until it has replied.

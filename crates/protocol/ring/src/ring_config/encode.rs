@@ -14,6 +14,7 @@
 //! - Format 5 says that the cluster deletes buckets. It adds a byte behind the leavers: whether it uses tables.
 //! - Format 6 says that the cluster uses tables with logs. That byte then says whether it deletes buckets.
 //! - Format 7 says that it has sets, maps or counters. That byte has the bits 1 for tables, 2 for logs, 4 for deletion.
+//! - Format 8 says that tables may have several regions. That byte has the bits 1 for deletion, 2 for sets and so on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,9 @@ use crate::{
 };
 
 /// The newest format that is written and read.
-pub const RING_CONFIG_FORMAT: u8 = 7;
+pub const RING_CONFIG_FORMAT: u8 = 8;
+/// The format without tables in several regions.
+const FORMAT_7: u8 = 7;
 /// This format has no sets, maps and counters.
 const FORMAT_6: u8 = 6;
 /// This format has no logs.
@@ -48,7 +51,8 @@ impl RingConfig {
     pub fn encode(&self) -> Vec<u8> {
         let plain = self.barrier == Barrier::default() && self.leavers.is_empty();
         let format = match &self.change {
-            _ if self.types => RING_CONFIG_FORMAT,
+            _ if self.regions => RING_CONFIG_FORMAT,
+            _ if self.types => FORMAT_7,
             _ if self.logs => FORMAT_6,
             _ if self.deletes_buckets => FORMAT_5,
             _ if self.tables => FORMAT_4,
@@ -81,7 +85,10 @@ impl RingConfig {
             ..=FORMAT_4 => {}
             FORMAT_5 => out.push(self.tables.into()),
             FORMAT_6 => out.push(self.deletes_buckets.into()),
-            _ => out.push(u8::from(self.tables) | u8::from(self.logs) << 1 | u8::from(self.deletes_buckets) << 2),
+            FORMAT_7 => {
+                out.push(u8::from(self.tables) | u8::from(self.logs) << 1 | u8::from(self.deletes_buckets) << 2)
+            }
+            _ => out.push(u8::from(self.deletes_buckets) | u8::from(self.types) << 1),
         }
         let check = check(&out);
         out.extend_from_slice(&check);
@@ -130,16 +137,29 @@ impl RingConfig {
                 leavers.insert(id(&mut input)?);
             }
         }
-        let ([flags], types) = (if format > FORMAT_4 { input.array()? } else { [0] }, format > FORMAT_6);
+        let ([flags], regions) = (if format > FORMAT_4 { input.array()? } else { [0] }, format > FORMAT_7);
+        let types = format == FORMAT_7 || regions && flags & 2 != 0;
         let [tables, logs, deletes_buckets] = match format {
             ..=FORMAT_4 => [format == FORMAT_4, false, false],
             FORMAT_5 => [flags == 1, false, true],
             FORMAT_6 => [true, true, flags == 1],
-            _ => [1, 2, 4].map(|bit| flags & bit != 0),
+            FORMAT_7 => [1, 2, 4].map(|bit| flags & bit != 0),
+            _ => [true, true, flags & 1 != 0],
         };
         input.end()?;
-        let ring_config =
-            RingConfig { ring, incarnations, gone, change, barrier, leavers, tables, logs, deletes_buckets, types };
+        let ring_config = RingConfig {
+            ring,
+            incarnations,
+            gone,
+            change,
+            barrier,
+            leavers,
+            tables,
+            logs,
+            deletes_buckets,
+            types,
+            regions,
+        };
         // Later code relies on every step making a ring, so all steps are checked here.
         let mut walker = ring_config.clone();
         while let Some(change) = &walker.change {

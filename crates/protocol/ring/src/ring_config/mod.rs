@@ -112,13 +112,26 @@ pub struct RingConfig {
     logs: bool,
     deletes_buckets: bool,
     types: bool,
+    regions: bool,
 }
 
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
-        let (incarnations, gone, barrier, leavers, tables, logs, deletes_buckets, types) = Default::default();
-        RingConfig { ring, incarnations, gone, change: None, barrier, leavers, tables, logs, deletes_buckets, types }
+        let (incarnations, gone, barrier, leavers, tables, logs, deletes_buckets, types, regions) = Default::default();
+        RingConfig {
+            ring,
+            incarnations,
+            gone,
+            change: None,
+            barrier,
+            leavers,
+            tables,
+            logs,
+            deletes_buckets,
+            types,
+            regions,
+        }
     }
 
     /// The settled ring.
@@ -145,6 +158,16 @@ impl RingConfig {
     /// As [`RingConfig::with_tables`], with logs.
     pub fn with_logs(&self) -> Option<RingConfig> {
         self.with_tables().map(|config| RingConfig { logs: true, ..config })
+    }
+
+    /// Whether tables may have several regions. This too stays so.
+    pub fn has_regions(&self) -> bool {
+        self.regions
+    }
+
+    /// As [`RingConfig::with_logs`], with regions.
+    pub fn with_regions(&self) -> Option<RingConfig> {
+        self.with_logs().map(|config| RingConfig { regions: true, ..config })
     }
 
     /// Whether the cluster may have deleted a bucket. Once this is true, it stays so.

@@ -301,8 +301,8 @@ fn accept_loss_is_part_of_the_change_and_of_its_format() {
     assert!(switched.change().unwrap().accept_loss, "for its other steps too");
     assert_eq!(switched.switch_epoch().unwrap().encode()[1], 1, "it ends with the change");
     let mut bytes = plain.encode();
-    bytes[1] = 8;
-    assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 8 }));
+    bytes[1] = 9;
+    assert_eq!(RingConfig::decode(&bytes), Err(RingConfigError::NewerFormat { found: 9 }));
 }
 
 #[test]
@@ -360,6 +360,19 @@ fn logs_stay_on_with_or_without_the_deletion_of_buckets_in_a_format_that_older_n
         let next = kept(&ring_config.begin(2, join(&ring_config, &[3, 9], 1)).unwrap().switch_epoch().unwrap());
         assert_eq!((next.has_logs(), next.has_tables(), next.encode()[1]), (true, true, 6));
         assert_eq!(next.deletes_buckets(), before.deletes_buckets());
+    }
+}
+
+#[test]
+fn regions_stay_on_beside_any_other_feature_in_a_format_that_older_nodes_refuse() {
+    let features = |config: &RingConfig| (config.has_types(), config.deletes_buckets());
+    for plain in [first(5), first(5).with_bucket_deletion()] {
+        for before in [plain.with_types(), plain] {
+            let ring_config = kept(&before.with_regions().unwrap());
+            let next = kept(&ring_config.begin(2, join(&ring_config, &[3, 9], 1)).unwrap().switch_epoch().unwrap());
+            assert!(next.has_regions() && next.has_logs() && !kept(&before).has_regions());
+            assert_eq!((next.encode()[1], features(&next)), (8, features(&before)));
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 pub mod archive;
 pub mod atomic;
 mod catalog;
+mod distance;
 mod expiry;
 mod index;
 mod losses;
@@ -19,3 +20,4 @@ pub use self::{
     seals::Seals,
     stream::check_stream,
 };
+pub use distance::Distance;

@@ -1,7 +1,7 @@
 //! One data set through a chain of ring changes, lost disks and restarts. No founder is left in the end.
 
 use super::{
-    api, backups,
+    api, backups, regions,
     ring::edit,
     tables::cluster,
     workload::{Mix, add, faults, fill},
@@ -58,10 +58,11 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
     add(&mut plan, at_ms - 10, 10, Fault::Wipe { node: *chance.pick(&members) });
     plan.run_ms = at_ms as u32;
     fill(&mut plan, Mix { clients: 2, per_second: 2, ..Mix::USUAL });
-    match shape.below(4) {
+    match shape.below(5) {
         0 => backups::add_backups(Plan { table: None, ..plan }, seed),
         1 => api::with_tables(plan, seed),
         2 => api::with_stream(api::with_indexes(plan, seed), chance),
+        3 => regions::with_regions(plan, shape),
         _ => api::with_archiver(api::with_transfers(plan, seed), seed),
     }
 }

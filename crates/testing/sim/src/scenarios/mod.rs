@@ -9,6 +9,7 @@ mod network;
 mod nodes;
 mod operator;
 mod overload;
+mod regions;
 mod ring;
 mod tables;
 mod types;
@@ -261,7 +262,8 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "long-life",
-        about: "all founders are replaced, disks are lost and all nodes restart, under backups, indexes or an archive",
+        about: "all founders are replaced, disks are lost and all nodes restart, under backups, indexes, an archive \
+                or regions",
         plan: long_life::long_life,
     },
     Scenario {
@@ -374,5 +376,35 @@ pub const ALL: &[Scenario] = &[
         name: "overload-transactions",
         about: "transactions among faults and a flood, which gets some of them refused",
         plan: overload::transactions,
+    },
+    Scenario {
+        name: "sites",
+        about: "one ring over three distant sites: no request waits for another one without need",
+        plan: regions::sites,
+    },
+    Scenario {
+        name: "sites-apart",
+        about: "one of these sites is cut off, and nodes fail",
+        plan: regions::sites_apart,
+    },
+    Scenario {
+        name: "region-faults",
+        about: "a table in two or three regions, among the faults of tables and of links, with wrong clocks",
+        plan: regions::among_faults,
+    },
+    Scenario {
+        name: "region-links",
+        about: "its links are cut often, its logs overflow, and its replicators crash",
+        plan: regions::links,
+    },
+    Scenario {
+        name: "region-members",
+        about: "its regions leave, are removed by force, are destroyed, and come back",
+        plan: regions::members,
+    },
+    Scenario {
+        name: "region-losses",
+        about: "one of them loses most disks, or goes back to snapshots",
+        plan: regions::lost_disks,
     },
 ];

@@ -49,6 +49,7 @@ pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
         network: NetworkPlan {
             latency_us: chance.between(50, 1_000) as u32,
             jitter_us: chance.between(20, 2_000) as u32,
+            zone_us: 0,
         },
         buckets: vec![BucketPlan::DEFAULT, BucketPlan::STRICT, BucketPlan::LATEST],
         typed: false,
@@ -63,6 +64,7 @@ pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
         table: None,
         calls: Vec::new(),
         backups: Vec::new(),
+        regions: None,
     }
 }
 

@@ -16,6 +16,7 @@ use crate::{
     check::{check_archive, check_catalog, check_expiry, check_indexes, check_stream},
     fault::{Fault, TimedFault},
     history::Violation,
+    regions::Work,
 };
 
 /// The time that the background tasks of a settled cluster get for their work.
@@ -66,6 +67,19 @@ impl World {
         if let Some(((node, call), kernel)) = self.awake(via, Event::ApiCall, ApiCall { via, ..call }) {
             node.begin_call(call, kernel);
         }
+    }
+
+    /// Gives a node a call of [regions](crate::regions): exactly this node, or with `Err` any from there on. Returns
+    /// whether one has taken it.
+    pub fn give_work(&mut self, number: u64, via: Result<u8, u8>, work: Work) -> bool {
+        let found = self.serving_from(via.unwrap_or_else(|any| any) % self.kernel.shape.nodes());
+        let Some(node) = found.filter(|found| via.is_err() || via == Ok(*found)) else { return false };
+        let host = &mut self.hosts[usize::from(node)];
+        // A paused node never answers.
+        if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= self.kernel.now) {
+            node.begin_work(number, work, &mut self.kernel);
+        }
+        true
     }
 
     /// Lets the background tasks finish, reads all items, and judges all calls.
@@ -223,7 +237,7 @@ impl World {
     }
 
     /// The number of each table's items, at each partition's first home.
-    fn tables_by_partition(&self) -> impl Iterator<Item = (u16, BTreeMap<TableId, u64>)> {
+    pub fn tables_by_partition(&self) -> impl Iterator<Item = (u16, BTreeMap<TableId, u64>)> {
         let newest = self.kernel.newest();
         newest.ring().partitions().iter().filter_map(move |partition| {
             let home = self.hosts[usize::from(newest.homes(partition)[0])].node.as_ref()?;
@@ -234,7 +248,9 @@ impl World {
     /// A partition that still has items of a deleted table.
     fn unpurged(&self) -> Option<Violation> {
         self.tables_by_partition().find_map(|(partition, tables)| {
-            let is_left = |marked: TableId| tables.contains_key(&marked) || tables.contains_key(&marked.companion());
+            let is_left = |marked: TableId| {
+                tables.contains_key(&marked) || marked.companions().any(|its| tables.contains_key(&its))
+            };
             let table = tables.keys().find(|table| table.marks().is_some_and(is_left))?;
             Some(Violation::new("catalog", None, format!("p{partition} keeps the items that {table:?} marks")))
         })

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     api_client::ApiClients,
-    check::{Losses, Seals, types::TypedKey},
+    check::{Distance, Losses, Seals, types::TypedKey},
     coverage::cover,
     fault::Fault,
     history::{History, Violation, WriteId, void_promises},
@@ -196,6 +196,9 @@ pub struct Kernel {
     pub load: Load,
     pub seals: Seals,
     pub losses: Losses,
+    pub distance: Distance,
+    /// What the nodes have answered to the calls of [regions](crate::regions), by number.
+    pub region_answers: Vec<(u64, Result<bytes::Bytes, String>)>,
     /// Open questions whether a node's ring is the newest. Each has the newest version at the time when it was asked.
     pub looks: BTreeMap<u64, u64>,
     /// Nodes' answers to operators.
@@ -233,6 +236,8 @@ impl Kernel {
             load: Load::new(nodes),
             seals: Seals::default(),
             losses: Losses::default(),
+            distance: Distance::default(),
+            region_answers: Vec::new(),
             looks: BTreeMap::new(),
             news: Vec::new(),
             violation: None,

@@ -69,6 +69,12 @@ impl World {
 
     /// Runs until all faults are over and clients have stopped.
     pub fn run(&mut self) {
+        self.begin();
+        self.run_until(self.kernel.shape.plan.run_us());
+    }
+
+    /// Starts the nodes, and schedules the plan.
+    pub fn begin(&mut self) {
         let shape = self.kernel.shape.clone();
         if let Some(kubernetes) = &shape.plan.kubernetes {
             self.hosts.iter_mut().for_each(|host| host.absent = true);
@@ -98,10 +104,9 @@ impl World {
         for client in &self.clients {
             client.plan_next(&mut self.kernel);
         }
-        self.run_until(shape.plan.run_us());
     }
 
-    fn run_until(&mut self, until: u64) {
+    pub fn run_until(&mut self, until: u64) {
         while let Some(event) = self.kernel.next(until) {
             self.handle(event);
         }
@@ -112,6 +117,11 @@ impl World {
         match event {
             Event::Node { node, life, what } => self.node_event(node, life, what),
             Event::Request { node, request } => {
+                self.kernel.distance.on_request(
+                    &self.kernel.shape.plan,
+                    (request.client, request.attempt),
+                    self.kernel.now,
+                );
                 if let Some((host, kernel)) = self.awake(node, |request| Event::Request { node, request }, request) {
                     host.0.knock(Visit::Request(*host.1), kernel);
                 }
@@ -196,7 +206,13 @@ impl World {
         let client = &mut self.clients[usize::from(number)];
         match event {
             Event::ClientBegins { .. } => client.begin(&mut self.kernel),
-            Event::Answer { attempt, answer, .. } => client.on_answer(attempt, *answer, &mut self.kernel),
+            Event::Answer { attempt, answer, .. } => {
+                let kernel = &mut self.kernel;
+                if let Some(what) = kernel.distance.on_answer(&kernel.shape.plan, (number, attempt), kernel.now) {
+                    kernel.broken("distance", what);
+                }
+                client.on_answer(attempt, *answer, kernel);
+            }
             Event::NobodyThere { attempt, .. } => client.on_nobody(attempt, &mut self.kernel),
             Event::ClientTimeout { attempt, .. } => client.on_timeout(attempt, &mut self.kernel),
             _ => {}

@@ -111,8 +111,9 @@ impl World {
         if has_table && !newest.ring_config.has_tables() {
             return Some("tables are not switched on".into());
         }
+        let zone_us = u64::from(self.kernel.shape.plan.network.zone_us);
         // With tables, some ping is nearly always under way.
-        if network.is_backed_up(self.kernel.now + if has_table { STEP_US / 5 } else { 0 }) {
+        if network.is_backed_up(self.kernel.now + if has_table { STEP_US / 5 } else { 0 } + zone_us) {
             return Some("messages are late on their streams".into());
         }
         let mut digests = self.hosts.iter().filter_map(|host| host.node.as_ref()).map(|node| node.buckets_digest());

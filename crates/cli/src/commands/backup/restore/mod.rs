@@ -193,6 +193,10 @@ impl Command {
                      latest (in Kubernetes, restoreFrom.time) to get them"
                 )
             }));
+            let global = crate::commands::region::global_tables(&client).await;
+            let is_target = |name: &str| plan.datasets.iter().any(|its| its.target.name == name && its.target.dynamodb);
+            let reached = Vec::from_iter(global.iter().filter(|(name, _)| is_target(name)).map(preview::reaches));
+            plan.warnings.extend(reached);
             self.show(&plan);
             let restored = if self.dry_run { Ok(None) } else { self.apply(&restore, &records, &state).await.map(Some) };
             restore.close().await;

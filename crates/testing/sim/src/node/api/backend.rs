@@ -16,12 +16,16 @@ use parking_lot::Mutex;
 
 use crate::{bank_client::TOKEN_MS, chance::Chance};
 
+/// Tombstones go many times in a run.
+const TOMBSTONE_MS: u64 = 1000;
+
 pub(super) struct Mailbox {
     /// What the node knows. It renews this before each poll.
     pub now_ms: u64,
     pub wall_clock: WallClock,
     pub leaderships: Vec<Leadership>,
     pub losses: u64,
+    pub awaits_acceptance: bool,
     pub full: Vec<u16>,
     /// The requests of the last poll, each with its number.
     pub sent: Vec<(u64, Request, Option<Ballot>)>,
@@ -43,9 +47,22 @@ pub(super) struct SimBackend(pub Arc<Mutex<Mailbox>>);
 
 impl SimBackend {
     pub fn new(partitions: PartitionCount, chance: Chance) -> Self {
-        let (now_ms, wall_clock, leaderships, losses, full, sent, timers, open, requests) = Default::default();
-        let mailbox =
-            Mailbox { now_ms, wall_clock, leaderships, losses, full, sent, timers, chance, partitions, open, requests };
+        let (now_ms, wall_clock, leaderships, losses, awaits_acceptance, full, sent, timers, open, requests) =
+            Default::default();
+        let mailbox = Mailbox {
+            now_ms,
+            wall_clock,
+            leaderships,
+            losses,
+            awaits_acceptance,
+            full,
+            sent,
+            timers,
+            chance,
+            partitions,
+            open,
+            requests,
+        };
         Self(Arc::new(Mutex::new(mailbox)))
     }
 
@@ -102,6 +119,14 @@ impl Backend for SimBackend {
 
     fn losses(&self) -> u64 {
         self.0.lock().losses
+    }
+
+    fn awaits_acceptance(&self) -> bool {
+        self.0.lock().awaits_acceptance
+    }
+
+    fn tombstone_ms(&self) -> u64 {
+        TOMBSTONE_MS
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {

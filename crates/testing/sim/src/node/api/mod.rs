@@ -17,10 +17,11 @@ use dynamo_database::{
     DatabaseError,
     tasks::{TaskKind, Worked},
 };
-use dynamo_dynamodb::{Api, BoxFuture, Call, Operation, Outcome, Rights, Setting};
+use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Outcome, Rights, Setting};
 use dynamo_item::{
     Action, Error, Reader, Response, WallClock,
     log::{LogAction, Logged},
+    region::RegionStep,
     stream::ShardAction,
     transaction::{Decided, Step, Verdict},
 };
@@ -29,11 +30,12 @@ use parking_lot::Mutex;
 use self::{backend::SimBackend, tamper::Tamper};
 use super::{Guest, Node, Visit};
 use crate::{
-    api_plan::{ApiCall, CallKind, TAGGED},
+    api_plan::{ApiCall, CallKind},
     archive_client::Answer,
     chance::{Chance, For},
     coverage::cover,
     known_bad::{BadTable, KnownBad},
+    regions::Work,
     world::{Kernel, NodeEvent, Shape, say},
 };
 
@@ -51,6 +53,8 @@ pub enum Owner {
     Call(usize),
     /// A question of the archiver, by its number.
     Archiver(u64),
+    /// A call of a replicator, or of a region's client. The node numbers these.
+    Region(u64),
     /// A step of the background tasks.
     Tasks,
     /// The work for global indexes, which never ends.
@@ -60,6 +64,7 @@ pub enum Owner {
 enum Output {
     Call(usize, Outcome),
     Archiver(u64, Result<Answer, DatabaseError>),
+    Region(u64, Result<Bytes, ApiError>),
     Tasks(Worked),
 }
 
@@ -70,6 +75,7 @@ pub struct ApiTask {
     futures: BTreeMap<Owner, BoxFuture<'static, Output>>,
     woken: Arc<Mutex<Vec<Owner>>>,
     tamper: Tamper,
+    region_calls: u64,
 }
 
 struct OwnerWaker(Owner, Arc<Mutex<Vec<Owner>>>);
@@ -89,6 +95,7 @@ impl ApiTask {
             futures: BTreeMap::new(),
             woken: Arc::default(),
             tamper: Tamper::default(),
+            region_calls: 0,
         }
     }
 }
@@ -117,6 +124,14 @@ impl Node {
         self.poll_api(Owner::Call(number), kernel);
     }
 
+    pub fn begin_work(&mut self, number: u64, work: Work, kernel: &mut Kernel) {
+        let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
+        self.api.region_calls += 1;
+        let owner = Owner::Region(self.api.region_calls);
+        self.api.futures.insert(owner, Box::pin(async move { Output::Region(number, work.run(&api, &backend).await) }));
+        self.poll_api(owner, kernel);
+    }
+
     fn ask_for_archiver(&mut self, kernel: &mut Kernel) {
         let partitions = self.shape.ring.partitions().get() as u16;
         for (number, question) in kernel.api_clients.archive.tick(partitions, kernel.now, kernel.known_bad) {
@@ -138,7 +153,7 @@ impl Node {
             .futures
             .insert(Owner::Tasks, Box::pin(async move { Output::Tasks(api.database.work(&backend).await) }));
         self.poll_api(Owner::Tasks, kernel);
-        if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.calls_table(TAGGED) {
+        if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.has_indexes() {
             let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
             let future = async move {
                 api.database.keep_indexes(&backend).await;
@@ -176,6 +191,7 @@ impl Node {
     }
 
     pub(super) fn poll_api(&mut self, owner: Owner, kernel: &mut Kernel) {
+        let awaits_acceptance = self.possible_loss().is_some();
         let Some(future) = self.api.futures.get_mut(&owner) else { return };
         let mut mailbox = self.api.backend.0.lock();
         mailbox.now_ms = kernel.clock_us() / 1000;
@@ -187,6 +203,7 @@ impl Node {
             Some(KnownBad::Table(BadTable::ExpiryByOwnClock)) => WallClock::certain(kernel.wall_us(self.me)),
             _ => self.tables.machine.wall_clock(kernel.clock_us()),
         };
+        mailbox.awaits_acceptance = awaits_acceptance;
         mailbox.full = self.tables.machine.full_partitions();
         drop(mailbox);
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));
@@ -207,6 +224,7 @@ impl Node {
                     | Action::Transact(_)
                     | Action::PastLocks(_)
                     | Action::Shard { .. }
+                    | Action::Region(_)
             ) {
                 say!(kernel, "node-{} in p{}: request {number}: {:?}", self.me, request.partition, request.action);
                 count(&request.action);
@@ -227,6 +245,9 @@ impl Node {
                 kernel.api_answer(number, &outcome.result);
             }
             Output::Archiver(number, answer) => kernel.api_clients.archive.answer(number, answer, kernel.known_bad),
+            Output::Region(number, answer) => {
+                kernel.region_answers.push((number, answer.map_err(|error| error.to_string())))
+            }
             Output::Tasks(worked) => {
                 self.observe_tasks(&worked, kernel);
                 kernel.node_after(worked.pause_ms * 1000, self.me, self.life, NodeEvent::ApiWork);
@@ -262,6 +283,7 @@ fn count(action: &Action) {
         Action::Shard { change: ShardAction::Close, .. } => cover!("stream.shard_closed"),
         Action::Log(action) if matches!(**action, LogAction::Copy { .. }) => cover!("index.copied"),
         Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)) => cover!("index.unsubscribed"),
+        Action::Region(step) if matches!(**step, RegionStep::Forget(_)) => cover!("region.tombstones_dropped"),
         Action::PastLocks(_) => cover!("transaction.read_waited"),
         Action::Transact(step) => match &**step {
             Step::Decide(Decided { verdict: Verdict::Commit(_), .. }) => cover!("transaction.committed"),

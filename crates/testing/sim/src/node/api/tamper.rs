@@ -1,5 +1,5 @@
-//! The known-bad variants of the catalog, of expiry, of global indexes, of streams, of the archive and of transactions.
-//! Each falsifies requests or their results.
+//! The known-bad variants of the catalog, of expiry, of global indexes, of streams, of the archive, of transactions and of
+//! regions. Each falsifies requests or their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,13 @@ use dynamo_item::{
     Action, Condition, Decision, Error, Item, Key, Mutation, Read, Reader, Request, Response, Stamp, TableId,
     codec::Codec,
     log::{self, Change, Entry, LogAction},
+    region::Origin,
     stream::ShardAction,
     transaction::{Decided, Intent, Step, Verdict},
 };
 
 use super::Owner;
-use crate::known_bad::{BadTable, KnownBad};
+use crate::known_bad::{BadRegions, BadTable, KnownBad};
 
 /// Marks the numbers of [`Tamper::extra`].
 const EXTRA: u64 = 1 << 58;
@@ -46,6 +47,16 @@ pub(super) fn withholds(known_bad: Option<KnownBad>, owner: Owner, request: &Req
 
 impl Tamper {
     pub fn request(&mut self, known_bad: Option<KnownBad>, number: u64, request: &mut Request, now_us: u64) {
+        match (known_bad, &mut request.action) {
+            (Some(KnownBad::Regions(BadRegions::ExpiryIsDeletion)), Action::WriteMany(writes)) => {
+                for (_, mutation) in writes {
+                    let Mutation::Expire(version) = *mutation else { continue };
+                    *mutation = Mutation::Delete(Condition::Version(version));
+                }
+            }
+            (Some(KnownBad::Regions(_)), _) if request.table.is_log() => _ = self.watched.insert(number),
+            _ => {}
+        }
         let Some(KnownBad::Table(variant)) = known_bad else { return };
         match (variant, &mut request.action) {
             (BadTable::ExpiryUnconditional, Action::WriteMany(writes)) => {
@@ -136,6 +147,17 @@ impl Tamper {
     }
 
     pub fn result(&mut self, known_bad: Option<KnownBad>, number: u64, result: &mut Result<Response, Error>) {
+        if let Some(KnownBad::Regions(variant)) =
+            known_bad.filter(|its| matches!(its, KnownBad::Regions(_)) && self.watched.remove(&number))
+        {
+            match result {
+                Ok(Response::Item(Some(record))) => falsify_origin(variant, record),
+                Ok(Response::Page { items, .. }) => {
+                    items.iter_mut().for_each(|(_, record)| falsify_origin(variant, record))
+                }
+                _ => {}
+            }
+        }
         let Some(KnownBad::Table(variant)) = known_bad else { return };
         if let Some(wish) = self.wishes.remove(&number) {
             *result = Ok(Response::Decided(Some(Box::new(wish))));
@@ -174,4 +196,15 @@ fn drop_old_value(record: &mut Item) {
     if let Ok(Entry::Changed(change)) = log::decode(record.clone()) {
         record.value = Entry::Changed(Change { old: None, ..change }).encode();
     }
+}
+
+fn falsify_origin(variant: BadRegions, record: &mut Item) {
+    let Ok(Entry::Changed(mut change)) = log::decode(record.clone()) else { return };
+    match (variant, &mut change.origin) {
+        (BadRegions::OriginByClock, Some(origin)) if !change.is_expiry => *origin = Origin::at(change.time_us),
+        (BadRegions::SameNotSent, origin) if change.old == change.new => *origin = None,
+        (BadRegions::ReceivedNotLogged, None) => change.old.clone_from(&change.new),
+        _ => {}
+    }
+    record.value = Entry::Changed(change).encode();
 }

@@ -21,7 +21,7 @@ use dynamo_wire::v1::TableMessage;
 use self::tamper::Tamper;
 use super::{Done, Node, api::API_CALLER, store::Store};
 use crate::{
-    api_plan::{BANK, TAGGED},
+    api_plan::BANK,
     check::atomic,
     coverage::cover,
     message::{About, PeerRequest, Place},
@@ -81,7 +81,7 @@ fn table_outcome(outcome: Outcome) -> TableOutcome {
 
 impl Node {
     pub fn switch_tables_on(&mut self, kernel: &mut Kernel) {
-        let needs_logs = [TAGGED, BANK].into_iter().any(|table| self.shape.plan.calls_table(table));
+        let needs_logs = self.shape.plan.has_indexes() || self.shape.plan.calls_table(BANK);
         self.drive_maintenance(kernel, |maintenance, at, effects| {
             let config = maintenance.ring_config();
             let next =

@@ -1,0 +1,166 @@
+//! `dynamo region status`: each link's state and skew, and each table's lag, copy and last comparison.
+
+use clap::Args;
+use dynamo_client::Client;
+use dynamo_database::regions::records::{FlowReport, FlowState, LinkReport};
+use dynamo_dynamodb::regions::RegionStatus;
+use dynamo_terminal::progress::counted;
+use indicatif::HumanCount;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::{args, failure::Failure, output};
+
+/// A link's certificate is mentioned for so long before it expires.
+const EXPIRY_NOTICE_MS: u64 = 14 * 24 * 3600 * 1000;
+
+/// Shows this region's links, and how far the other regions are behind
+#[derive(Debug, Args)]
+pub struct Command {
+    #[command(flatten)]
+    endpoint: args::Endpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let status = super::describe(&super::connect(&self.endpoint).await?).await?;
+        if self.output.json() { output::document(&document(&status)) } else { output::line(text(&status)) }
+    }
+}
+
+/// The command's JSON, for the console.
+pub async fn of_cluster(client: &Client) -> Result<Value, Failure> {
+    Ok(document(&super::describe(&client.records().with_patience(std::time::Duration::ZERO)).await?))
+}
+
+fn time(ms: u64) -> Option<String> {
+    Timestamp::from_millisecond(ms.try_into().ok()?).ok().filter(|_| ms > 0).map(|time| format!("{time:.0}"))
+}
+
+fn document(status: &RegionStatus) -> Value {
+    let flow = |flow: &FlowReport| {
+        let check = flow.check.as_ref().map(|check| {
+            json!({
+                "ended": time(check.ended_ms), "items": check.items, "differences": check.differences,
+                "cut_short": check.is_cut_short, "examples": check.examples,
+            })
+        });
+        json!({
+            "table": flow.table, "state": flow.state, "problem": flow.problem, "lag_ms": flow.lag_ms,
+            "backlog_entries": flow.backlog, "copied_percent": flow.copied_percent, "copied_items": flow.copied_items,
+            "last_check": check,
+        })
+    };
+    let link = |link: &LinkReport| {
+        json!({
+            "region": link.region, "endpoint": link.endpoint, "up": link.problem.is_none(), "problem": link.problem,
+            "last_up": time(link.heard_ms), "round_trip_ms": link.round_trip_ms, "skew_ms": link.skew_ms,
+            "certificate_expires": link.expires_ms.and_then(time),
+            "tables": Value::from_iter(link.tables.iter().map(flow)),
+        })
+    };
+    let tables =
+        status.tables.iter().map(|its| json!({ "name": its.name, "regions": its.regions, "failures": its.failures }));
+    let site = status.site.as_ref();
+    let replicator =
+        site.map(|site| json!({ "running": site.is_alive(status.now_ms), "reported": time(site.seen_ms) }));
+    json!({
+        "region": site.map(|site| &site.region),
+        "replicator": replicator,
+        "links": Value::from_iter(site.iter().flat_map(|site| &site.links).map(link)),
+        "tables": Value::from_iter(tables),
+    })
+}
+
+/// Such as 250 ms, 3.2 s or 4 h.
+pub(super) fn span(ms: u64) -> String {
+    match ms {
+        0..1000 => format!("{ms} ms"),
+        1000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),
+        120_000..7_200_000 => format!("{} min", ms / 60_000),
+        _ => format!("{} h", ms / 3_600_000),
+    }
+}
+
+pub(super) fn state(flow: &FlowReport) -> String {
+    match flow.state {
+        FlowState::Sending => "sending".to_owned(),
+        FlowState::Copying => format!("copying: {} %, {}", flow.copied_percent, counted(flow.copied_items, "item")),
+        FlowState::AwaitsAcceptance => "waits for accept-loss".to_owned(),
+        FlowState::Overflowed => "needs a new copy".to_owned(),
+        FlowState::Leaving => "leaving".to_owned(),
+    }
+}
+
+fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> String {
+    let Some(site) = site else {
+        return "This cluster is no region. Give it spec.region, or start it with \
+                `dynamo local --region NAME --link NAME=DIR`."
+            .to_owned();
+    };
+    let ago = |ms: u64| format!("{} ago", span(now_ms.saturating_sub(ms)));
+    let (mut parts, mut notes) = (vec![format!("This is the region {}.", site.region)], Vec::new());
+    if super::check_replicator(status).is_err() {
+        parts[0] += &format!(
+            " ITS REPLICATOR DOES NOT RUN, so nothing is sent. It reported the following {}.",
+            ago(site.seen_ms)
+        );
+    }
+    let (mut links, mut flows) = (Vec::new(), Vec::new());
+    for link @ LinkReport { region, .. } in &site.links {
+        let skew = format!("{}{}", if link.skew_ms < 0 { "-" } else { "+" }, span(link.skew_ms.unsigned_abs()));
+        let (state, round_trip, skew) = match link.problem {
+            None => ("up", span(link.round_trip_ms), skew),
+            Some(_) => ("down", "-".to_owned(), "-".to_owned()),
+        };
+        links.push(vec![region.clone(), state.to_owned(), round_trip, skew, link.endpoint.clone()]);
+        let since = if link.heard_ms > 0 { format!(" It last worked {}.", ago(link.heard_ms)) } else { String::new() };
+        notes.extend(link.problem.iter().map(|why| format!("The link to {region} is down: {why}.{since}")));
+        let expiry = link.expires_ms.filter(|ms| *ms < now_ms + EXPIRY_NOTICE_MS).and_then(time);
+        notes.extend(
+            expiry.map(|time| format!("The certificate of the link to {region} is valid until {time}: renew it.")),
+        );
+        for flow in &link.tables {
+            let replica =
+                tables.iter().find(|table| table.name == flow.table).and_then(|table| table.regions.get(region));
+            let check = match (&flow.check, flow.checking) {
+                (_, Some(items)) => format!("running: {}", counted(items, "item")),
+                (Some(check), _) if check.differences == 0 => format!("equal, {}", ago(check.ended_ms)),
+                (Some(check), _) => format!("{} DIFFER, {}", HumanCount(check.differences), ago(check.ended_ms)),
+                (None, _) => "-".to_owned(),
+            };
+            let (replica, backlog) =
+                (replica.map_or("-".to_owned(), |its| its.to_lowercase()), HumanCount(flow.backlog).to_string());
+            let state = if link.problem.is_some() && flow.state == FlowState::Sending {
+                "waiting".to_owned()
+            } else {
+                self::state(flow)
+            };
+            flows.push(vec![flow.table.clone(), region.clone(), replica, state, span(flow.lag_ms), backlog, check]);
+            let problem = flow.problem.iter().filter(|_| link.problem.is_none());
+            notes.extend(problem.map(|why| format!("{} does not reach {region}: {why}", flow.table)));
+        }
+    }
+    for table in tables {
+        let own = table.regions.get(&site.region).filter(|own| *own == "CREATING");
+        notes.extend(
+            own.map(|_| format!("{} is closed here until the copies of all other regions have arrived.", table.name)),
+        );
+        notes.extend(
+            table.failures.iter().map(|(region, why)| format!("{} could not be added to {region}: {why}", table.name)),
+        );
+    }
+    flows.sort();
+    let table = |header: &[&str], right: &[&str], rows| output::trimmed(&output::table(header, right, rows));
+    parts.push(table(&["LINK", "STATE", "ROUND TRIP", "SKEW", "ENDPOINT"], &["ROUND TRIP", "SKEW"], links));
+    parts.push(match flows.is_empty() {
+        true => "No table has other regions. `dynamo region add REGION --table NAME` adds one.".to_owned(),
+        false => table(&["TABLE", "TO", "REPLICA", "STATE", "LAG", "BACKLOG", "CHECK"], &["LAG", "BACKLOG"], flows),
+    });
+    parts.extend(
+        (!notes.is_empty()).then(|| notes.join("\n").replace(|sign: char| sign.is_control() && sign != '\n', "?")),
+    );
+    parts.join("\n\n")
+}

@@ -1,0 +1,65 @@
+// The card Regions: this region's links, and how far the other regions are behind with each table.
+
+import { bar, card, h, muted, notice, pill, table } from "./dom.js";
+import { number } from "./format.js";
+
+/**
+ * @typedef {{ended: string, differences: number, examples: string[]}} Check
+ * @typedef {Record<"table" | "state", string> & Record<"lag_ms" | "backlog_entries" | "copied_percent", number>
+ *   & {problem: string | null, last_check: Check | null}} Flow
+ * @typedef {Record<"region" | "endpoint", string> & Record<"round_trip_ms" | "skew_ms", number>
+ *   & {problem: string | null, tables: Flow[]}} Link
+ * @typedef {{region: string | null, replicator: {running: boolean, reported: string} | null, links: Link[],
+ *   tables: {name: string, failures: Record<string, string>}[]}} Status
+ */
+
+/** The thresholds of the alerts. */
+const [SKEW_MS, LAG_MS] = [5000, 60_000];
+const FLOW_COLUMNS = ["Table", "To", "State", "Lag", "Backlog", "Last check"];
+
+/** @type {(ms: number, limit?: number) => import("./dom.js").Child} */
+function span(ms, limit = Infinity) {
+  const text = Math.abs(ms) < 1000 ? `${ms} ms` : `${number(Math.round(ms / 100) / 10)} s`;
+  return Math.abs(ms) > limit ? pill(text, "warn") : text;
+}
+
+/** @type {(check: Check | null) => import("./dom.js").Child} */
+function comparison(check) {
+  if (!check) return "none yet";
+  const result = check.differences ? pill(`${number(check.differences)} differ`, "bad") : pill("equal", "good");
+  return h("span", { title: check.examples.join("\n") }, result, ` ${check.ended}`);
+}
+
+/** @type {(link: Link) => import("./dom.js").Child[]} */
+function linkRow(link) {
+  if (link.problem) return [link.region, pill("down", "bad"), "", "", link.endpoint];
+  return [link.region, pill("up", "good"), span(link.round_trip_ms), span(link.skew_ms, SKEW_MS), link.endpoint];
+}
+
+/** @type {(link: Link, flow: Flow) => import("./dom.js").Child[]} */
+function flowRow(link, flow) {
+  const isStuck = Boolean(link.problem || flow.problem);
+  const word = isStuck && flow.state === "sending" ? "waiting" : flow.state;
+  const copied = flow.state === "copying" && bar(flow.copied_percent / 100);
+  const state = h("span", {}, pill(word, word === "sending" ? "good" : "warn"), copied);
+  const behind = [span(flow.lag_ms, LAG_MS), number(flow.backlog_entries)];
+  return [flow.table, link.region, state, ...behind, comparison(flow.last_check)];
+}
+
+/** @type {(status: Status) => HTMLElement | false} */
+export function regionCard({ region, replicator, links, tables }) {
+  if (!replicator) return false;
+  const flows = links.flatMap((link) => link.tables.map((flow) => flowRow(link, flow)));
+  const problems = [
+    ...(replicator.running ? [] : [`The replicator does not run. It last reported at ${replicator.reported}.`]),
+    ...links.flatMap((link) => (link.problem ? [`The link to ${link.region} is down: ${link.problem}`] : [])),
+    ...links.flatMap((link) => link.tables.flatMap((its) => (its.problem && !link.problem ? [its.problem] : []))),
+    ...tables.flatMap((its) => Object.values(its.failures)),
+  ];
+  return card(
+    `The region ${region}`,
+    ...problems.map((problem) => notice("warn", problem)),
+    table(["Link", "State", "Round trip", "Skew", "Endpoint"], links.map(linkRow)),
+    flows.length ? table(FLOW_COLUMNS, flows) : muted("No table is global."),
+  );
+}

@@ -1,0 +1,85 @@
+//! Global tables: the API's calls about replicas, and a node's answers to the replicators. The rules are in
+//! [`dynamo_database::regions`]. This module adds what needs a table's schema or its template.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `replicas` | `ReplicaUpdates`, and the replicas in a table's description |
+//! | `relay` | calls that are meant for another region |
+//! | `local` | answers this region's replicator, and administrators |
+//! | `link` | answers the replicators of other regions |
+//! | `settings` | the part of a definition that all regions share |
+
+mod link;
+mod local;
+pub(crate) mod relay;
+pub(crate) mod replicas;
+pub(crate) mod settings;
+
+use std::sync::Arc;
+
+use dynamo_database::{
+    DatabaseError,
+    definition::Definition,
+    desk,
+    regions::{Global, calls::GlobalName, records::Site},
+};
+
+pub use self::{
+    link::serve_link,
+    local::{RegionStatus, TableRegions, order, serve_local, status},
+};
+use crate::{
+    Backend,
+    definition::{Catalog, Table},
+    error::{ApiError, ErrorKind, Result},
+};
+
+/// The last report of the cluster's replicator. `None` if it has never had one.
+pub async fn site(backend: &dyn Backend) -> Result<Option<Site>> {
+    let record = if backend.are_tables_active().await? { desk::get::<Site>(backend, "").await? } else { None };
+    Ok(record.map(|(site, _)| site))
+}
+
+/// Refuses a call about the items of a table that this region has still to fill, or is leaving.
+pub(crate) fn check_open(table: &Table) -> Result<()> {
+    let Some(global) = table.definition.global.as_ref().filter(|global| !global.is_open()) else { return Ok(()) };
+    let state = if global.is_deleting() { "is being deleted" } else { "is being copied from its other regions" };
+    Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {} {state}", table.name)))
+}
+
+fn global_of(table: &Table, id: u64) -> Option<&Global> {
+    table.definition.global.as_ref().filter(|global| global.membership.id == id && !table.definition.deleting)
+}
+
+/// A table that has other regions. So a link reaches no other table.
+async fn find(catalog: &Catalog, backend: &dyn Backend, (name, id): &GlobalName) -> Result<Arc<Table>> {
+    let is_meant = |table: &Arc<Table>| global_of(table, *id).is_some_and(|global| !global.is_alone());
+    let table = match catalog.cached(name, backend.now_ms()).filter(is_meant) {
+        None => catalog.read(backend, name).await?.filter(is_meant),
+        cached => cached,
+    };
+    let message =
+        || format!("this region does not replicate a table {name:.255} with that one: nothing was read or written");
+    table.ok_or_else(|| ApiError::new(ErrorKind::NotFound, message()))
+}
+
+/// Edits the newest definition, if it has these regions, and then ends what the edit has made due.
+async fn change(
+    catalog: &Catalog,
+    backend: &dyn Backend,
+    (name, id): (&str, u64),
+    edit: &(dyn Fn(&mut Definition) + Sync),
+) -> Result<Option<Arc<Table>>> {
+    let settled = |definition: &mut Definition| {
+        if definition.global.as_ref().is_some_and(|global| global.membership.id == id) {
+            edit(definition);
+            definition.settle_regions(backend.random());
+        }
+        Ok(())
+    };
+    match catalog.change(backend, name, &settled).await {
+        // A background task finishes the deletion.
+        Err(DatabaseError::BeingDeleted(_)) => Ok(None),
+        changed => Ok(changed?),
+    }
+}

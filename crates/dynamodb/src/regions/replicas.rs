@@ -1,0 +1,323 @@
+//! `UpdateTable` with `ReplicaUpdates`, and the replicas in a table's description. A call only changes this region's
+//! definition. The replicators do the rest.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dynamo_database::{
+    definition::Definition,
+    desk,
+    regions::{Global, REGIONS_MAX, Stage, check_region_name, records::Peer},
+    streams::about_now_ms,
+};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Map, Value as Json, json};
+
+use super::relay;
+use crate::{
+    Backend, Operation,
+    definition::Table,
+    error::{ApiError, ErrorKind, INVALID, Result, ensure, refuse},
+    parameters::{List, duplicate, one_of, parse, required, table_arn},
+};
+
+/// How long a call waits for a replicator or a link that has just begun.
+const LINK_MS: u64 = 8000;
+const PAUSE_MS: u64 = 250;
+const OVERRIDES: [&str; 4] =
+    ["KMSMasterKeyId", "ProvisionedThroughputOverride", "OnDemandThroughputOverride", "GlobalSecondaryIndexes"];
+const OVERRIDES_BYTES_MAX: usize = 16 << 10;
+
+/// An action under its verb.
+type Update = BTreeMap<String, Option<Map<String, Json>>>;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Input {
+    replica_updates: Option<List<Update, 256>>,
+    multi_region_consistency: Option<String>,
+    global_table_witness_updates: Option<List<IgnoredAny, 256>>,
+    disassociation_protection_enabled: Option<bool>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verb {
+    Create,
+    Update,
+    Delete,
+    Disassociate,
+}
+
+/// What an `UpdateTable` wants of a table's regions.
+pub(crate) struct Wishes {
+    updates: Vec<(Verb, String, Map<String, Json>)>,
+    is_protected: Option<bool>,
+    /// This region's name, once a `Create` is checked.
+    region: String,
+}
+
+impl Wishes {
+    /// `None` if the call is not about regions.
+    pub fn read(body: &[u8]) -> Result<Option<Wishes>> {
+        let input: Input = parse(body)?;
+        let consistency =
+            one_of(input.multi_region_consistency.as_deref(), "multiRegionConsistency", &["EVENTUAL", "STRONG"])?;
+        ensure!(
+            consistency != Some("STRONG") && input.global_table_witness_updates.is_none_or(|list| list.is_empty()),
+            "strong consistency across regions and witnesses are not supported: nothing was changed; leave them out, \
+             see docs/operating/REGIONS.md"
+        );
+        let mut updates = Vec::new();
+        for (verb, action) in input.replica_updates.iter().flat_map(|list| list.iter().flatten()) {
+            let Some(action) = action else { continue };
+            let verbs = [
+                ("Create", Verb::Create),
+                ("Update", Verb::Update),
+                ("Delete", Verb::Delete),
+                ("Disassociate", Verb::Disassociate),
+            ];
+            let Some((_, verb)) = verbs.into_iter().find(|(name, _)| name == verb) else { continue };
+            let region = required(action.get("RegionName").and_then(Json::as_str), "replicaUpdates.member.regionName")?;
+            check_region_name(region).map_err(|why| ApiError::validation(format!("{INVALID} RegionName: {why}")))?;
+            updates.push((verb, region.to_owned(), overrides(action)?));
+        }
+        let (is_protected, region) = (input.disassociation_protection_enabled, String::new());
+        if updates.is_empty() && is_protected.is_none() {
+            return Ok(None);
+        }
+        let members: BTreeMap<String, Option<IgnoredAny>> = parse(body)?;
+        let own = if updates.is_empty() { "DisassociationProtectionEnabled" } else { "ReplicaUpdates" };
+        let harmless =
+            [own, "TableName", "AttributeDefinitions", "MultiRegionConsistency", "GlobalTableWitnessUpdates"];
+        if let Some((other, _)) =
+            members.iter().find(|(name, value)| value.is_some() && !harmless.contains(&name.as_str()))
+        {
+            refuse!("{INVALID} {own} can't be combined with {other:.64}: nothing was changed; make two calls");
+        }
+        if let Some(region) = duplicate(&Vec::from_iter(updates.iter().map(|(_, region, _)| region.as_str()))) {
+            refuse!("{INVALID} Only one replica update per region is allowed: {region}");
+        }
+        Ok(Some(Wishes { updates, is_protected, region }))
+    }
+
+    /// Refuses what the links or the other regions would not carry out.
+    pub async fn check(&mut self, backend: &dyn Backend, table: &Arc<Table>) -> Result<()> {
+        crate::recovery::check_restored(table)?;
+        let others = Vec::from_iter(table.definition.global.iter().flat_map(Global::others));
+        let named = |wanted| {
+            self.updates.iter().filter(move |(verb, ..)| *verb == wanted).map(|(_, region, _)| region.as_str())
+        };
+        for region in
+            named(Verb::Delete).filter(|region| others.iter().any(|its| its.0 == *region && its.1.stage == Stage::Open))
+        {
+            check_unprotected(backend, table, region).await?;
+        }
+        let new = Vec::from_iter(named(Verb::Create).filter(|region| others.iter().all(|its| its.0 != *region)));
+        let all = Vec::from_iter(new.iter().copied().chain(others.iter().map(|(region, _)| *region)));
+        for waited_ms in (0..=LINK_MS).step_by(PAUSE_MS as usize).filter(|_| !new.is_empty()) {
+            match check_links(backend, &new, &all).await? {
+                Ok(region) => {
+                    self.region = region;
+                    break;
+                }
+                Err((why, is_final)) if is_final || waited_ms == LINK_MS => refuse!("{why}"),
+                Err(_) => backend.sleep(PAUSE_MS).await,
+            }
+        }
+        Ok(())
+    }
+
+    pub fn apply(&self, definition: &mut Definition, backend: &dyn Backend) -> Result<()> {
+        let is_new = |global: &Global| global.is_alone() && global.region != self.region;
+        if !self.region.is_empty() && definition.global.as_ref().is_none_or(is_new) {
+            let mut first = Global::first(&self.region, backend.random(), backend.losses());
+            // Under a new name, the generations of the partitions still have to rise.
+            if let Some(Global { membership: mut old, .. }) = definition.global.take() {
+                old.members.values_mut().for_each(|member| member.stage = Stage::Left);
+                old.join(&self.region, Stage::Open);
+                (first.membership.members, first.membership.restarts) = (old.members, old.restarts);
+            }
+            definition.global = Some(first);
+        }
+        let Some(global) = &mut definition.global else { return Err(not_found()) };
+        if !global.is_filled || global.stage() != Stage::Open {
+            let message =
+                "the table's replica in this region is being created or removed: nothing was changed; try again later";
+            return Err(ApiError::new(ErrorKind::InUse, message));
+        }
+        global.is_protected = self.is_protected.unwrap_or(global.is_protected);
+        for (verb, region, overrides) in &self.updates {
+            let (stage, is_own) = (global.membership.stage_of(region), *region == global.region);
+            match verb {
+                Verb::Create if stage == Stage::Left => {
+                    ensure!(
+                        global.membership.present().count() < REGIONS_MAX,
+                        "a table has at most {REGIONS_MAX} regions: nothing was changed"
+                    );
+                    ensure!(!self.region.is_empty(), "the regions have just changed: nothing was changed; try again");
+                    global.membership.join(region, Stage::Joining);
+                }
+                Verb::Create if stage > Stage::Open => {
+                    return Err(ApiError::new(
+                        ErrorKind::InUse,
+                        format!("the replica in {region} is being removed: try again later"),
+                    ));
+                }
+                Verb::Create => {
+                    refuse!("Failed to create a replica of the table, because one already exists in {region}")
+                }
+                Verb::Delete if global.failures.remove(region).is_some() => {}
+                _ if stage == Stage::Left => return Err(not_found()),
+                Verb::Update => {}
+                Verb::Delete if is_own => {
+                    refuse!("{region} is this region: nothing was changed; remove its replica with DeleteTable")
+                }
+                // Should it have opened meanwhile, it keeps a separate table.
+                Verb::Delete if stage == Stage::Joining => global.membership.advance(region, Stage::Left),
+                Verb::Delete => global.membership.advance(region, Stage::Deleting),
+                Verb::Disassociate => {
+                    ensure!(
+                        is_own,
+                        "only {region} can disassociate its replica: nothing was changed; send the call there"
+                    );
+                    ensure!(
+                        !global.is_protected,
+                        "the replica is protected against disassociation: nothing was changed; set \
+                         DisassociationProtectionEnabled to false first"
+                    );
+                    global.membership.advance(region, Stage::Detaching);
+                }
+            }
+            if !overrides.is_empty() {
+                global.overrides.entry(region.clone()).or_default().extend(overrides.clone());
+            }
+        }
+        definition.settle_regions(backend.random());
+        Ok(())
+    }
+}
+
+fn not_found() -> ApiError {
+    ApiError::validation(
+        "Replica specified in the Replica Update or Replica Delete action of the request was not found",
+    )
+}
+
+/// The settings of an action, as a description shows them.
+fn overrides(action: &Map<String, Json>) -> Result<Map<String, Json>> {
+    let given = |name: &str| action.get(name).filter(|value| !value.is_null()).cloned();
+    let class = given("TableClassOverride")
+        .map(|class| ("ReplicaTableClassSummary".to_owned(), json!({ "TableClass": class })));
+    let all =
+        Map::from_iter(OVERRIDES.into_iter().filter_map(|name| Some((name.to_owned(), given(name)?))).chain(class));
+    ensure!(json!(all).to_string().len() <= OVERRIDES_BYTES_MAX, "{INVALID} The settings of a replica are too long");
+    Ok(all)
+}
+
+/// This region's name if all links work that the new regions need. Otherwise the reason, and whether it will stay.
+async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Result<Result<String, (String, bool)>> {
+    let refusal =
+        |why: String, advice: &str, is_final| Ok(Err((format!("{why}: nothing was changed; {advice}"), is_final)));
+    let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(about_now_ms(backend))) else {
+        let advice = "set spec.region in its DynamoCluster, or run `dynamo replicate`, see docs/operating/REGIONS.md";
+        return refusal("a table's replicas need a replicator, and the cluster has none".to_owned(), advice, false);
+    };
+    let peers = desk::list::<Peer>(backend, "").await?;
+    for region in new {
+        let linked = || Vec::from_iter(site.links.iter().map(|link| link.region.as_str())).join(", ");
+        match site.link(region).map(|link| &link.problem) {
+            None if *region == site.region => {
+                return refusal(format!("{region} is this region"), "name another one", true);
+            }
+            None => {
+                return refusal(
+                    format!("this cluster has no link to {region}"),
+                    &format!("add one, or choose among: {}", linked()),
+                    true,
+                );
+            }
+            Some(Some(why)) => {
+                return refusal(format!("the link to {region} fails ({why})"), "see `dynamo region status`", false);
+            }
+            Some(None) => {}
+        }
+        for (from, to) in
+            all.iter().filter(|other| *other != region).flat_map(|other| [(region, other), (other, region)])
+        {
+            if !peers.iter().any(|(peer, _)| peer.region == *from && peer.links.iter().any(|link| link == to)) {
+                return refusal(
+                    format!("{from} has no link to {to}"),
+                    "link each region of the table with each other one",
+                    false,
+                );
+            }
+        }
+    }
+    Ok(Ok(site.region))
+}
+
+async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
+    let body = json!({ "TableName": *table.name }).to_string();
+    let described = match relay::ask(backend, table, region, Operation::DescribeTable, body.as_bytes()).await {
+        Ok(described) => parse::<Json>(described.as_bytes())?,
+        Err(error) if error.kind == ErrorKind::NotFound => Json::Null,
+        Err(_) => refuse!(
+            "the region {region} does not answer, and has to send its last writes before it leaves: nothing was \
+             changed; wait for it, or give these writes up with `dynamo region remove {region} --force`"
+        ),
+    };
+    ensure!(
+        described["Table"]["DeletionProtectionEnabled"] != true,
+        "The replica in {region} cannot be deleted as it is currently protected against deletion. Disable deletion \
+         protection first."
+    );
+    Ok(())
+}
+
+/// `DeleteTable` removes only this region. Returns whether it has to send its last writes first.
+pub(crate) fn leave(definition: &mut Definition) -> bool {
+    let Some(global) = definition.global.as_mut().filter(|global| !global.is_alone()) else { return false };
+    global.membership.advance(&global.region, Stage::Deleting);
+    true
+}
+
+/// The status of each region, and of those that could not be added.
+pub(super) fn statuses(global: &Global) -> impl Iterator<Item = (&str, &'static str)> {
+    let others = global.others().map(|(region, member)| match member.stage {
+        Stage::Joining => (region, "CREATING"),
+        Stage::Open => (region, "ACTIVE"),
+        _ => (region, "DELETING"),
+    });
+    let own = match global.stage() {
+        _ if global.is_deleting() => "DELETING",
+        _ if !global.is_filled => "CREATING",
+        Stage::Joining | Stage::Open => "ACTIVE",
+        _ => "UPDATING",
+    };
+    let failed = global.failures.keys().map(|region| (region.as_str(), "CREATION_FAILED"));
+    [(global.region.as_str(), own)].into_iter().chain(others).chain(failed)
+}
+
+/// Adds to the description of a table with other regions.
+pub(crate) fn describe(table: &Table, description: &mut Json) {
+    let Some(global) = table.definition.global.as_ref().filter(|_| !table.definition.deleting) else { return };
+    let mut statuses = statuses(global);
+    if let Some((_, status)) = statuses.next().filter(|(_, status)| *status != "ACTIVE") {
+        description["TableStatus"] = status.into();
+    }
+    let replica = |(region, status): (&str, &str)| {
+        let mut replica = Json::from(global.overrides.get(region).cloned().unwrap_or_default());
+        replica["RegionName"] = region.into();
+        replica["ReplicaArn"] = table_arn(region, &table.name).into();
+        replica["ReplicaStatus"] = status.into();
+        if let Some(why) = global.failures.get(region) {
+            replica["ReplicaStatusDescription"] = why.as_str().into();
+        }
+        replica
+    };
+    let replicas = Vec::from_iter(statuses.map(replica));
+    if !replicas.is_empty() {
+        description["GlobalTableVersion"] = "2019.11.21".into();
+        description["DisassociationProtectionEnabled"] = global.is_protected.into();
+        description["Replicas"] = replicas.into();
+    }
+}

@@ -1,0 +1,124 @@
+//! Serves the replicators of this region and of others, and `dynamo region` (`regions.proto`).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dynamo_admission::{Right, Rights};
+use dynamo_database::regions::{
+    Event,
+    calls::{LinkCall, LocalCall},
+};
+use dynamo_dynamodb::{
+    ApiError,
+    regions::{self, RegionStatus},
+};
+use dynamo_item::codec::Codec;
+use dynamo_wire::v1::{RegionMessage, RegionOrder, region_order::Order, regions_server::Regions};
+use tonic::{Request, Response, Status};
+
+use super::admitted;
+use crate::{dynamodb::NodeApi, records::api_refusal, requests::reply::status};
+
+/// Room for a batch, or for the greeting of a region with the most tables.
+pub const MESSAGE_BYTES: usize = 16 << 20;
+
+/// Serves `dynamo.v1.Regions`. Entries of logs do not yield to clients, because their writes make that work.
+pub struct RegionsService(pub Arc<NodeApi>);
+
+type Answer = Result<Response<RegionMessage>, Status>;
+
+fn answer(result: Result<Bytes, ApiError>) -> Answer {
+    result.map(|body| Response::new(RegionMessage { body })).map_err(|error| status(api_refusal(error)))
+}
+
+/// Only a caller that could scan the tables gets the keys of the items that differ.
+fn shown(mut status: RegionStatus, rights: &Rights) -> Bytes {
+    let flows = status.site.iter_mut().flat_map(|site| &mut site.links).flat_map(|link| &mut link.tables);
+    for check in flows.filter_map(|flow| flow.check.as_mut()).filter(|_| !rights.have(Right::Backup)) {
+        check.examples.clear();
+    }
+    serde_json::to_vec(&status).expect("a status is JSON").into()
+}
+
+impl RegionsService {
+    fn decoded<T: Codec>(&self, RegionMessage { body }: RegionMessage) -> Result<T, ApiError> {
+        if !self.0.is_serving() {
+            return Err(ApiError::unavailable("the node is starting or stopping: nothing was read or written"));
+        }
+        let unknown = "the node does not know the replicator's call: nothing was read or written; upgrade it";
+        T::decode(body).ok_or_else(|| ApiError::validation(unknown))
+    }
+}
+
+#[tonic::async_trait]
+impl Regions for RegionsService {
+    async fn describe(&self, request: Request<RegionMessage>) -> Answer {
+        let (ticket, _) = admitted(request);
+        let status = regions::status(self.0.database(), &self.0.background()).await;
+        answer(status.map(|status| shown(status, &ticket.visitor().caller.rights)))
+    }
+
+    async fn order(&self, request: Request<RegionOrder>) -> Answer {
+        let (ticket, RegionOrder { table, order }) = admitted(request);
+        let (what, event) = match order {
+            Some(Order::Remove(region)) => (format!("remove {region:.32} by force"), Event::Remove(region)),
+            Some(Order::Repair(_)) => ("repair".to_owned(), Event::Restart(None)),
+            Some(Order::Check(_)) => ("check".to_owned(), Event::Check),
+            None => return Err(Status::invalid_argument("the node does not know the order: nothing was changed")),
+        };
+        ticket.note_dataset(&table);
+        ticket.note_change(what);
+        answer(regions::order(self.0.database(), &self.0.background(), &table, &event).await.map(|()| Bytes::new()))
+    }
+
+    async fn replicate(&self, request: Request<RegionMessage>) -> Answer {
+        let ((ticket, message), scans) = (admitted(request), &self.0.node.scans);
+        let run = async {
+            let call = self.decoded(message)?;
+            // A copy shares the background rate of scans.
+            let is_copy = matches!(call, LocalCall::Scan { .. });
+            if is_copy {
+                scans.turn(|| Ok(())).await.map_err(|refused| ApiError::throttling(refused.message))?;
+            }
+            if let LocalCall::Decide { table: (name, _), event } = &call {
+                ticket.note_dataset(name);
+                ticket.note_change(event.0.summary());
+            }
+            let answer = regions::serve_local(self.0.database(), &self.0.background(), call).await;
+            answer.inspect(|body| scans.charge(if is_copy { body.len() } else { 0 }))
+        };
+        answer(run.await)
+    }
+
+    async fn link(&self, request: Request<RegionMessage>) -> Answer {
+        let (ticket, message) = admitted(request);
+        let run = async {
+            let (call, backend): (LinkCall, _) = (self.decoded(message)?, self.0.background());
+            regions::serve_link(self.0.api(), &backend, call, &|change| ticket.note_change(change)).await
+        };
+        answer(run.await)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dynamo_database::regions::records::{Check, LinkReport, Site};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_keys_that_differ_are_shown_only_to_a_role_that_could_scan_them() {
+        let flow = json!({
+            "table": "t", "id": 1, "state": "sending", "lag_ms": 0, "backlog": 0, "copied_percent": 0,
+            "copied_items": 0, "check": Check { examples: vec!["alice".to_owned()], ..Check::default() },
+        });
+        for (right, is_shown) in [(Right::List, false), (Right::Backup, true)] {
+            let link = LinkReport { tables: vec![serde_json::from_value(flow.clone()).unwrap()], ..Default::default() };
+            let site = Some(Site { links: vec![link], ..Site::default() });
+            let rights = Rights { cluster: vec![right], ..Rights::default() };
+            let json = shown(RegionStatus { site, ..RegionStatus::default() }, &rights);
+            assert_eq!(String::from_utf8_lossy(&json).contains("alice"), is_shown);
+        }
+    }
+}

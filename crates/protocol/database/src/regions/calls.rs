@@ -1,0 +1,279 @@
+//! The replicator's calls, and their answers. Regions of different releases exchange the calls of links, so these never
+//! change: add a variant, or a field with a default to the parts in JSON.
+
+use bytes::Bytes;
+use dynamo_item::{
+    Key, TableId,
+    codec::Codec,
+    enum_codec,
+    region::{Generation, Round, Version},
+    struct_codec,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{
+    Event, Global, Membership,
+    records::{Peer, Progress, Relay, Site},
+};
+use crate::streams::View;
+
+/// A part of a message that travels as JSON.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Json<T>(pub T);
+
+impl<T: Serialize + DeserializeOwned> Codec for Json<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        Bytes::from(serde_json::to_vec(&self.0).expect("keys are strings or numbers")).put(out);
+    }
+
+    fn take(input: &mut Bytes) -> Option<Self> {
+        serde_json::from_slice(&<Bytes as Codec>::take(input)?).ok().map(Json)
+    }
+}
+
+/// A table in all its regions: its name, and its [`Membership::id`].
+pub type GlobalName = (String, u64);
+
+/// A call to the replicator's own cluster. Each may be repeated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LocalCall {
+    /// Reports, and gets a [`Survey`] as JSON.
+    Survey {
+        /// The node sets its id and its time.
+        site: Json<Site>,
+        /// A new replicator first learns what its predecessor has reported.
+        is_first: bool,
+    },
+    /// Changes a table's regions.
+    Decide {
+        /// The table.
+        table: GlobalName,
+        /// The change.
+        event: Json<Event>,
+    },
+    /// Stores the answer of a relayed call.
+    Answer(Json<Relay>),
+    /// Gets a [`Rounded`](dynamo_item::region::Rounded).
+    Round {
+        /// The table.
+        table: TableId,
+        /// The partition.
+        partition: u16,
+        /// The write.
+        round: Round,
+    },
+    /// Waits until a log grows that the node leads, or for a second. Gets the next `since`, and a list of [`Grown`].
+    Watch {
+        /// The tables of the logs.
+        tables: Vec<TableId>,
+        /// From this node's last answer.
+        since: (u64, u64),
+    },
+    /// Gets an optional [`Run`] for each. There is none if the answer is full, or the partition has failed.
+    Read(Vec<Wanted>),
+    /// Gets a page of versions, and whether it is the last one.
+    Scan {
+        /// The table.
+        table: TableId,
+        /// The partition.
+        partition: u16,
+        /// Whether it reads the tombstones, and not the items.
+        of_tombstones: bool,
+        /// The page begins behind this key.
+        after: Option<Key>,
+    },
+    /// The same as at another region.
+    Inspect(Inspection),
+}
+
+/// A call to another region. Each may be repeated, and may arrive late.
+#[derive(Debug, Clone)]
+pub enum LinkCall {
+    /// Gets a [`Reply`] as JSON.
+    Greet(Json<Greeting>),
+    /// Gets for each batch whether the region has it now, or why not.
+    Receive(Vec<Batch>),
+    /// See there.
+    Inspect(Inspection),
+    /// Gets [`Relay::answer`].
+    Relay(Json<Relay>),
+}
+
+/// A read for a comparison. A *digest* stands for an item's value and origin.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Inspection {
+    /// Gets the keys and digests of a page, and where the next one begins.
+    List {
+        /// The table.
+        table: GlobalName,
+        /// A partition, and the key behind which the page begins.
+        from: (u16, Option<Key>),
+    },
+    /// Gets the digests of those of the items that exist.
+    Lookup {
+        /// The table.
+        table: GlobalName,
+        /// The items.
+        keys: Vec<Key>,
+    },
+    /// Gets the keys as people write them.
+    Show {
+        /// The table.
+        table: GlobalName,
+        /// The items.
+        keys: Vec<Key>,
+    },
+}
+
+/// The answer to [`Inspection::List`].
+pub type Listed = (Vec<(Key, u64)>, Option<(u16, Option<Key>)>);
+
+/// A log, its partition, and its last chosen position.
+pub type Grown = ((TableId, u16), u64);
+
+/// Entries of a log that a link has not sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Wanted {
+    /// The log's table.
+    pub table: TableId,
+    /// Its partition.
+    pub partition: u16,
+    /// The link's cursor.
+    pub link: TableId,
+    /// They begin behind this position.
+    pub after: u64,
+    /// They end here.
+    pub last: u64,
+    /// For the entries up to here, the node reads the present state of their items.
+    pub noted: u64,
+    /// Whether it leaves these out, because the copy waits.
+    pub skips_noted: bool,
+}
+
+/// This region's own writes among the first [`Wanted`] entries.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Run {
+    /// The last position that it covers.
+    pub last: u64,
+    /// In order.
+    pub versions: Vec<Version>,
+    /// The age of the first one.
+    pub age_ms: u64,
+    /// Whether the log lacks entries that the link needs.
+    pub has_gap: bool,
+}
+
+/// Writes of one table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch {
+    /// The table.
+    pub table: GlobalName,
+    /// Under which they were read.
+    pub generation: Generation,
+    /// Those of one item are in order.
+    pub versions: Vec<Version>,
+}
+
+/// What the replicator needs to know about its cluster.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Survey {
+    /// What is stored now.
+    pub site: Site,
+    /// The ring's number of partitions.
+    pub partitions: u32,
+    /// The cluster's time.
+    pub now_us: u64,
+    /// What a round may promise.
+    pub promise_us: u64,
+    /// The tables that have other regions.
+    pub tables: Vec<Surveyed>,
+    /// What these have reported.
+    pub peers: Vec<Peer>,
+    /// The calls that wait.
+    pub relays: Vec<Relay>,
+}
+
+/// A table with other regions.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Surveyed {
+    /// Its name.
+    pub name: String,
+    /// The number in its [`TableId`].
+    pub id: u64,
+    /// Its regions.
+    pub global: Global,
+    /// The part of its definition that all regions share.
+    pub template: String,
+    /// That of its stream.
+    pub view: Option<View>,
+    /// Whether the cluster reports a possible loss that is not accepted.
+    pub awaits_acceptance: bool,
+}
+
+/// What a link tells the other region, about once a second.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Greeting {
+    /// The sender's region, and its [`Site::id`].
+    pub from: (String, u64),
+    /// The regions to which the sender has links.
+    pub links: Vec<String>,
+    /// The tables that both have. `None` until the link has found the right cluster.
+    pub tables: Option<Vec<Shared>>,
+}
+
+/// A table, as one of its regions has it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Shared {
+    /// Its name.
+    pub name: String,
+    /// Its regions.
+    pub membership: Membership,
+    /// See [`Global::is_filled`].
+    pub is_filled: bool,
+    /// See [`Global::settings_us`] and [`Surveyed::template`].
+    pub settings: (u64, String),
+    /// A new region begins with such a stream.
+    pub view: Option<View>,
+    /// How far the sender's links are.
+    pub progress: Progress,
+}
+
+/// The answer to a [`Greeting`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Reply {
+    /// The region that answers, and its [`Site::id`].
+    pub from: (String, u64),
+    /// Its cluster's time.
+    pub now_us: u64,
+    /// One for each table of the greeting, or why the region does not listen.
+    pub tables: Result<Vec<Found>, String>,
+}
+
+/// What a region has under a table's name.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Found {
+    /// The table, with this membership. Before the greeting, it held this report of the sender.
+    Member(Membership, Progress),
+    /// No table.
+    Nothing,
+    /// Another table. The text says so.
+    Stranger(String),
+    /// It can't tell at present, for this reason.
+    Failure(String),
+}
+
+struct_codec!(Wanted { table, partition, link, after, last, noted, skips_noted });
+struct_codec!(Run { last, versions, age_ms, has_gap });
+struct_codec!(Batch { table, generation, versions });
+enum_codec!(LocalCall {
+    1 => Survey { site, is_first },
+    2 => Decide { table, event },
+    3 => Answer(relay),
+    4 => Round { table, partition, round },
+    5 => Watch { tables, since },
+    6 => Read(wanted),
+    7 => Scan { table, partition, of_tombstones, after },
+    8 => Inspect(inspection),
+});
+enum_codec!(LinkCall { 1 => Greet(greeting), 2 => Receive(batches), 3 => Inspect(inspection), 4 => Relay(relay) });
+enum_codec!(Inspection { 1 => List { table, from }, 2 => Lookup { table, keys }, 3 => Show { table, keys } });

@@ -1,0 +1,294 @@
+//! The regions of a table. Each region stores them in the table's definition, and unites what it hears of them. So no
+//! region is a master (rules 5 and 6).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dynamo_item::{TableId, region::Generation};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::{definition::Definition, streams::Stream};
+
+/// The most regions of a table, and of a cluster with its links.
+pub const REGIONS_MAX: usize = 5;
+
+/// Refuses a text that can't name a region.
+///
+/// # Errors
+/// What a name has to look like.
+pub fn check_region_name(name: &str) -> Result<(), String> {
+    let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    match name {
+        "local" => Err("`local` stands for whichever cluster answers, so a region needs another name".to_owned()),
+        _ if is_plain && (1..=32).contains(&name.len()) && name.trim_matches('-') == name => Ok(()),
+        _ => Err("a region's name has 1 to 32 small letters, digits and inner hyphens, such as eu-west-1".to_owned()),
+    }
+}
+
+/// How far a region is in one of its lives. It never goes back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Stage {
+    /// It waits for the copies of the others.
+    Joining,
+    /// It has had them.
+    Open,
+    /// It closes its table, sends its last writes, and deletes the table.
+    Deleting,
+    /// It sends the writes so far, and keeps a separate table.
+    Detaching,
+    /// It is no member any more.
+    Left,
+}
+
+/// A region's part in a table. Of two, the higher one is newer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Member {
+    /// How often it has joined.
+    pub life: u32,
+    /// How far it is.
+    pub stage: Stage,
+}
+
+/// What all regions of a table come to agree on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Membership {
+    /// A random number. It tells the table from others of its name.
+    pub id: u64,
+    /// By name, with the regions that have left.
+    pub members: BTreeMap<String, Member>,
+    /// A random number for each time that a region has asked for new copies.
+    pub restarts: BTreeSet<u64>,
+}
+
+/// The part of a definition about regions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Global {
+    /// This region's name.
+    pub region: String,
+    /// See there.
+    pub membership: Membership,
+    /// Whether this region has had the copies of all others. Until then clients can't use the table.
+    pub is_filled: bool,
+    /// Set once this region has sent its last writes: the stage in which it did.
+    pub drained: Option<Stage>,
+    /// [`Backend::losses`](crate::Backend::losses) at this region's last restart.
+    pub losses: u64,
+    /// When the indexes, the TTL or the billing last changed, in any region. The last change wins.
+    pub settings_us: u64,
+    /// `DisassociationProtectionEnabled`.
+    pub is_protected: bool,
+    /// How often an administrator has asked for a comparison.
+    pub checks: u64,
+    /// The regions that could not be added, each with the reason.
+    pub failures: BTreeMap<String, String>,
+    /// The settings that a client has given for other regions. They have no effect.
+    pub overrides: BTreeMap<String, serde_json::Map<String, serde_json::Value>>,
+}
+
+/// Something that changes a table's regions. Each may be repeated, and may arrive late.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    /// All regions copy their items to each other, unless the generation with this hash has ended anyway.
+    Restart(Option<u64>),
+    /// This region has this membership.
+    Hear(String, Membership),
+    /// This region is no member any more. It is not asked.
+    Remove(String),
+    /// This region has no such table, and was to leave in this life or has never opened. With a reason, it can't join.
+    Gone(String, u32, Option<String>),
+    /// The others have all writes of this region, and its copies under the generation with this hash.
+    Drained(u64),
+    /// The others know that this region has left.
+    Released,
+    /// An administrator wants the regions compared.
+    Check,
+}
+
+impl Event {
+    /// What the audit log says.
+    pub fn summary(&self) -> String {
+        match self {
+            Event::Restart(_) => "copy again".to_owned(),
+            Event::Hear(region, _) => format!("take the regions from {region}"),
+            Event::Remove(region) | Event::Gone(region, ..) => format!("remove {region}"),
+            Event::Drained(_) | Event::Released => "leave".to_owned(),
+            Event::Check => "check".to_owned(),
+        }
+    }
+}
+
+impl Membership {
+    /// Grows with each region that joins, leaves or restarts.
+    pub fn generation(&self) -> Generation {
+        let events = |member: &Member| 2 * u64::from(member.life) + u64::from(member.stage == Stage::Left);
+        let lives = Vec::from_iter(self.members.iter().map(|(name, member)| (name, events(member))));
+        let text = serde_json::to_vec(&(self.id, &lives, &self.restarts)).expect("lists are JSON");
+        let size = lives.iter().map(|(_, events)| events).sum::<u64>() + self.restarts.len() as u64;
+        Generation { size, hash: xxh3_64(&text) }
+    }
+
+    /// The regions that have not left.
+    pub fn present(&self) -> impl Iterator<Item = (&str, Member)> {
+        self.members.iter().filter(|(_, its)| its.stage != Stage::Left).map(|(name, its)| (name.as_str(), *its))
+    }
+
+    /// The stage of a region. One that never joined counts as one that has left.
+    pub fn stage_of(&self, region: &str) -> Stage {
+        self.members.get(region).map_or(Stage::Left, |member| member.stage)
+    }
+
+    /// Moves a region on, unless it is further.
+    pub fn advance(&mut self, region: &str, stage: Stage) {
+        self.members.get_mut(region).into_iter().for_each(|member| member.stage = member.stage.max(stage));
+    }
+
+    /// Begins a region's next life.
+    pub fn join(&mut self, region: &str, stage: Stage) {
+        let life = self.members.get(region).map_or(0, |member| member.life).saturating_add(1);
+        self.members.insert(region.to_owned(), Member { life, stage });
+    }
+}
+
+impl Member {
+    /// The cursor of the link to this region.
+    pub fn link(self, region: &str) -> TableId {
+        TableId::of_link(xxh3_64(format!("{region}/{}", self.life).as_bytes()))
+    }
+}
+
+impl Global {
+    /// That of a table which has had no other regions so far.
+    pub fn first(region: &str, id: u64, losses: u64) -> Global {
+        let mut membership = Membership { id, members: BTreeMap::new(), restarts: BTreeSet::new() };
+        membership.join(region, Stage::Open);
+        Global { is_filled: true, ..Global::empty(region, membership, losses) }
+    }
+
+    /// That of a table which the other regions have still to fill.
+    pub fn empty(region: &str, membership: Membership, losses: u64) -> Global {
+        let (is_filled, drained, settings_us, checks, failures, overrides) = Default::default();
+        let (region, is_protected) = (region.to_owned(), true);
+        Global {
+            region,
+            membership,
+            is_filled,
+            drained,
+            losses,
+            settings_us,
+            is_protected,
+            checks,
+            failures,
+            overrides,
+        }
+    }
+
+    /// This region's stage.
+    pub fn stage(&self) -> Stage {
+        self.membership.stage_of(&self.region)
+    }
+
+    /// The other regions that have not left.
+    pub fn others(&self) -> impl Iterator<Item = (&str, Member)> {
+        self.membership.present().filter(|(name, _)| *name != self.region)
+    }
+
+    /// Whether there is no other region.
+    pub fn is_alone(&self) -> bool {
+        self.others().next().is_none()
+    }
+
+    /// Whether this region has closed the table, and will delete it.
+    pub fn is_deleting(&self) -> bool {
+        self.drained.unwrap_or(self.stage()) == Stage::Deleting
+    }
+
+    /// Whether clients can use the table in this region.
+    pub fn is_open(&self) -> bool {
+        self.is_filled && !self.is_deleting()
+    }
+
+    /// Whether a region with this membership counts. One that has left does not.
+    pub fn listens_to(&self, region: &str, theirs: &Membership) -> bool {
+        let Some(claimed) = theirs.members.get(region).filter(|_| theirs.id == self.membership.id) else {
+            return false;
+        };
+        self.membership.members.get(region).is_none_or(|known| *known < Member { stage: Stage::Left, ..*claimed })
+    }
+
+    fn hear(&mut self, region: &str, theirs: &Membership) {
+        let life = |membership: &Membership| membership.members.get(&self.region).map(|member| member.life);
+        if !self.listens_to(region, theirs) {
+            return;
+        }
+        // This region was removed and added again, and has missed the deletions in between.
+        if life(theirs) > life(&self.membership) {
+            return self.membership.advance(&self.region, Stage::Left);
+        }
+        for (name, member) in &theirs.members {
+            let known = self.membership.members.entry(name.clone()).or_insert(*member);
+            *known = (*known).max(*member);
+        }
+        self.membership.restarts.extend(&theirs.restarts);
+    }
+
+    /// Changes the membership. [`Definition::settle_regions`] has to follow.
+    pub fn apply(&mut self, event: &Event, random: u64) {
+        let (generation, stage) = (self.membership.generation().hash, self.stage());
+        match event {
+            Event::Restart(under) if under.is_none_or(|under| under == generation) => {
+                self.membership.restarts.insert(random);
+            }
+            Event::Hear(region, theirs) => self.hear(region, theirs),
+            Event::Remove(region) if *region != self.region => {
+                self.membership.advance(region, Stage::Left);
+                self.failures.remove(region);
+            }
+            Event::Gone(region, life, why) => {
+                let is_meant = |its: &Member| its.life == *life && !matches!(its.stage, Stage::Open | Stage::Left);
+                if self.membership.members.get(region).is_some_and(is_meant) {
+                    self.membership.advance(region, Stage::Left);
+                    self.failures.extend(why.clone().map(|why| (region.clone(), why)));
+                }
+            }
+            Event::Drained(under) if *under == generation && matches!(stage, Stage::Deleting | Stage::Detaching) => {
+                self.drained = Some(stage);
+                self.membership.advance(&self.region, Stage::Left);
+            }
+            Event::Released if stage == Stage::Left => self.part_with_all(),
+            Event::Check => self.checks += 1,
+            Event::Restart(_) | Event::Remove(_) | Event::Drained(_) | Event::Released => {}
+        }
+    }
+
+    fn part_with_all(&mut self) {
+        self.membership.members.values_mut().for_each(|member| member.stage = Stage::Left);
+    }
+}
+
+impl Definition {
+    /// Ends what nothing holds up any more: this region's wait for copies, or its leaving.
+    pub fn settle_regions(&mut self, random: u64) {
+        let Some(global) = &mut self.global else { return };
+        let is_removed = global.stage() == Stage::Left && global.drained.is_none();
+        global.failures.retain(|region, _| global.membership.stage_of(region) == Stage::Left);
+        global.overrides.retain(|region, _| global.membership.stage_of(region) != Stage::Left);
+        if !is_removed && !global.is_alone() {
+            return;
+        }
+        if global.stage() <= Stage::Open {
+            global.is_filled = true;
+            return global.membership.advance(&global.region, Stage::Open);
+        }
+        // A region that was removed by force may have writes that no other one has.
+        if global.is_deleting() && !self.deletion_protection || is_removed && !global.is_filled {
+            self.deleting = true;
+            return self.streams.iter_mut().for_each(Stream::disable);
+        }
+        global.part_with_all();
+        global.membership.join(&global.region, Stage::Open);
+        (global.membership.id, global.drained, global.is_filled) = (random, None, true);
+    }
+}

@@ -1,0 +1,25 @@
+//! Tables in several regions. A *region* is one cluster, and a *link* sends one region's own writes to another one.
+//! docs/internals/REGIONS.md has the rules.
+//!
+//! | module | who runs it | subject |
+//! | --- | --- | --- |
+//! | `global` | a node | the members of a table, and how they change |
+//! | [`records`] | a node | what the replicator and the other regions have reported |
+//! | [`calls`] | both | what the replicator asks of its own cluster, and of the others |
+//! | [`partitions`] | a node | reads and writes items for these calls |
+//! | `heads` | a node | tells the replicator which logs have grown |
+//! | [`replicator`] | the replicator | everything that a link decides |
+//!
+//! The calls that need a table's schema are answered in `dynamo_dynamodb`. A [task](crate::tasks) drops tombstones.
+
+pub mod calls;
+mod global;
+mod heads;
+pub mod partitions;
+pub mod records;
+pub mod replicator;
+
+pub use self::{
+    global::{Event, Global, Member, Membership, REGIONS_MAX, Stage, check_region_name},
+    heads::Heads,
+};

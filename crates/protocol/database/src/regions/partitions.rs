@@ -1,0 +1,186 @@
+//! The requests to partitions with which a node answers the [calls](super::calls) about items.
+
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+use dynamo_item::{
+    Action, IndexKey, Item, Key, PageSize, Read, Request, Response, TableId,
+    log::{Change, Entry},
+    partition_of,
+    region::{Generation, RegionStep, Round, Rounded, Version},
+};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::calls::{Listed, Run, Wanted};
+use crate::{
+    Backend, DatabaseError,
+    backend::{CONCURRENCY, ResponseExt},
+    delivery::access::{LogAccess, PAGE_BYTES, Way},
+    error::Result,
+    streams::about_now_ms,
+    tasks::TaskBackend,
+    transactions::request_past_locks,
+};
+
+const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
+/// An answer begins to read no further log once it has this much.
+const ANSWER_BYTES: usize = 2 << 20;
+const READS_IN_FLIGHT: usize = 8;
+
+fn step(partition: u16, table: TableId, step: RegionStep) -> Request {
+    Request { partition, table, consistent: true, action: Action::Region(Box::new(step)) }
+}
+
+/// A consistent read that waits for no lock. The lock's write gets an entry of its own.
+fn reading(partition: u16, table: TableId, action: Action) -> Request {
+    let action = Action::PastLocks(Box::new(Read::new(action).expect("it is a read")));
+    Request { partition, table, consistent: true, action }
+}
+
+/// Makes a round, and deletes the entries that all cursors have passed.
+pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<Rounded> {
+    let Response::Rounded(rounded) = backend.request(step(partition, table, RegionStep::Round(round))).await? else {
+        return Err(DatabaseError::StrangeResponse);
+    };
+    // A failure only leaves the entries for the next time.
+    LogAccess { way: Way::Asking(backend), partition, table }.trim(rounded.state.clone()).await.ok();
+    Ok(*rounded)
+}
+
+/// See [`LocalCall::Read`](super::calls::LocalCall::Read).
+pub async fn read(backend: &dyn TaskBackend, wanted: Vec<Wanted>) -> Vec<Option<Run>> {
+    let taken = &AtomicUsize::new(0);
+    let read = |wanted: Wanted| async move {
+        if taken.load(Ordering::Relaxed) >= ANSWER_BYTES {
+            return None;
+        }
+        let led = match backend.leadership(wanted.partition) {
+            Some(its) => run(backend, Way::Leading(backend, its.chosen.ballot), wanted).await.ok(),
+            None => None,
+        };
+        // This node may lead no more, and then it lacks the last entries.
+        let run = match led.filter(|run| !run.has_gap) {
+            Some(run) => run,
+            None => run_or_skip(backend, wanted).await.ok()?,
+        };
+        taken.fetch_add(run.versions.iter().map(Version::bytes).sum(), Ordering::Relaxed);
+        Some(run)
+    };
+    stream::iter(wanted).map(read).buffered(READS_IN_FLIGHT).boxed().collect().await
+}
+
+/// Entries are also missing if another replicator has sent them.
+async fn run_or_skip(backend: &dyn Backend, wanted: Wanted) -> Result<Run> {
+    let (way, Wanted { table, partition, link, after, .. }) = (Way::Asking(backend), wanted);
+    let run = run(backend, way, wanted).await?;
+    if !run.has_gap {
+        return Ok(run);
+    }
+    let position = LogAccess { way, partition, table }.state().await?.cursor(link).map(|cursor| cursor.position);
+    Ok(position.filter(|position| *position > after).map_or(run, |last| Run { last, ..Run::default() }))
+}
+
+async fn run(backend: &dyn Backend, way: Way<'_>, wanted: Wanted) -> Result<Run> {
+    let Wanted { table, partition, link, after, last, noted, skips_noted } = wanted;
+    // The copy covers the entries up to the noted position, so a gap there does no harm.
+    let (is_noted, log) = (after < noted, LogAccess { way, partition, table });
+    if is_noted && skips_noted {
+        return Ok(Run { last: noted, ..Run::default() });
+    }
+    let entries = log.entries(after, if is_noted { last.min(noted) } else { last }, Some(link), PAGE_BYTES).await?;
+    if !is_noted && entries.records < entries.end - after {
+        return Ok(Run { last: after, has_gap: true, ..Run::default() });
+    }
+    let mut run = Run { last: entries.end, ..Run::default() };
+    for (_, entry) in entries.list {
+        let Entry::Changed(Change { key, new: value, origin: Some(origin), time_us, .. }) = entry else { continue };
+        if run.versions.is_empty() && time_us > 0 {
+            run.age_ms = about_now_ms(backend).saturating_sub(time_us / 1000);
+        }
+        match is_noted {
+            true => run.versions.extend(present(backend, table, partition, key).await?),
+            false => run.versions.push(Version { key, origin, value }),
+        }
+    }
+    Ok(run)
+}
+
+/// An item, or its tombstone.
+async fn present(backend: &dyn Backend, table: TableId, partition: u16, key: Key) -> Result<Option<Version>> {
+    let get = |table| backend.request(reading(partition, table, Action::Get(key.clone())));
+    if let Some(item) = get(table).await.item()? {
+        return Ok(Some(Version::of_item(key, item)));
+    }
+    let record = get(table.tombstones()).await.item()?;
+    Ok(record.map(|record| Version::of_tombstone(key, record)).transpose()?)
+}
+
+/// See [`LocalCall::Scan`](super::calls::LocalCall::Scan).
+pub async fn scan(
+    backend: &dyn Backend,
+    (table, partition): (TableId, u16),
+    of_tombstones: bool,
+    after: Option<Key>,
+) -> Result<(Vec<Version>, bool)> {
+    let table = if of_tombstones { table.tombstones() } else { table };
+    let (records, end) = backend.request(reading(partition, table, Action::Scan { after, size: PAGE })).await.page()?;
+    let version = |(key, record)| {
+        if of_tombstones { Version::of_tombstone(key, record) } else { Ok(Version::of_item(key, record)) }
+    };
+    Ok((records.into_iter().map(version).collect::<Result<_, _>>()?, end))
+}
+
+/// Stores another region's writes. A partition that fails keeps no other one from getting its share.
+pub async fn receive(
+    backend: &dyn Backend,
+    (table, generation): (TableId, Generation),
+    versions: Vec<(Version, Vec<IndexKey>)>,
+) -> Result<()> {
+    let mut shares = BTreeMap::<u16, Vec<_>>::new();
+    for version in versions {
+        shares.entry(partition_of(backend.partitions(), &version.0.key.partition_key)).or_default().push(version);
+    }
+    let store = |(partition, mut versions): (u16, Vec<_>)| async move {
+        while !versions.is_empty() {
+            let request = step(partition, table, RegionStep::Receive { generation, versions: versions.clone() });
+            match request_past_locks(backend, request).await? {
+                Response::Received(taken @ 1..) => versions.drain(..versions.len().min(taken as usize)),
+                _ => return Err(DatabaseError::StrangeResponse),
+            };
+        }
+        Ok(())
+    };
+    let results: Vec<_> = stream::iter(shares).map(store).buffer_unordered(2 * CONCURRENCY).boxed().collect().await;
+    results.into_iter().collect()
+}
+
+fn digest(item: &Item) -> u64 {
+    xxh3_64_with_seed(&item.value, item.origin_us.max(1))
+}
+
+/// See [`Inspection::List`](super::calls::Inspection::List). A page goes on through small partitions.
+pub async fn list(backend: &dyn Backend, table: TableId, from: (u16, Option<Key>)) -> Result<Listed> {
+    let (mut digests, mut next) = (Vec::new(), Some(from));
+    while let Some((partition, after)) = next.take_if(|_| digests.len() < PAGE.items as usize / 2) {
+        let (items, end) =
+            backend.request(reading(partition, table, Action::Scan { after, size: PAGE })).await.page()?;
+        next = match items.last().filter(|_| !end) {
+            Some((key, _)) => Some((partition, Some(key.clone()))),
+            None => (u32::from(partition) + 1 < backend.partitions().get()).then(|| (partition + 1, None)),
+        };
+        digests.extend(items.into_iter().map(|(key, item)| (key, digest(&item))));
+    }
+    Ok((digests, next))
+}
+
+/// See [`Inspection::Lookup`](super::calls::Inspection::Lookup).
+pub async fn lookup(backend: &dyn Backend, table: TableId, keys: Vec<Key>) -> Result<Vec<Option<u64>>> {
+    let get = |key: Key| async move {
+        let request = reading(partition_of(backend.partitions(), &key.partition_key), table, Action::Get(key));
+        Ok(backend.request(request).await.item()?.as_ref().map(digest))
+    };
+    stream::iter(keys).map(get).buffered(CONCURRENCY).boxed().try_collect().await
+}

@@ -1,0 +1,205 @@
+//! What a region stores about its links. These are records of the [desk](crate::desk), in [`TableId::REGIONS`].
+
+use std::collections::BTreeMap;
+
+use dynamo_item::TableId;
+use serde::{Deserialize, Serialize};
+
+use crate::desk::DeskRecord;
+
+/// A replicator that has not reported for this long counts as gone.
+const SILENCE_MS: u64 = 15_000;
+
+/// This region, as its replicator has last reported it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Site {
+    /// Its name.
+    pub region: String,
+    /// A random number. It tells the cluster from others with this name, and is lost with its disks.
+    pub id: u64,
+    /// When the replicator has reported, by the cluster's clock.
+    pub seen_ms: u64,
+    /// One for each other region.
+    pub links: Vec<LinkReport>,
+}
+
+/// The link to one other region.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkReport {
+    /// That region.
+    pub region: String,
+    /// Where the link leads.
+    pub endpoint: String,
+    /// The [`Site::id`] of the cluster that has last answered there. No other one may speak for the region.
+    pub id: Option<u64>,
+    /// Why the link does not work.
+    pub problem: Option<String>,
+    /// When it has last worked. 0 if it never has.
+    pub heard_ms: u64,
+    /// How long the last greeting took.
+    pub round_trip_ms: u64,
+    /// How far that region's time is ahead of this one's.
+    pub skew_ms: i64,
+    /// When the link's certificate expires.
+    pub expires_ms: Option<u64>,
+    /// The tables that both regions have.
+    pub tables: Vec<FlowReport>,
+}
+
+/// What a link does for one table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FlowReport {
+    /// The table's name.
+    pub table: String,
+    /// See [`Membership::id`](super::Membership::id).
+    pub id: u64,
+    /// In one word.
+    pub state: FlowState,
+    /// Why its last attempt has failed.
+    pub problem: Option<String>,
+    /// How long the oldest write has waited that the other region lacks.
+    pub lag_ms: u64,
+    /// The entries of logs that are not sent yet.
+    pub backlog: u64,
+    /// How much of the partitions is copied.
+    pub copied_percent: u8,
+    /// The items and tombstones that this replicator has copied.
+    pub copied_items: u64,
+    /// The items that the comparison under way has read.
+    pub checking: Option<u64>,
+    /// The last comparison.
+    pub check: Option<Check>,
+}
+
+/// The states of a [`FlowReport`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FlowState {
+    /// It sends new writes.
+    Sending,
+    /// It also sends a copy of all items.
+    Copying,
+    /// Its copy waits until an administrator has accepted a possible loss.
+    AwaitsAcceptance,
+    /// A log has dropped its cursor. A copy begins when the other region answers.
+    Overflowed,
+    /// This region leaves the table.
+    Leaving,
+}
+
+/// The result of a comparison of two regions.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Check {
+    /// [`Global::checks`](super::Global::checks) when it began.
+    pub number: u64,
+    /// The hash of its generation.
+    pub generation: u64,
+    /// When it has ended.
+    pub ended_ms: u64,
+    /// This region's items that it has read.
+    pub items: u64,
+    /// The items that differ, although all their writes have arrived.
+    pub differences: u64,
+    /// Whether it has stopped early, because there were many.
+    pub is_cut_short: bool,
+    /// The keys of the first ones.
+    pub examples: Vec<String>,
+}
+
+/// What another region has last told this one. The record exists once that region's tables all exist here.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    /// Its name.
+    pub region: String,
+    /// The regions to which it has links.
+    pub links: Vec<String>,
+    /// By [`Membership::id`](super::Membership::id).
+    pub tables: BTreeMap<u64, Progress>,
+}
+
+/// How far a region's links have come with one table (rule 3).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The hash of the generation. The times count only under it.
+    pub generation: u64,
+    /// All partitions have promised this much.
+    pub promised_us: u64,
+    /// For each other region: it has the copy, and all writes up to this time.
+    pub delivered_us: BTreeMap<String, u64>,
+}
+
+/// A call of the API that is meant for another region. It waits here for the replicator, and then for its caller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Relay {
+    /// A random number.
+    pub number: u64,
+    /// When the caller began to wait.
+    pub asked_ms: u64,
+    /// The other region.
+    pub region: String,
+    /// The table's name, and its [`Membership::id`](super::Membership::id).
+    pub table: (String, u64),
+    /// The operation's name.
+    pub operation: String,
+    /// Its parameters.
+    pub body: String,
+    /// The answer, or the type and the message of the error.
+    pub answer: Option<Result<String, (String, String)>>,
+}
+
+impl Site {
+    /// Whether the replicator has reported lately.
+    pub fn is_alive(&self, now_ms: u64) -> bool {
+        now_ms.abs_diff(self.seen_ms) < SILENCE_MS
+    }
+
+    /// The link to a region.
+    pub fn link(&self, region: &str) -> Option<&LinkReport> {
+        self.links.iter().find(|link| link.region == region)
+    }
+}
+
+impl Peer {
+    /// Up to when this peer has delivered a table's writes to a region, under a generation. 0 until it has copied.
+    pub fn delivered_us(&self, (id, generation): (u64, u64), to: &str) -> u64 {
+        let progress = self.tables.get(&id).filter(|its| its.generation == generation);
+        progress.and_then(|its| its.delivered_us.get(to)).copied().unwrap_or(0)
+    }
+}
+
+impl Progress {
+    /// Takes a report of the present generation. A replicator that has just started reports less than it has done.
+    pub fn raise(&mut self, newer: &Progress) {
+        if self.generation != newer.generation {
+            *self = Progress { generation: newer.generation, ..Progress::default() };
+        }
+        self.promised_us = self.promised_us.max(newer.promised_us);
+        for (region, us) in &newer.delivered_us {
+            let known = self.delivered_us.entry(region.clone()).or_default();
+            *known = (*known).max(*us);
+        }
+    }
+}
+
+impl DeskRecord for Site {
+    const TABLE: TableId = TableId::REGIONS;
+    const KIND: &'static str = "site";
+}
+
+impl DeskRecord for Peer {
+    const TABLE: TableId = TableId::REGIONS;
+    const KIND: &'static str = "peers";
+
+    fn name(&self) -> String {
+        self.region.clone()
+    }
+}
+
+impl DeskRecord for Relay {
+    const TABLE: TableId = TableId::REGIONS;
+    const KIND: &'static str = "relays";
+
+    fn name(&self) -> String {
+        format!("{:016x}", self.number)
+    }
+}

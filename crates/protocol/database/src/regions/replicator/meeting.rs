@@ -1,0 +1,174 @@
+//! The replicator's talk about definitions: with its own cluster, and with each other region.
+
+use std::collections::BTreeMap;
+
+use super::{Replicator, Route, State, followed::Followed};
+use crate::regions::{
+    Event,
+    calls::{Found, GlobalName, Greeting, Json, LinkCall, LocalCall, Reply, Survey},
+    records::{FlowReport, LinkReport, Relay, Site},
+};
+
+impl Replicator<'_> {
+    /// Reports to the cluster, and learns its tables.
+    pub(super) async fn survey(&self) {
+        let mut problem = Some(String::new());
+        loop {
+            let (site, is_first) = (Json(self.site()), self.state.lock().id.is_none());
+            let result = self.local(Route::Any, LocalCall::Survey { site, is_first }).await;
+            let now = result.map(|Json(survey)| self.adopt(survey)).err();
+            if now != problem {
+                let working = || format!("This cluster is the region {}.", self.settings.region);
+                self.around.tell(&now.as_ref().map_or_else(working, |why| format!("This cluster fails: {why}")));
+            }
+            problem = now;
+            let decided = |table: &Followed| Some((table.name(), table.event()?));
+            let events = Vec::from_iter(self.state.lock().tables.values().filter_map(decided));
+            for (table, (event, why)) in events {
+                let (name, is_restart) = (table.0.clone(), matches!(event, Event::Restart(_)));
+                if self.decide(table, event).await {
+                    let then = if is_restart { ", so all regions copy it again" } else { "" };
+                    self.around.tell(&format!("Table {name}: {why}{then}."));
+                }
+            }
+            self.around.sleep(self.settings.tick_ms).await;
+        }
+    }
+
+    /// After a failure, the cause of the event is found again.
+    async fn decide(&self, table: GlobalName, event: Event) -> bool {
+        self.local::<bool>(Route::Any, LocalCall::Decide { table, event: Json(event) }).await.is_ok()
+    }
+
+    fn site(&self) -> Site {
+        let (now_ms, state) = (self.around.now_ms(), self.state.lock());
+        let mut links = state.links.clone();
+        for region in state.tables.values().flat_map(|table| table.flows.keys()) {
+            let problem = Some(format!("this region has no link to {region}: add one, or remove the region by force"));
+            links.entry(region.clone()).or_insert(LinkReport { region: region.clone(), problem, ..Default::default() });
+        }
+        for (region, link) in &mut links {
+            let checked =
+                |its: FlowReport| FlowReport { check: state.checks.get(&(region.clone(), its.id)).cloned(), ..its };
+            link.tables = state.tables.values().filter_map(|table| table.report(region, now_ms)).map(checked).collect();
+            link.tables.sort_by(|one, next| one.table.cmp(&next.table));
+            link.expires_ms = self.around.expires_ms(region);
+        }
+        Site { region: self.settings.region.clone(), id: 0, seen_ms: 0, links: links.into_values().collect() }
+    }
+
+    fn adopt(&self, survey: Survey) {
+        let (now_ms, state) = (self.around.now_ms(), &mut *self.state.lock());
+        if state.id.replace(survey.site.id).is_none() {
+            state.inherit(survey.site);
+        }
+        (state.surveyed, state.peers) = ((survey.now_us, survey.promise_us, now_ms), survey.peers);
+        let mut before = std::mem::take(&mut state.tables);
+        for table in survey.tables {
+            let id = (table.id, table.global.membership.generation());
+            let followed = match before.remove(&id) {
+                Some(mut followed) => {
+                    followed.table = table;
+                    followed
+                }
+                None => Followed::new(table, survey.partitions, now_ms),
+            };
+            state.tables.insert(id, followed);
+        }
+        let mut known = std::mem::take(&mut state.relays);
+        state
+            .relays
+            .extend(survey.relays.into_iter().map(|its| (its.number, known.remove(&its.number).unwrap_or(Some(its)))));
+    }
+
+    /// Tells a region this one's tables, and learns whether the link works.
+    pub(super) async fn greet(&self, region: &str) {
+        // The tables go only to a cluster that has shown the right name.
+        let mut is_right = false;
+        loop {
+            if let Some((ids, greeting)) = self.greeting(region, is_right) {
+                let began_ms = self.around.now_ms();
+                let reply = self.remote(region, LinkCall::Greet(Json(greeting))).await;
+                let found = self.on_reply(region, reply.map(|Json(reply)| reply), began_ms);
+                is_right = found.is_some();
+                let mut found = BTreeMap::from_iter(ids.into_iter().zip(found.unwrap_or_default()));
+                let mut events = Vec::new();
+                for (id, table) in &mut self.state.lock().tables {
+                    events.extend(table.on_found(region, found.remove(id)).map(|event| (table.name(), event)));
+                }
+                for (table, event) in events {
+                    self.decide(table, event).await;
+                }
+                self.has_news[region].iter().for_each(|lane| lane.raise());
+            }
+            self.around.sleep(self.settings.tick_ms).await;
+        }
+    }
+
+    fn greeting(&self, region: &str, has_tables: bool) -> Option<(Vec<super::FollowedId>, Greeting)> {
+        let state = self.state.lock();
+        let shared =
+            state.tables.iter().filter(|_| has_tables).filter_map(|(id, its)| Some((*id, its.shared_with(region)?)));
+        let ((ids, tables), links) = (shared.unzip(), self.settings.links.keys().cloned().collect());
+        let tables = has_tables.then_some(tables);
+        Some((ids, Greeting { from: (self.settings.region.clone(), state.id?), links, tables }))
+    }
+
+    fn on_reply(&self, region: &str, reply: Result<Reply, String>, began_ms: u64) -> Option<Vec<Found>> {
+        let (now_ms, state) = (self.around.now_ms(), &mut *self.state.lock());
+        let (own_id, cluster_ms) = (state.id, state.cluster_ms(now_ms));
+        let link = state.links.get_mut(region)?;
+        let found = reply.and_then(|Reply { from: (name, id), now_us, tables }| match &link.endpoint {
+            endpoint if name == self.settings.region && Some(id) == own_id => {
+                Err(format!("{endpoint} leads to this cluster itself: nothing was sent; give the endpoint of {region}"))
+            }
+            endpoint if name == self.settings.region => Err(format!(
+                "the cluster at {endpoint} calls itself {name} too: nothing was sent; give each cluster its own name"
+            )),
+            endpoint if name != region => Err(format!(
+                "{endpoint} leads to the region {name}, not to {region}: nothing was sent; correct the link"
+            )),
+            _ => {
+                (link.id, link.round_trip_ms) = (Some(id), now_ms - began_ms);
+                link.skew_ms = (now_us / 1000 + link.round_trip_ms / 2) as i64 - cluster_ms as i64;
+                tables.inspect(|_| link.heard_ms = cluster_ms)
+            }
+        });
+        let problem = found.as_ref().err().cloned();
+        match &problem {
+            _ if problem == link.problem => {}
+            Some(why) => self.around.tell(&format!("The link to {region} fails: {why}")),
+            None => self.around.tell(&format!("The link to {region} works.")),
+        }
+        link.problem = problem;
+        found.ok()
+    }
+
+    /// Passes the API's calls on to a region, each at most once.
+    pub(super) async fn relay(&self, region: &str) {
+        loop {
+            let next = self.state.lock().relays.values_mut().find_map(|its| its.take_if(|its| its.region == region));
+            let Some(relay) = next else {
+                self.idle().await;
+                continue;
+            };
+            let answer = self.remote(region, LinkCall::Relay(Json(relay.clone()))).await;
+            let failed = |why| Err(("ServiceUnavailable".to_owned(), format!("the link to {region} fails: {why}")));
+            let relay = Relay { answer: Some(answer.unwrap_or_else(failed)), ..relay };
+            // The caller gives up by itself.
+            self.local::<bool>(Route::Any, LocalCall::Answer(Json(relay))).await.ok();
+        }
+    }
+}
+
+impl State {
+    /// Takes over what only the reports of earlier replicators have.
+    fn inherit(&mut self, site: Site) {
+        for LinkReport { region, endpoint, id, heard_ms, tables, .. } in site.links {
+            if let Some(link) = self.links.get_mut(&region).filter(|link| link.endpoint == endpoint) {
+                (link.id, link.heard_ms) = (id, heard_ms);
+            }
+            self.checks.extend(tables.into_iter().filter_map(|its| Some(((region.clone(), its.id), its.check?))));
+        }
+    }
+}

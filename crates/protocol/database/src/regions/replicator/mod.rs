@@ -1,0 +1,169 @@
+//! The replicator: sends a region's own writes to the other regions. Each cluster runs one, outside its nodes.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `followed` | what it remembers about one table under one generation, and what follows from that |
+//! | `meeting` | reports to its cluster, greets the other regions, and relays calls |
+//! | `sending` | makes rounds, and sends entries and copies |
+//! | `checking` | compares the regions |
+//!
+//! It stores nothing of its own, and may be killed at any time. Two at once send everything twice, and do no harm.
+
+mod checking;
+mod followed;
+mod meeting;
+mod sending;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_item::{codec::Codec, region::Generation};
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, join_all},
+};
+use parking_lot::Mutex;
+
+use self::followed::Followed;
+use super::{
+    calls::{LinkCall, LocalCall},
+    records::{Check, LinkReport, Peer, Relay},
+};
+use crate::delivery::waiting::Signal;
+
+/// Each link has so many batches of entries in flight, and so many pages of copies.
+const LANES: usize = 4;
+const COPIERS: usize = 12;
+
+/// Which node of the replicator's cluster should get a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Route {
+    /// Any.
+    Any,
+    /// A home of this partition, if one answers.
+    Partition(u16),
+    /// Only the node with this number, below [`Surroundings::nodes`].
+    Node(usize),
+}
+
+/// The clusters, and a clock. A call must end by itself after a deadline. Its error is a sentence for people.
+pub trait Surroundings: Send + Sync {
+    /// Calls the replicator's own cluster.
+    fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>>;
+    /// Calls another region.
+    fn remote(&self, region: &str, call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>>;
+    /// How many nodes its own cluster has.
+    fn nodes(&self) -> usize;
+    /// When the certificate of the link to a region expires, in milliseconds since 1970.
+    fn expires_ms(&self, region: &str) -> Option<u64>;
+    /// Waits.
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()>;
+    /// A monotonic clock.
+    fn now_ms(&self) -> u64;
+    /// Logs a sentence.
+    fn tell(&self, sentence: &str);
+}
+
+/// What a replicator is started with.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Its region's name.
+    pub region: String,
+    /// The other regions, each with the endpoint that reports show.
+    pub links: BTreeMap<String, String>,
+    /// The pause between two reports, and between two greetings.
+    pub tick_ms: u64,
+    /// The time between two rounds of a table. It is longer with many tables.
+    pub round_ms: u64,
+    /// The time between two comparisons that no administrator has asked for.
+    pub check_ms: u64,
+}
+
+impl Settings {
+    /// With the default times.
+    pub fn new(region: String, links: BTreeMap<String, String>) -> Self {
+        Self { region, links, tick_ms: 1000, round_ms: 10_000, check_ms: 24 * 3600 * 1000 }
+    }
+}
+
+/// A table under one generation. Results for an earlier one are dropped.
+type FollowedId = (u64, Generation);
+
+#[derive(Default)]
+struct State {
+    /// See [`Site::id`](super::records::Site::id). `None` until the cluster has answered.
+    id: Option<u64>,
+    /// The cluster's time at the last survey, what rounds could promise then, and the replicator's own clock.
+    surveyed: (u64, u64, u64),
+    tables: BTreeMap<FollowedId, Followed>,
+    peers: Vec<Peer>,
+    /// Without their tables.
+    links: BTreeMap<String, LinkReport>,
+    /// By region and [`Membership::id`](super::Membership::id).
+    checks: BTreeMap<(String, u64), Check>,
+    /// By number. `None` once it is begun.
+    relays: BTreeMap<u64, Option<Relay>>,
+}
+
+struct Replicator<'a> {
+    settings: &'a Settings,
+    around: &'a dyn Surroundings,
+    state: Mutex<State>,
+    /// For each region and lane: a log has grown.
+    has_news: BTreeMap<&'a str, [Signal; LANES]>,
+}
+
+/// Runs a replicator. It never ends, and may be dropped at any time.
+pub async fn replicate(settings: &Settings, around: &dyn Surroundings) {
+    let link = |(region, endpoint): (&String, &String)| {
+        let problem = Some("the replicator has just started".to_owned());
+        (
+            region.clone(),
+            LinkReport { region: region.clone(), endpoint: endpoint.clone(), problem, ..Default::default() },
+        )
+    };
+    let state = Mutex::new(State { links: settings.links.iter().map(link).collect(), ..State::default() });
+    let has_news = settings.links.keys().map(|region| (region.as_str(), Default::default())).collect();
+    let replicator = Replicator { settings, around, state, has_news };
+    let mut loops = vec![replicator.survey().boxed(), replicator.make_rounds().boxed(), replicator.watch().boxed()];
+    for region in settings.links.keys() {
+        loops.extend([
+            replicator.greet(region).boxed(),
+            replicator.relay(region).boxed(),
+            replicator.check(region).boxed(),
+        ]);
+        loops.extend((0..LANES).map(|lane| replicator.send(region, lane).boxed()));
+        loops.extend((0..COPIERS).map(|_| replicator.copy(region).boxed()));
+    }
+    join_all(loops).await;
+}
+
+fn decoded<T: Codec>(answer: Bytes) -> Result<T, String> {
+    T::decode(answer).ok_or_else(|| "an answer is unreadable: upgrade the regions and their replicators".to_owned())
+}
+
+impl Replicator<'_> {
+    async fn local<T: Codec>(&self, route: Route, call: LocalCall) -> Result<T, String> {
+        decoded(self.around.local(route, call).await?)
+    }
+
+    async fn remote<T: Codec>(&self, region: &str, call: LinkCall) -> Result<T, String> {
+        decoded(self.around.remote(region, call).await?)
+    }
+
+    /// Changes what it remembers about a table, unless the generation has ended.
+    fn with<T>(&self, id: FollowedId, change: impl FnOnce(&mut Followed) -> T) -> Option<T> {
+        self.state.lock().tables.get_mut(&id).map(change)
+    }
+
+    /// The pause of a loop that has found nothing to do in memory.
+    fn idle(&self) -> BoxFuture<'_, ()> {
+        self.around.sleep(self.settings.tick_ms / 4)
+    }
+}
+
+impl State {
+    fn cluster_ms(&self, now_ms: u64) -> u64 {
+        self.surveyed.0 / 1000 + now_ms.saturating_sub(self.surveyed.2)
+    }
+}

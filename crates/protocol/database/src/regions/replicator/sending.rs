@@ -1,0 +1,282 @@
+//! The loops that move items: rounds, the news of logs, the lanes that send entries, and the copiers.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{
+    Key, TableId,
+    region::{Rounded, Version},
+};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{join_all, select},
+    stream,
+};
+
+use super::{FollowedId, LANES, Replicator, Route, followed::CopyState};
+use crate::regions::calls::{Batch, Grown, LinkCall, LocalCall, Run, Wanted};
+
+const ROUNDS_IN_FLIGHT: usize = 16;
+/// A round writes to all partitions. So the rounds of all tables together come no more often than this.
+const ROUNDS_PER_PERIOD: u64 = 5;
+/// The most entries of a batch, and of one log in it.
+const BATCH_ENTRIES: u64 = 2048;
+const RUN_ENTRIES: u64 = 256;
+/// A message ends with the version that reaches this size.
+const MESSAGE_BYTES: usize = 1 << 20;
+/// After a batch, a lane pauses this long for each entry. So a single write is sent at once, and many share writes.
+const PAUSE_PER_ENTRY_MS: u64 = 10;
+const PAUSE_MAX_MS: u64 = 250;
+/// The pause after a node's news.
+const WATCH_PAUSE_MS: u64 = 40;
+
+/// The entries to read from each node.
+type ByLeader = BTreeMap<Option<usize>, Vec<(FollowedId, Wanted)>>;
+
+impl Replicator<'_> {
+    pub(super) async fn make_rounds(&self) {
+        loop {
+            let mut due = Vec::new();
+            {
+                let (now_ms, state, round_ms) = (self.around.now_ms(), &mut *self.state.lock(), self.settings.round_ms);
+                let periods = [round_ms * (state.tables.len() as u64).div_ceil(ROUNDS_PER_PERIOD), round_ms];
+                for (id, table) in &mut state.tables {
+                    table.review();
+                    let (rounds, seals) =
+                        (table.rounds(now_ms, periods, state.surveyed.1, &state.peers), table.is_leaving());
+                    due.extend(rounds.into_iter().map(|(partition, round)| (*id, partition, round, seals)));
+                }
+            }
+            let make = |(id, partition, round, seals): (FollowedId, u16, _, bool)| async move {
+                let call = LocalCall::Round { table: TableId(id.0), partition, round: Clone::clone(&round) };
+                // After a failure the partition's entries and reports wait for a later round.
+                if let Ok(rounded) = self.local::<Rounded>(Route::Partition(partition), call).await {
+                    self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
+                }
+            };
+            stream::iter(due).map(make).buffer_unordered(ROUNDS_IN_FLIGHT).boxed().count().await;
+            self.idle().await;
+        }
+    }
+
+    /// Asks each node which logs have grown.
+    pub(super) async fn watch(&self) {
+        loop {
+            let nodes = self.around.nodes();
+            let same = async {
+                while self.around.nodes() == nodes {
+                    self.around.sleep(self.settings.tick_ms).await;
+                }
+            };
+            let all = join_all((0..nodes).map(|node| self.watch_node(node)).collect::<Vec<_>>());
+            select(same.boxed(), all.boxed()).await;
+            self.idle().await;
+        }
+    }
+
+    async fn watch_node(&self, node: usize) {
+        let mut since = (0, 0);
+        loop {
+            let tables = Vec::from_iter(self.state.lock().tables.values().map(|table| table.id()));
+            if tables.is_empty() {
+                self.idle().await;
+                continue;
+            }
+            let Ok((count, grown)) = self.local(Route::Node(node), LocalCall::Watch { tables, since }).await else {
+                self.around.sleep(self.settings.tick_ms).await;
+                continue;
+            };
+            since = count;
+            self.on_grown(node, grown);
+            self.around.sleep(WATCH_PAUSE_MS).await;
+        }
+    }
+
+    fn on_grown(&self, node: usize, grown: Vec<Grown>) {
+        let (now_ms, mut state) = (self.around.now_ms(), self.state.lock());
+        let mut by_log = BTreeMap::from_iter(state.tables.values_mut().map(|table| (table.id().log(), table)));
+        for ((log, partition), last) in grown {
+            let Some(table) = by_log.get_mut(&log) else { continue };
+            table.on_grown(partition, last, now_ms);
+            table.parts.get_mut(usize::from(partition)).into_iter().for_each(|part| part.node = Some(node));
+            self.has_news.values().for_each(|lanes| lanes[usize::from(partition) % LANES].raise());
+        }
+    }
+
+    /// Sends the entries of every `LANES`th partition, one batch at a time.
+    pub(super) async fn send(&self, region: &str, lane: usize) {
+        loop {
+            let (by_node, is_behind) = self.unsent(region, lane);
+            if by_node.is_empty() {
+                select(self.has_news[region][lane].wait().boxed(), self.around.sleep(self.settings.tick_ms)).await;
+                continue;
+            }
+            let (began_ms, reads) = (self.around.now_ms(), by_node.into_iter().map(|(node, its)| self.read(node, its)));
+            let mut runs = Vec::from_iter(join_all(reads.collect::<Vec<_>>()).await.into_iter().flatten());
+            let mut versions = BTreeMap::<FollowedId, Vec<Version>>::new();
+            for (id, wanted, run) in &mut runs {
+                versions.entry(*id).or_default().append(&mut run.versions);
+                self.with(*id, |table| {
+                    let Some(flow) = table.flows.get_mut(region) else { return };
+                    flow.is_broken |= run.has_gap;
+                    flow.parts[usize::from(wanted.partition)].since_ms = Some(began_ms.saturating_sub(run.age_ms));
+                });
+            }
+            let (arrived, mut entries) = (self.deliver(region, versions).await, 0);
+            let is_cut = runs.iter().any(|(_, wanted, run)| run.last < wanted.last);
+            for (id, Wanted { partition, after, last, .. }, run) in runs.iter().filter(|(id, ..)| arrived.contains(id))
+            {
+                entries += run.last.saturating_sub(*after);
+                self.with(*id, |table| {
+                    let known = table.parts[usize::from(*partition)].last;
+                    let Some(sent) = table.flows.get_mut(region).map(|flow| &mut flow.parts[usize::from(*partition)])
+                    else {
+                        return;
+                    };
+                    sent.position = sent.position.max(run.last);
+                    let is_backlog = run.last < *last || last - after == RUN_ENTRIES;
+                    sent.since_ms =
+                        if is_backlog { sent.since_ms } else { Some(began_ms) }.filter(|_| sent.position < known);
+                });
+            }
+            let pause_ms = match entries {
+                0 => self.settings.tick_ms / 4,
+                _ if is_behind || is_cut => continue,
+                _ => (entries * PAUSE_PER_ENTRY_MS).min(PAUSE_MAX_MS).saturating_sub(self.around.now_ms() - began_ms),
+            };
+            self.around.sleep(pause_ms).await;
+        }
+    }
+
+    /// A lane's next batch, by the nodes that lead its logs, and whether more is left. The oldest entries come first.
+    fn unsent(&self, region: &str, lane: usize) -> (ByLeader, bool) {
+        let (now_ms, state, mut due) = (self.around.now_ms(), self.state.lock(), Vec::new());
+        for (id, table) in &state.tables {
+            let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
+            let parts = (0..).zip(table.parts.iter().zip(&flow.parts)).skip(lane).step_by(LANES);
+            for (partition, (part, sent)) in
+                parts.filter(|(_, (part, sent))| part.found_us.is_some() && sent.position < part.last)
+            {
+                let (after, skips_noted) = (sent.position, table.table.awaits_acceptance);
+                let (link, last) = (TableId(flow.link), part.last.min(after + RUN_ENTRIES));
+                let wanted = Wanted { table: table.id(), partition, link, after, last, noted: part.noted, skips_noted };
+                due.push((sent.since_ms, part.node, *id, wanted));
+            }
+        }
+        due.sort_by_key(|(since_ms, ..)| *since_ms);
+        let (mut by_node, mut entries, mut is_behind) = (BTreeMap::<_, Vec<_>>::new(), 0, false);
+        for (_, node, id, wanted) in due {
+            is_behind |= entries >= BATCH_ENTRIES || wanted.last - wanted.after == RUN_ENTRIES;
+            if entries < BATCH_ENTRIES {
+                entries += wanted.last - wanted.after;
+                by_node.entry(node).or_default().push((id, wanted));
+            }
+        }
+        (by_node, is_behind)
+    }
+
+    /// What can't be read now stays for a later batch, and for another node.
+    async fn read(&self, node: Option<usize>, wanted: Vec<(FollowedId, Wanted)>) -> Vec<(FollowedId, Wanted, Run)> {
+        let call = LocalCall::Read(wanted.iter().map(|(_, wanted)| *wanted).collect());
+        let runs: Vec<Option<Run>> = self.local(node.map_or(Route::Any, Route::Node), call).await.unwrap_or_default();
+        for (id, wanted) in wanted.iter().filter(|_| runs.is_empty()) {
+            self.with(*id, |table| table.parts[usize::from(wanted.partition)].node = None);
+        }
+        wanted.into_iter().zip(runs).filter_map(|((id, wanted), run)| Some((id, wanted, run?))).collect()
+    }
+
+    /// Returns the tables whose versions have all arrived. The others pause.
+    async fn deliver(&self, region: &str, mut left: BTreeMap<FollowedId, Vec<Version>>) -> Vec<FollowedId> {
+        let mut arrived = Vec::new();
+        loop {
+            arrived.extend(left.extract_if(.., |_, versions| versions.is_empty()).map(|(id, _)| id));
+            let (mut ids, mut batches, mut bytes) = (Vec::new(), Vec::new(), 0);
+            for (id, versions) in &mut left {
+                let Some(table) = self.with(*id, |table| table.name()).filter(|_| bytes < MESSAGE_BYTES) else {
+                    continue;
+                };
+                let fits = |its: &&Version| {
+                    let before = bytes;
+                    bytes += its.bytes();
+                    before < MESSAGE_BYTES
+                };
+                let count = versions.iter().take_while(fits).count();
+                batches.push(Batch { table, generation: id.1, versions: versions.drain(..count).collect() });
+                ids.push(*id);
+            }
+            if ids.is_empty() {
+                return arrived;
+            }
+            let results = self.remote::<Vec<Result<bool, String>>>(region, LinkCall::Receive(batches)).await;
+            for (at, id) in ids.into_iter().enumerate() {
+                let own =
+                    results.as_ref().map(|all| all.get(at).cloned().unwrap_or_else(|| Err("no answer".to_owned())));
+                let problem = own.map_err(String::clone).flatten().err();
+                if problem.is_some() {
+                    left.remove(&id);
+                }
+                self.note(id, region, problem);
+            }
+        }
+    }
+
+    fn note(&self, id: FollowedId, region: &str, problem: Option<String>) {
+        let retry_ms = self.around.now_ms() + self.settings.tick_ms / 2;
+        self.with(id, |table| {
+            let Some(flow) = table.flows.get_mut(region) else { return };
+            flow.retry_ms = if problem.is_some() { retry_ms } else { flow.retry_ms };
+            flow.problem = problem;
+        });
+    }
+
+    /// Sends one page of a copy after the other: first a partition's items, and then its tombstones.
+    pub(super) async fn copy(&self, region: &str) {
+        let mut turn = 0;
+        loop {
+            turn += 1;
+            let Some((id, partition, of_tombstones, after)) = self.uncopied(region, turn) else {
+                self.idle().await;
+                continue;
+            };
+            let call = LocalCall::Scan { table: TableId(id.0), partition, of_tombstones, after: after.clone() };
+            let (mut next, mut items) = (CopyState::Due(of_tombstones, after), 0);
+            match self.local::<(Vec<Version>, bool)>(Route::Partition(partition), call).await {
+                Err(why) => self.note(id, region, Some(format!("this region can't read its copy: {why}"))),
+                Ok((versions, is_end)) => {
+                    let (last, count) =
+                        (versions.last().filter(|_| !is_end).map(|its| its.key.clone()), versions.len());
+                    if count == 0 {
+                        self.note(id, region, None);
+                    }
+                    if !self.deliver(region, [(id, versions)].into()).await.is_empty() {
+                        items = count as u64;
+                        next = match last {
+                            None if of_tombstones => CopyState::Done,
+                            None => CopyState::Due(true, None),
+                            after => CopyState::Due(of_tombstones, after),
+                        };
+                    }
+                }
+            }
+            self.with(id, |table| {
+                let Some(flow) = table.flows.get_mut(region) else { return };
+                (flow.parts[usize::from(partition)].copy, flow.copied_items) = (next, flow.copied_items + items);
+            });
+        }
+    }
+
+    /// Takes the next page of a copy. The tables take turns.
+    fn uncopied(&self, region: &str, turn: usize) -> Option<(FollowedId, u16, bool, Option<Key>)> {
+        let (now_ms, mut state) = (self.around.now_ms(), self.state.lock());
+        let mut due = Vec::new();
+        for (id, table) in state.tables.iter_mut().filter(|(_, its)| !its.table.awaits_acceptance) {
+            let Some(flow) = table.flows.get_mut(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
+            let mut parts = (0..).zip(table.parts.iter().zip(&mut flow.parts));
+            let next =
+                parts.find(|(_, (part, sent))| part.found_us.is_some() && matches!(sent.copy, CopyState::Due(..)));
+            due.extend(next.map(|(partition, (_, sent))| (*id, partition, &mut sent.copy)));
+        }
+        let (id, partition, copy) = due.swap_remove(turn.checked_rem(due.len())?);
+        let CopyState::Due(of_tombstones, after) = std::mem::replace(copy, CopyState::Running) else { return None };
+        Some((id, partition, of_tombstones, after))
+    }
+}

@@ -1,0 +1,86 @@
+//! Drops the tombstones of one table in one partition, once all regions have their deletions.
+//!
+//! A table's last region may have no replicator. There this task also makes the rounds, by the region's own clock.
+
+use dynamo_item::{
+    Action, Key, PageSize, Response, TableId, log,
+    region::{FENCE, Fence, Generation, Origin, RegionStep, Round},
+};
+use futures_util::future::BoxFuture;
+
+use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use crate::{DatabaseError, TableSchema, backend::ResponseExt, error::Result};
+
+const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
+/// What reading a tombstone counts for in the rate of background work.
+const READ_BYTES: usize = 256;
+/// After a pass, the task rests this long for each of [`Turn::units_on_node`].
+const REST_PER_UNIT_MS: u64 = 50;
+const REST_MAX_MS: u64 = 60 * 60 * 1000;
+
+pub(super) struct Tombstones {
+    table: TableId,
+    /// The table's generation, if it has no other region.
+    alone: Option<Generation>,
+    /// Of the pass under way, or else of the last one.
+    floor_us: u64,
+    after: Option<Key>,
+    kept: u64,
+    units_kept: u64,
+}
+
+impl Tombstones {
+    pub fn new(table: TableId, alone: Option<Generation>) -> Self {
+        Self { table, alone, floor_us: 0, after: None, kept: 0, units_kept: 0 }
+    }
+
+    async fn floor_us<S>(&self, turn: &Turn<'_, S>) -> Result<u64> {
+        let record = turn.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
+        let fence = record.map(log::decode::<Fence>).transpose()?.unwrap_or_default();
+        let is_due = |generation: &Generation| fence.generation < *generation || turn.items > 0;
+        let Some(generation) = self.alone.filter(is_due) else { return Ok(fence.floor_us) };
+        let floor_us = turn.backend.promise_us();
+        let round = RegionStep::Round(Round { generation, floor_us, ..Round::default() });
+        turn.request(self.table, Action::Region(Box::new(round))).await?;
+        Ok(floor_us)
+    }
+
+    async fn drop_some<S>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
+        let least_ms = turn.backend.tombstone_ms().min(60_000);
+        if self.after.is_none() {
+            let (floor_us, rest) = (self.floor_us(turn).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
+            if floor_us <= self.floor_us {
+                return Ok(rest);
+            }
+            (self.floor_us, self.kept) = (floor_us, 0);
+        }
+        let scan = Action::Scan { after: self.after.clone(), size: PAGE };
+        let (records, end) = turn.request(self.table.tombstones(), scan).await.page()?;
+        let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
+        for (key, record) in records {
+            old.extend((log::decode::<Origin>(record)?.kept_us <= self.floor_us).then_some(key));
+        }
+        let (dropped, forget) = (old.len(), Action::Region(Box::new(RegionStep::Forget(old))));
+        if dropped > 0 && turn.request(self.table, forget).await? != Response::Forgotten {
+            return Err(DatabaseError::StrangeResponse);
+        }
+        (self.after, self.kept) = (last.filter(|_| !end), self.kept + (read - dropped) as u64);
+        let next = if self.after.is_some() {
+            Next::Work(Progress { left: turn.items.saturating_sub(self.kept), backlog: 0 })
+        } else {
+            self.units_kept = self.kept;
+            Next::Rest((turn.units_on_node.max(self.kept) * REST_PER_UNIT_MS).clamp(least_ms, REST_MAX_MS))
+        };
+        Ok(Step { bytes: read * READ_BYTES + dropped * DELETION_BYTES, next, ..Step::default() })
+    }
+}
+
+impl<S: TableSchema> Task<S> for Tombstones {
+    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.drop_some(turn))
+    }
+
+    fn units_kept(&self) -> u64 {
+        self.units_kept
+    }
+}

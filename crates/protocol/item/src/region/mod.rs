@@ -1,0 +1,168 @@
+//! What a partition stores for a table with several regions, and the requests about it (docs/internals/REGIONS.md).
+//!
+//! Each write gets an *origin*: a time that is the same in all regions. The highest origin wins. A deletion leaves a
+//! *tombstone*, which is an item of [`TableId::tombstones`] under the same key.
+
+pub(crate) mod write;
+
+use bytes::Bytes;
+
+use crate::{
+    Error, IndexKey, Item, Key, TableId, enum_codec,
+    log::{LogState, decode},
+    struct_codec,
+};
+
+/// The key of the [`Fence`], in [`TableId::fence`].
+pub const FENCE: Key = Key { partition_key: Bytes::from_static(b"fence"), sort_key: Bytes::new() };
+
+/// Names a set of events: regions have joined, left or restarted. A larger set has a higher generation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Generation {
+    /// The number of events.
+    pub size: u64,
+    /// Tells sets of one size apart.
+    pub hash: u64,
+}
+
+/// A table's state in one partition. Once it exists, the leader gives each write an origin.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Fence {
+    /// The partition takes only writes that were read under this generation.
+    pub generation: Generation,
+    /// The log's last position when the generation began.
+    pub noted: u64,
+    /// Each new write gets a later origin. Only rounds raise it, so a lower one shows that the disks are older.
+    pub promised_us: u64,
+    /// All regions have all writes up to here. The partition ignores these, and may drop their tombstones.
+    pub floor_us: u64,
+    /// The highest floor of all generations. A new write has to beat the tombstones that were dropped.
+    pub forgotten_us: u64,
+    /// Whether clients can't write any more, because the region leaves.
+    pub is_closed: bool,
+}
+
+/// When a write has happened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Origin {
+    /// Decides which write wins. An expiry has that of its item, so it beats no newer write.
+    pub us: u64,
+    /// The time that the floor has to pass. It is later only for an expiry.
+    pub kept_us: u64,
+}
+
+/// An item or a tombstone, on its way to another region.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Version {
+    /// The item's key.
+    pub key: Key,
+    /// When it was written.
+    pub origin: Origin,
+    /// `None` for a tombstone.
+    pub value: Option<Bytes>,
+}
+
+/// The replicator's write to one partition. It begins the generation, unless the partition has that or a higher one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Round {
+    /// Under a higher one, nothing happens.
+    pub generation: Generation,
+    /// One for each other region.
+    pub links: Vec<LinkProgress>,
+    /// Raises [`Fence::promised_us`].
+    pub promise_us: u64,
+    /// Raises [`Fence::floor_us`].
+    pub floor_us: u64,
+    /// Sets [`Fence::is_closed`].
+    pub closes: bool,
+}
+
+/// What another region has of one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LinkProgress {
+    /// The link's cursor.
+    pub link: TableId,
+    /// It has the entries up to here.
+    pub position: u64,
+    /// Whether it has this generation's copy.
+    pub is_copied: bool,
+}
+
+/// The response to a [`Round`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rounded {
+    /// The fence in the round's generation or a higher one, before anything was raised.
+    pub found: Fence,
+    /// The log afterwards.
+    pub state: LogState,
+    /// Whether the table has locks here, whose writes come later.
+    pub has_locks: bool,
+}
+
+/// A write for a table with several regions. Each may be repeated, and may arrive late.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RegionStep {
+    /// [`Response::Rounded`](crate::Response::Rounded).
+    Round(Round),
+    /// Takes the first of another region's writes, up to a locked item or a full write:
+    /// [`Response::Received`](crate::Response::Received).
+    Receive {
+        /// Under which they were read.
+        generation: Generation,
+        /// Each with its places in local indexes.
+        versions: Vec<(Version, Vec<IndexKey>)>,
+    },
+    /// Drops those of these tombstones that the floor has passed: [`Response::Forgotten`](crate::Response::Forgotten).
+    Forget(Vec<Key>),
+}
+
+struct_codec!(Generation { size, hash });
+struct_codec!(Fence { generation, noted, promised_us, floor_us, forgotten_us, is_closed });
+struct_codec!(Origin { us, kept_us });
+struct_codec!(Version { key, origin, value });
+struct_codec!(Round { generation, links, promise_us, floor_us, closes });
+struct_codec!(LinkProgress { link, position, is_copied });
+struct_codec!(Rounded { found, state, has_locks });
+enum_codec!(RegionStep { 1 => Round(round), 2 => Receive { generation, versions }, 3 => Forget(keys) });
+
+impl Origin {
+    /// That of a write or a deletion.
+    pub fn at(us: u64) -> Origin {
+        Origin { us, kept_us: us }
+    }
+}
+
+impl Version {
+    /// That of an item. One from before the table had regions loses against all others.
+    pub fn of_item(key: Key, item: Item) -> Version {
+        Version { key, origin: Origin::at(item.origin_us.max(1)), value: Some(item.value) }
+    }
+
+    /// That of a tombstone's record.
+    ///
+    /// # Errors
+    /// [`Error::NewerFormat`].
+    pub fn of_tombstone(key: Key, record: Item) -> Result<Version, Error> {
+        Ok(Version { key, origin: decode(record)?, value: None })
+    }
+
+    /// The highest origin wins. In a tie a deletion does, and then the higher bytes.
+    pub fn beats(&self, other: &Version) -> bool {
+        let [own, others] =
+            [self, other].map(|its| (its.origin.us, its.value.is_none(), &its.value, its.origin.kept_us));
+        own > others
+    }
+
+    /// About the bytes that it takes in a message.
+    pub fn bytes(&self) -> usize {
+        32 + self.key.bytes() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+impl RegionStep {
+    /// The writes that it brings.
+    pub fn versions(&self) -> impl Iterator<Item = &Version> {
+        let versions = if let RegionStep::Receive { versions, .. } = self { &versions[..] } else { &[] };
+        versions.iter().map(|(version, _)| version)
+    }
+}

@@ -1,0 +1,143 @@
+//! How a leader gives writes their origins, and carries out [`RegionStep`]s.
+
+use super::{FENCE, Fence, Generation, Origin, RegionStep, Round, Rounded, Version};
+use crate::{
+    Draft, Error, IfDamaged, IndexKey, Item, Key, Reader, Response, TableId,
+    log::{
+        CURSORS, Copying, Cursor, HEAD, LogState, decode,
+        write::{Appender, advance, load, store},
+    },
+    transaction::write::lock_on,
+    write::{Cause, apply_change},
+};
+
+/// A write takes no further version once it stores this much.
+const RECEIVE_BYTES: usize = 1 << 20;
+
+/// For a table that never had regions this costs one lookup in memory.
+pub(crate) fn fence<D: Draft>(draft: &mut D, table: TableId) -> Result<Option<Fence>, D::Failure> {
+    if draft.count(table.fence()).items == 0 {
+        return Ok(None);
+    }
+    Ok(draft.get(table.fence(), &FENCE, IfDamaged::Fail)?.map(decode).transpose()?)
+}
+
+fn tombstone<D: Draft>(draft: &mut D, table: TableId, key: &Key) -> Result<Option<Origin>, D::Failure> {
+    Ok(draft.get(table.tombstones(), key, IfDamaged::Fail)?.map(decode).transpose()?)
+}
+
+/// Gives a change its origin, and stores or removes the item's tombstone (rules 1, 3 and 4).
+pub(crate) fn date<D: Draft>(
+    draft: &mut D,
+    (table, fence): (TableId, &Fence),
+    key: &Key,
+    (old, new): (Option<&Item>, Option<&mut Item>),
+    cause: Cause,
+) -> Result<Origin, D::Failure> {
+    let buried = if old.is_none() { tombstone(draft, table, key)? } else { None };
+    let old_us = old.map(|item| item.origin_us).or(buried.map(|origin| origin.us)).unwrap_or(0).max(1);
+    let now_us = draft.clock().us.max(fence.promised_us.max(fence.forgotten_us).max(old_us).saturating_add(1));
+    let origin = match cause {
+        Cause::Received(origin) => origin,
+        Cause::Expiry => Origin { us: old_us, kept_us: now_us },
+        Cause::Write | Cause::Commit { .. } => Origin::at(now_us),
+    };
+    let Some(item) = new else { return store(draft, table.tombstones(), key, &origin).map(|()| origin) };
+    item.origin_us = origin.us;
+    if buried.is_some() {
+        draft.set(table.tombstones(), key, None)?;
+    }
+    Ok(origin)
+}
+
+pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) -> Result<Response, D::Failure> {
+    match step {
+        RegionStep::Round(wish) => Ok(Response::Rounded(Box::new(round(draft, table, wish)?))),
+        RegionStep::Receive { generation, versions } => receive(draft, table, *generation, versions),
+        RegionStep::Forget(keys) => {
+            let floor_us = fence(draft, table)?.unwrap_or_default().floor_us;
+            for key in keys {
+                if tombstone(draft, table, key)?.is_some_and(|origin| origin.kept_us <= floor_us) {
+                    draft.set(table.tombstones(), key, None)?;
+                }
+            }
+            Ok(Response::Forgotten)
+        }
+    }
+}
+
+fn round<D: Draft>(draft: &mut D, table: TableId, wish: &Round) -> Result<Rounded, D::Failure> {
+    let (stored, before) = (fence(draft, table)?, load(draft, table)?);
+    let (mut state, has_locks) = (before.clone(), draft.count(table.locks()).items > 0);
+    let found = match stored {
+        Some(found) if found.generation > wish.generation => return Ok(Rounded { found, state, has_locks }),
+        Some(found) if found.generation == wish.generation => found,
+        older => {
+            begin_generation(&mut state, wish);
+            let forgotten_us = older.map_or(0, |fence| fence.forgotten_us);
+            Fence { generation: wish.generation, noted: state.head.last, forgotten_us, ..Fence::default() }
+        }
+    };
+    let (promised_us, floor_us) = (found.promised_us.max(wish.promise_us), found.floor_us.max(wish.floor_us));
+    let (forgotten_us, is_closed) = (found.forgotten_us.max(floor_us), found.is_closed || wish.closes);
+    let fence = Fence { promised_us, floor_us, forgotten_us, is_closed, ..found };
+    for cursor in &mut state.cursors.list {
+        if wish.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {
+            cursor.copying = Copying::Ended(found.noted);
+        }
+    }
+    advance(draft, table.log(), &mut state, &Vec::from_iter(wish.links.iter().map(|its| (its.link, its.position))))?;
+    if stored != Some(fence) {
+        store(draft, table.fence(), &FENCE, &fence)?;
+    }
+    // A write looks for the fence only if the log has records.
+    if stored.is_none() || state != before {
+        store(draft, table.log(), &CURSORS, &state.cursors)?;
+    }
+    if stored.is_none() || state.head != before.head {
+        store(draft, table.log(), &HEAD, &state.head)?;
+    }
+    Ok(Rounded { found, state, has_locks })
+}
+
+/// Gives exactly the round's links a cursor. Each of them is owed a copy (rule 5).
+fn begin_generation(state: &mut LogState, wish: &Round) {
+    let last = state.highest_position();
+    let position = |link| state.cursor(link).map_or(last, |cursor| cursor.position);
+    let cursor = |link| Cursor { consumer: link, position: position(link), copying: Copying::After(None) };
+    let links = Vec::from_iter(wish.links.iter().map(|its| cursor(its.link)));
+    state.cursors.list.retain(|cursor| !cursor.consumer.is(Reader::Link));
+    state.cursors.list.extend(links);
+    (state.head.last, state.head.is_on) = (last, state.cursors.is_new || !state.cursors.list.is_empty());
+}
+
+/// Rule 2.
+fn receive<D: Draft>(
+    draft: &mut D,
+    table: TableId,
+    generation: Generation,
+    versions: &[(Version, Vec<IndexKey>)],
+) -> Result<Response, D::Failure> {
+    let mut log = Appender::open(draft, table)?;
+    let fence = log.as_ref().and_then(|log| log.fence).filter(|fence| fence.generation == generation);
+    let (floor_us, mut taken, mut bytes) = (fence.ok_or(Error::OtherGeneration)?.floor_us, 0, 0);
+    for (version @ Version { key, origin, value }, index_keys) in versions {
+        match lock_on(draft, table, key)? {
+            Some(lock) if taken == 0 => return Ok(Response::Blocked { locks: vec![lock], is_all: true }),
+            None if bytes < RECEIVE_BYTES => taken += 1,
+            _ => break,
+        }
+        let old = draft.get(table, key, IfDamaged::Fail)?;
+        let present = match old.clone() {
+            Some(item) => Some(Version::of_item(key.clone(), item)),
+            None => tombstone(draft, table, key)?.map(|origin| Version { key: key.clone(), origin, value: None }),
+        };
+        if origin.kept_us > floor_us && present.is_none_or(|present| version.beats(&present)) {
+            let new =
+                value.clone().map(|value| Item { index_keys: index_keys.clone(), ..Item::new(draft.stamp(), value) });
+            bytes +=
+                version.bytes() + apply_change(draft, table, log.as_mut(), key, [old, new], Cause::Received(*origin))?;
+        }
+    }
+    Ok(Response::Received(taken))
+}

@@ -1,0 +1,73 @@
+//! The other regions of a run, and what happens to the table that they share, as data.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Plan;
+
+/// The part of a plan about regions. The plan's own cluster is region 0, which creates the table and never leaves it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegionsPlan {
+    /// The clusters of the regions from 1 on, each with its own faults.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<Plan>,
+    /// The time of a message between two regions, milliseconds.
+    pub delay_ms: u32,
+    /// None waits for another.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub acts: Vec<Act>,
+}
+
+/// Something that a client, an administrator or a fault does in a region.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Act {
+    /// When, milliseconds.
+    pub at_ms: u32,
+    /// Where.
+    pub region: u8,
+    /// What.
+    pub what: ActKind,
+    /// The item, the other region, or the partition.
+    pub about: u16,
+}
+
+/// The kinds of acts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ActKind {
+    /// Creates the table, with a global index, a stream and TTL.
+    Create,
+    /// Puts an item with a new value.
+    Put,
+    /// Puts one that expires in a second.
+    Lease,
+    /// Deletes an item.
+    Delete,
+    /// Puts two items in a transaction.
+    Transact,
+    /// Adds the index `by_h`, or deletes it.
+    SwitchIndex,
+    /// Adds the other region.
+    Add,
+    /// Has the other region leave, if it serves the table.
+    Remove,
+    /// Removes the other region by force.
+    Force,
+    /// Deletes the table in this region.
+    DeleteTable,
+    /// Has all regions copy again.
+    Repair,
+    /// Has the regions compared.
+    Check,
+    /// No message from this region reaches the other one.
+    Cut,
+    /// Ends all cuts of this region's messages.
+    Heal,
+    /// The replicator crashes, and starts again.
+    RestartReplicator,
+    /// A log drops the cursors of its links.
+    Overflow,
+    /// The cluster is replaced by an empty one.
+    Destroy,
+}

@@ -1,0 +1,176 @@
+//! What clients and administrators do with the table `shared`. Each put stores the number of its write in `v`.
+
+use std::sync::Arc;
+
+use dynamo_database::regions::{
+    Event,
+    calls::{Json as Carried, LocalCall},
+    records::Check,
+};
+use dynamo_dynamodb::Operation;
+use parking_lot::Mutex;
+use serde_json::{Value as Json, json};
+
+use super::{
+    name,
+    wire::{Place, Work},
+};
+use crate::{
+    region_plan::{Act, ActKind},
+    world::EPOCH_MS,
+};
+
+pub const TABLE: &str = "shared";
+
+/// A write of one item, unless it was refused.
+#[derive(Debug, Clone)]
+pub struct Write {
+    pub region: usize,
+    pub item: u16,
+    /// Whether the item is still there long after it.
+    pub is_lasting: bool,
+    pub began_us: u64,
+    /// Set once it is acknowledged.
+    pub ended_us: Option<u64>,
+    /// The write whose value it has replaced.
+    pub replaced: Option<usize>,
+    pub is_refused: bool,
+}
+
+#[derive(Default)]
+pub struct History {
+    pub writes: Vec<Write>,
+    /// The last comparison that each replicator has reported for each link, and any with differences.
+    pub checks: std::collections::BTreeMap<(String, String), Check>,
+    pub difference: Option<String>,
+}
+
+impl History {
+    pub fn watch(&mut self, work: &Work) {
+        let Work::Local(LocalCall::Survey { site: Carried(site), .. }) = work else { return };
+        for (link, check) in site.links.iter().filter_map(|link| Some((link, link.tables.first()?.check.as_ref()?))) {
+            if check.differences > 0 {
+                self.difference =
+                    Some(format!("{} finds that {} differs in {:?}", site.region, link.region, check.examples));
+            }
+            self.checks.insert((site.region.clone(), link.region.clone()), check.clone());
+        }
+    }
+}
+
+impl Place {
+    /// A call about the table in this region.
+    pub async fn api(&self, operation: Operation, mut parameters: Json) -> Result<Json, String> {
+        parameters["TableName"] = TABLE.into();
+        let answer = self.call(self.region, None, Work::Api(operation, parameters.to_string().into())).await?;
+        Ok(serde_json::from_slice(&answer).expect("an answer is JSON"))
+    }
+}
+
+fn attribute(name: &str) -> Json {
+    json!({ "AttributeName": name, "AttributeType": "N" })
+}
+
+fn index(key: &str, projection: &str) -> Json {
+    let keys = [json!({ "AttributeName": key, "KeyType": "HASH" })];
+    json!({ "IndexName": format!("by_{key}"), "KeySchema": keys, "Projection": { "ProjectionType": projection } })
+}
+
+/// An attribute that is a number.
+pub fn number(value: &Json) -> Option<usize> {
+    value["N"].as_str()?.parse().ok()
+}
+
+/// Failures are no news: the plan repeats what has to happen.
+pub async fn carry_out(Act { what, about, .. }: Act, place: Place, history: Arc<Mutex<History>>) {
+    let (other, order) = (name(about.into()), |event| place.call(place.region, None, Work::Order(event)));
+    let replicas = |verb: &str| json!({ "ReplicaUpdates": [{ verb: { "RegionName": other } }] });
+    let describe = async || place.api(Operation::DescribeTable, json!({})).await.unwrap_or_default()["Table"].take();
+    let has =
+        |list: &Json, is_meant: &dyn Fn(&Json) -> bool| list.as_array().is_some_and(|list| list.iter().any(is_meant));
+    match what {
+        ActKind::Put | ActKind::Lease | ActKind::Delete | ActKind::Transact => {
+            write(what, about, &place, &history).await
+        }
+        ActKind::Create => {
+            let definition = json!({
+                "AttributeDefinitions": [attribute("k"), attribute("g")], "BillingMode": "PAY_PER_REQUEST",
+                "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
+                "GlobalSecondaryIndexes": [index("g", "ALL")],
+                "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
+            });
+            place.api(Operation::CreateTable, definition).await.ok();
+            let expiry = json!({ "TimeToLiveSpecification": { "Enabled": true, "AttributeName": "until" } });
+            place.api(Operation::UpdateTimeToLive, expiry).await.ok();
+        }
+        ActKind::SwitchIndex => {
+            let exists = has(&describe().await["GlobalSecondaryIndexes"], &|its| its["IndexName"] == "by_h");
+            let update = if exists {
+                json!({ "Delete": { "IndexName": "by_h" } })
+            } else {
+                json!({ "Create": index("h", "KEYS_ONLY") })
+            };
+            let parameters =
+                json!({ "AttributeDefinitions": [attribute("h")], "GlobalSecondaryIndexUpdates": [update] });
+            place.api(Operation::UpdateTable, parameters).await.ok();
+        }
+        ActKind::Add => drop(place.api(Operation::UpdateTable, replicas("Create")).await),
+        ActKind::Remove => {
+            let serves = has(&describe().await["Replicas"], &|its| {
+                its["RegionName"] == other && its["ReplicaStatus"] == "ACTIVE"
+            });
+            if serves {
+                place.api(Operation::UpdateTable, replicas("Delete")).await.ok();
+            }
+        }
+        ActKind::DeleteTable => drop(place.api(Operation::DeleteTable, json!({})).await),
+        ActKind::Force => drop(order(Event::Remove(other.clone())).await),
+        ActKind::Repair => drop(order(Event::Restart(None)).await),
+        ActKind::Check => drop(order(Event::Check).await),
+        ActKind::Overflow => drop(place.call(place.region, None, Work::DropCursors(about)).await),
+        ActKind::Cut | ActKind::Heal | ActKind::RestartReplicator | ActKind::Destroy => {
+            unreachable!("these are faults")
+        }
+    }
+}
+
+async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>) {
+    let (began_us, first) = (place.now_us(), history.lock().writes.len());
+    let items = item..=item + u16::from(what == ActKind::Transact);
+    let is_lasting = matches!(what, ActKind::Put | ActKind::Transact);
+    let begun = |item| Write {
+        region: place.region,
+        item,
+        is_lasting,
+        began_us,
+        ended_us: None,
+        replaced: None,
+        is_refused: false,
+    };
+    history.lock().writes.extend(items.clone().map(begun));
+    let text = |number: u64| json!({ "N": number.to_string() });
+    let until = (EPOCH_MS + began_us / 1000) / 1000 + if is_lasting { 30 * 86_400 } else { 0 };
+    let value = |(item, v): (u16, u64)| {
+        let [k, g, h] = [item.into(), v % 3, v % 5].map(text);
+        json!({ "k": k, "v": text(v), "g": g, "h": h, "until": text(until) })
+    };
+    let values = Vec::from_iter(items.zip(first as u64..).map(value));
+    let (operation, parameters) = match what {
+        ActKind::Delete => {
+            (Operation::DeleteItem, json!({ "Key": { "k": text(item.into()) }, "ReturnValues": "ALL_OLD" }))
+        }
+        ActKind::Transact => {
+            let puts =
+                Json::from_iter(values.iter().map(|item| json!({ "Put": { "TableName": TABLE, "Item": item } })));
+            (Operation::TransactWriteItems, json!({ "TransactItems": puts }))
+        }
+        _ => (Operation::PutItem, json!({ "Item": values[0], "ReturnValues": "ALL_OLD" })),
+    };
+    let (answer, ended_us) = (place.api(operation, parameters).await, place.now_us());
+    for write in &mut history.lock().writes[first..first + values.len()] {
+        match &answer {
+            Ok(answer) => (write.ended_us, write.replaced) = (Some(ended_us), number(&answer["Attributes"]["v"])),
+            Err(why) => write.is_refused = why.starts_with("ResourceNotFoundException") || why == "no node serves",
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! What must hold once the faults are over. All regions of the table end equal, with their definitions and indexes. An
+//! acknowledged write is beaten only by a concurrent or a later one. The comparisons agree, and the tombstones go.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dynamo_database::regions::{Event, replicator::Surroundings};
+use dynamo_dynamodb::Operation;
+use dynamo_item::{TableId, log};
+use parking_lot::Mutex;
+use serde_json::{Value as Json, json};
+
+use super::{
+    Regions,
+    acts::{Write, number},
+    name,
+    wire::{Place, Work},
+};
+use crate::{Violation, check::check_indexes, coverage::cover, fault::Fault, world::World};
+
+/// The regions get this long to become equal, and as long again to tidy up.
+const SETTLE_US: u64 = 60_000_000;
+/// They have to stay equal for this long, so that leases have ended and repeated messages have arrived.
+const STEADY_US: u64 = 5_000_000;
+const LOOK_MS: u64 = 1_000;
+/// With right clocks, a write that begins this long after another one's end is later.
+const CLOCK_ERROR_US: u64 = 100_000;
+
+/// The table's items, each with the number of its write.
+type Items = BTreeMap<usize, usize>;
+
+/// The members and their items, or why the regions are not equal yet.
+async fn look(places: Vec<Place>) -> Result<(Vec<usize>, Items), Violation> {
+    let differ = |what: String| Violation::new("regions", None, what);
+    let ask = async |region: usize, operation, parameters| {
+        places[region].api(operation, parameters).await.map_err(|why| differ(format!("{} fails: {why}", name(region))))
+    };
+    let replicas = |table: &Json| {
+        let all = table["Table"]["Replicas"].as_array().cloned().unwrap_or_default().into_iter();
+        Vec::from_iter(all.filter(|its| its["ReplicaStatus"] != "CREATION_FAILED"))
+    };
+    let first = replicas(&ask(0, Operation::DescribeTable, json!({})).await?);
+    let is_member = |region: &usize| *region == 0 || first.iter().any(|its| its["RegionName"] == name(*region));
+    let (members, mut common) = (Vec::from_iter((0..places.len()).filter(is_member)), None);
+    for &region in &members {
+        let table = ask(region, Operation::DescribeTable, json!({})).await?;
+        let others = replicas(&table);
+        let is_active =
+            table["Table"]["TableStatus"] == "ACTIVE" && others.iter().all(|its| its["ReplicaStatus"] == "ACTIVE");
+        if !is_active || others.len() + 1 != members.len() {
+            return Err(differ(format!(
+                "{} is {}, with the replicas {}",
+                name(region),
+                table["Table"]["TableStatus"],
+                json!(others)
+            )));
+        }
+        let scan = ask(region, Operation::Scan, json!({ "ConsistentRead": true })).await?;
+        let by_g = ask(region, Operation::Scan, json!({ "IndexName": "by_g" })).await?;
+        let by_h = ask(region, Operation::Scan, json!({ "IndexName": "by_h" })).await.unwrap_or_default();
+        if let Some(what) = check_indexes([&table, &scan, &by_g, &by_h]) {
+            return Err(Violation::new("index", None, format!("in {}: {what}", name(region))));
+        }
+        let items = Items::from_iter(
+            scan["Items"].as_array().into_iter().flatten().filter_map(|its| number(&its["k"]).zip(number(&its["v"]))),
+        );
+        let settings = (
+            table["Table"]["AttributeDefinitions"].clone(),
+            ask(region, Operation::DescribeTimeToLive, json!({})).await?,
+        );
+        let (known_settings, known) = common.get_or_insert_with(|| (settings.clone(), items.clone()));
+        if let Some(item) = known.keys().chain(items.keys()).find(|item| known.get(item) != items.get(item)) {
+            let (one, other) = (known.get(item), items.get(item));
+            return Err(differ(format!(
+                "item {item} has the write {one:?} in region-0, and {other:?} in {}",
+                name(region)
+            )));
+        }
+        if *known_settings != settings {
+            return Err(differ(format!("region-0 has {known_settings:?}, and {} has {settings:?}", name(region))));
+        }
+    }
+    Ok((members, common.expect("region 0 is a member").1))
+}
+
+impl Regions {
+    /// Runs a future, and all regions meanwhile.
+    fn await_here<T: Send + 'static>(
+        &mut self,
+        first: &mut World,
+        future: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let result = Arc::new(Mutex::new(None));
+        let slot = result.clone();
+        let task = self.spawn_next(Box::pin(async move {
+            let output = future.await;
+            *slot.lock() = Some(output);
+        }));
+        while self.tasks.contains_key(&task) {
+            self.step(first);
+        }
+        result.lock().take().expect("it has ended")
+    }
+
+    fn pause(&mut self, first: &mut World) {
+        let place = self.place(first, 0);
+        self.await_here(first, async move { place.sleep(LOOK_MS).await });
+    }
+
+    pub(super) fn check(&mut self, first: &mut World) -> Option<Violation> {
+        let places = Vec::from_iter((0..=self.others.len()).map(|region| self.place(first, region)));
+        // A loss may have taken the table, and a short plan may end before it exists.
+        let exists = places[0].clone();
+        let described = self.await_here(first, async move { exists.api(Operation::DescribeTable, json!({})).await });
+        if described.is_err_and(|why| why.starts_with("ResourceNotFoundException")) {
+            return None;
+        }
+        let (until, mut equal_since) = (first.kernel.now + SETTLE_US, None);
+        let (members, items) = loop {
+            match self.await_here(first, look(places.clone())) {
+                Ok(found) if *equal_since.get_or_insert(first.kernel.now) + STEADY_US <= first.kernel.now => {
+                    break found;
+                }
+                Ok(_) => {}
+                Err(violation) if first.kernel.now >= until => return Some(violation),
+                Err(_) => equal_since = None,
+            }
+            self.pause(first);
+        };
+        let lost = Vec::from_iter((0..places.len()).filter(|region| self.has_lost(first, *region)));
+        let is_wrong =
+            |world: &World| world.kernel.shape.plan.faults.iter().any(|its| matches!(its.what, Fault::Clock { .. }));
+        let has_right_clocks = !self.others.iter().chain([&*first]).any(is_wrong);
+        let difference = self.history.lock().difference.clone().filter(|_| lost.is_empty() && self.given_up.is_empty());
+        let wrong =
+            self.wrong_winner(&items, &lost, has_right_clocks).map(|what| Violation::new("last-writer", None, what));
+        let wrong = wrong.or(difference.map(|what| Violation::new("comparison", None, what)));
+        wrong.or_else(|| self.untidy(first, &members, has_right_clocks && lost.is_empty()))
+    }
+
+    fn wrong_winner(&self, items: &Items, lost: &[usize], has_right_clocks: bool) -> Option<String> {
+        let writes = &self.history.lock().writes;
+        let is_promised = |write: &Write| {
+            // A disk from before the floor can undo a deletion, with any value that the item has had until then.
+            let ends_it = |other: &Write| {
+                let is_earlier = other.ended_us.is_some_and(|us| us + CLOCK_ERROR_US < write.began_us);
+                other.item == write.item && !other.is_lasting && !other.is_refused && !is_earlier
+            };
+            let is_exempt = self.given_up.contains(&write.region)
+                || lost.contains(&write.region)
+                || !lost.is_empty() && writes.iter().any(ends_it);
+            write.ended_us.is_some() && !is_exempt
+        };
+        let follows = |later: &Write, number: usize| {
+            let earlier = &writes[number];
+            let error_us =
+                if earlier.region == later.region { Some(0) } else { has_right_clocks.then_some(CLOCK_ERROR_US) };
+            later.replaced == Some(number)
+                || earlier.ended_us.zip(error_us).is_some_and(|(us, error)| us + error < later.began_us)
+        };
+        (0..=writes.iter().map(|write| write.item).max()?).find_map(|item| {
+            let promised = || writes.iter().filter(|write| write.item == item && is_promised(write));
+            let Some(&winner) = items.get(&item.into()) else {
+                let put = promised().rfind(|write| write.is_lasting)?;
+                let mut ends =
+                    writes.iter().enumerate().filter(|(_, its)| its.item == item && !its.is_lasting && !its.is_refused);
+                let is_ended =
+                    ends.any(|(number, _)| !promised().any(|later| later.is_lasting && follows(later, number)));
+                return (!is_ended).then(|| format!("item {item} is gone, and nothing has deleted {put:?}"));
+            };
+            if writes[winner].is_refused {
+                return Some(format!("item {item} has the write {winner}, which was refused"));
+            }
+            let later = promised().find(|later| follows(later, winner))?;
+            Some(format!("item {item} has the write {winner}, {:?}, although {later:?} follows it", writes[winner]))
+        })
+    }
+
+    /// A last comparison has to end without differences. With right clocks no tombstone and no entry is left.
+    fn untidy(&mut self, first: &mut World, members: &[usize], is_all_due: bool) -> Option<Violation> {
+        let (place, until) = (self.place(first, 0), first.kernel.now + SETTLE_US);
+        let asked = self
+            .history
+            .lock()
+            .checks
+            .iter()
+            .filter(|((from, _), _)| *from == name(0))
+            .map(|(_, its)| its.ended_ms)
+            .max();
+        self.await_here(first, async move { place.call(0, None, Work::Order(Event::Check)).await.ok() });
+        loop {
+            let is_equal = |other: &&usize| {
+                let check = self.history.lock().checks.get(&(name(0), name(**other))).cloned();
+                check.is_some_and(|check| check.differences == 0 && Some(check.ended_ms) != asked)
+            };
+            let unchecked = members[1..].iter().find(|other| !is_equal(other));
+            let mut left =
+                unchecked.map(|other| Violation::new("comparison", None, format!("none finds {} equal", name(*other))));
+            for region in members.iter().filter(|_| is_all_due) {
+                let is_left = |(table, items): (&TableId, &u64)| {
+                    *table == table.tombstones() || table.is_log() && *items > log::EMPTY_RECORDS
+                };
+                let partition =
+                    self.world(first, *region).tables_by_partition().find(|(_, its)| its.iter().any(is_left));
+                left = left.or(partition.map(|(at, tables)| {
+                    Violation::new("settle", None, format!("p{at} of {} keeps {tables:?}", name(*region)))
+                }));
+            }
+            if left.is_none() && members.len() == 3 {
+                cover!("region.three_equal");
+            }
+            if left.is_none() || first.kernel.now >= until {
+                return left;
+            }
+            self.pause(first);
+        }
+    }
+}

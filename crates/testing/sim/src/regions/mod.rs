@@ -1,0 +1,227 @@
+//! A run with several regions. Each is a [`World`] of its own, and all advance together in small steps.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `wire` | carries the calls of replicators and clients, and ends their pauses |
+//! | `acts` | what clients and administrators do |
+//! | `check` | what must hold in the end |
+//! | `tamper` | the known-bad variants of replicators |
+
+mod acts;
+mod check;
+mod tamper;
+mod wire;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Wake, Waker},
+};
+
+use dynamo_database::regions::replicator::{Settings, replicate};
+use dynamo_dynamodb::BoxFuture;
+use parking_lot::Mutex;
+
+pub use self::wire::Work;
+use self::{
+    acts::History,
+    wire::{Happening, Place, Wire},
+};
+use crate::{
+    Plan, Violation,
+    coverage::cover,
+    fault::Fault,
+    region_plan::{Act, ActKind},
+    trace::Trace,
+    world::{World, say},
+};
+
+/// No region is further ahead of another one than this.
+const STEP_US: u64 = 2_000;
+/// A replicator ticks five times as fast as a real one, and makes rounds ten times as often.
+const TICK_MS: u64 = 200;
+const ROUND_MS: u64 = 1_000;
+
+fn name(region: usize) -> String {
+    format!("region-{region}")
+}
+
+/// The regions beside the first one, and all that runs between them.
+pub struct Regions {
+    others: Vec<World>,
+    wire: Arc<Mutex<Wire>>,
+    /// The replicators have the numbers of their regions, and the acts higher ones.
+    tasks: BTreeMap<usize, Task>,
+    begun: usize,
+    /// The next one last.
+    acts: Vec<Act>,
+    history: Arc<Mutex<History>>,
+    /// The regions whose writes may be lost, because they were destroyed or removed by force.
+    given_up: BTreeSet<usize>,
+}
+
+struct Task(BoxFuture<'static, ()>, Arc<IsWoken>);
+
+struct IsWoken(AtomicBool);
+
+impl Wake for IsWoken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Regions {
+    /// `None` if the plan has only one cluster.
+    pub fn new(first: &World) -> Option<Self> {
+        let plan = &first.kernel.shape.plan;
+        let regions = plan.regions.as_ref()?;
+        let others = regions.others.iter().map(|plan| World::new(plan.clone(), Trace::Off, first.kernel.known_bad));
+        let acts = regions.acts.iter().rev().filter(|act| act.at_ms < plan.run_ms).copied().collect();
+        let (wire, begun) = (Arc::new(Mutex::new(Wire::new(plan.seed, regions.delay_ms))), regions.others.len());
+        let (tasks, history, given_up) = Default::default();
+        Some(Self { others: others.collect(), wire, tasks, begun, acts, history, given_up })
+    }
+
+    fn world<'a>(&'a mut self, first: &'a mut World, region: usize) -> &'a mut World {
+        region.checked_sub(1).map_or(first, |other| &mut self.others[other])
+    }
+
+    fn place(&mut self, first: &mut World, region: usize) -> Place {
+        Place { wire: self.wire.clone(), region, nodes: self.world(first, region).kernel.shape.nodes().into() }
+    }
+
+    fn spawn(&mut self, number: usize, future: BoxFuture<'static, ()>) {
+        self.tasks.insert(number, Task(future, Arc::new(IsWoken(true.into()))));
+    }
+
+    fn spawn_next(&mut self, future: BoxFuture<'static, ()>) -> usize {
+        self.begun += 1;
+        self.spawn(self.begun, future);
+        self.begun
+    }
+
+    fn start_replicator(&mut self, first: &mut World, region: usize) {
+        let links = (0..=self.others.len()).filter(|other| *other != region).map(|other| (name(other), name(other)));
+        let settings =
+            Settings { tick_ms: TICK_MS, round_ms: ROUND_MS, ..Settings::new(name(region), links.collect()) };
+        let place = self.place(first, region);
+        self.spawn(region, Box::pin(async move { replicate(&settings, &place).await }));
+    }
+
+    /// Runs all regions until their faults are over and clients have stopped.
+    pub fn run(&mut self, first: &mut World) {
+        for region in 0..=self.others.len() {
+            self.world(first, region).begin();
+            self.start_replicator(first, region);
+        }
+        let until = first.kernel.shape.plan.run_us();
+        while first.kernel.now < until {
+            self.step(first);
+        }
+        self.wire.lock().cuts.clear();
+    }
+
+    /// Lets each cluster settle by itself, and then all together. The first one has settled already.
+    pub fn finish(&mut self, first: &mut World) -> Option<Violation> {
+        for (region, world) in (1..).zip(&mut self.others) {
+            world.run_until(world.kernel.shape.plan.run_us().max(world.kernel.now));
+            let found = world.settle();
+            if let Some(Violation { checker, what, .. }) = world.kernel.violation.clone().or(found) {
+                return Some(Violation::new(&checker, None, format!("in {}: {what}", name(region))));
+            }
+        }
+        let now = self.others.iter().map(|world| world.kernel.now).fold(first.kernel.now, u64::max);
+        self.others.iter_mut().chain([&mut *first]).for_each(|world| world.run_until(now));
+        let found = self.check(first);
+        self.others.iter().for_each(|world| first.kernel.note(world.fingerprint()));
+        first.kernel.events += self.others.iter().map(|world| world.kernel.events).sum::<u64>();
+        found
+    }
+
+    fn step(&mut self, first: &mut World) {
+        let now = first.kernel.now + STEP_US;
+        self.wire.lock().now_us = now;
+        for world in self.others.iter_mut().chain([&mut *first]) {
+            world.run_until(now);
+            for (number, answer) in world.kernel.region_answers.drain(..) {
+                self.wire.lock().on_served(number, answer);
+            }
+        }
+        while let Some(act) = self.acts.pop_if(|act| u64::from(act.at_ms) * 1000 <= now) {
+            say!(first.kernel, "*** {act:?}");
+            self.act(first, act);
+        }
+        while let Some(happening) = self.next_happening() {
+            let Happening { number, region, via, mut work } = happening;
+            self.history.lock().watch(&work);
+            let is_begun = tamper::work(first.kernel.known_bad, &mut work)
+                && self.world(first, region).give_work(number, via, work);
+            if !is_begun {
+                self.wire.lock().on_served(number, Err("no node serves".to_owned()));
+            }
+        }
+        self.tasks.retain(|_, Task(future, is_woken)| {
+            !is_woken.0.swap(false, Ordering::Relaxed)
+                || future.as_mut().poll(&mut Context::from_waker(&Waker::from(is_woken.clone()))).is_pending()
+        });
+        for sentence in std::mem::take(&mut self.wire.lock().told) {
+            count(&sentence);
+            say!(first.kernel, "{sentence}");
+        }
+    }
+
+    fn next_happening(&mut self) -> Option<Happening> {
+        self.wire.lock().next()
+    }
+
+    fn act(&mut self, first: &mut World, act: Act) {
+        let (region, other) = (usize::from(act.region), usize::from(act.about));
+        match act.what {
+            ActKind::Cut => drop(self.wire.lock().cuts.insert((region, other))),
+            ActKind::Heal => self.wire.lock().cuts.retain(|(from, _)| *from != region),
+            ActKind::RestartReplicator => self.start_replicator(first, region),
+            ActKind::Destroy => {
+                cover!("region.destroyed");
+                let (old, now) = (&self.others[region - 1].kernel, first.kernel.now);
+                let plan = Plan {
+                    faults: Vec::new(),
+                    edits: Vec::new(),
+                    clients: Vec::new(),
+                    seed: now,
+                    ..old.shape.plan.clone()
+                };
+                let mut world = World::new(plan, Trace::Off, old.known_bad);
+                world.kernel.now = now;
+                world.begin();
+                self.others[region - 1] = world;
+                self.given_up.insert(region);
+                self.start_replicator(first, region);
+            }
+            what => {
+                self.given_up.extend((what == ActKind::Force).then_some(other));
+                let (place, history) = (self.place(first, region), self.history.clone());
+                self.spawn_next(Box::pin(acts::carry_out(act, place, history)));
+            }
+        }
+    }
+
+    /// Whether a region may have lost writes that it had acknowledged, or has gone back to older disks.
+    fn has_lost(&mut self, first: &mut World, region: usize) -> bool {
+        let kernel = &self.world(first, region).kernel;
+        kernel.losses.were_accepted()
+            || kernel.shape.plan.faults.iter().any(|fault| matches!(fault.what, Fault::PutBack { .. }))
+    }
+}
+
+fn count(sentence: &str) {
+    if sentence.contains("dropped writes") {
+        cover!("region.overflowed");
+    } else if sentence.contains("older disks") || sentence.contains("has forgotten") {
+        cover!("region.rolled_back");
+    } else if sentence.contains("have all writes") {
+        cover!("region.drained");
+    }
+}

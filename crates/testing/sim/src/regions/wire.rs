@@ -1,0 +1,223 @@
+//! Carries calls to the nodes of all regions, and ends pauses. Between regions a message may be lost, slow or repeated.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::poll_fn,
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use bytes::Bytes;
+use dynamo_database::{
+    backend::ResponseExt,
+    regions::{
+        Event,
+        calls::{LinkCall, LocalCall},
+        replicator::{Route, Surroundings},
+    },
+    tasks::TaskBackend,
+};
+use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Rights, Setting, regions};
+use dynamo_item::{Action, Request, log::LogAction};
+use parking_lot::Mutex;
+
+use super::{acts::TABLE, name};
+use crate::chance::{Chance, For};
+
+/// A caller gives up after this time. The node may have crashed. A relayed call of the API takes longer.
+const PATIENCE_US: u64 = 3_000_000;
+const API_PATIENCE_US: u64 = 15_000_000;
+/// A repeated message may be this late. That is longer than a tombstone stays.
+const LATE_US: u64 = 12_000_000;
+
+/// What a node is asked to do.
+#[derive(Clone)]
+pub enum Work {
+    Local(LocalCall),
+    Link(LinkCall),
+    Api(Operation, Bytes),
+    Order(Event),
+    /// What the task `LogLimit` does in a partition.
+    DropCursors(u16),
+}
+
+impl Work {
+    pub async fn run(self, api: &Api, backend: &dyn TaskBackend) -> Result<Bytes, ApiError> {
+        match self {
+            Work::Local(call) => regions::serve_local(&api.database, backend, call).await,
+            Work::Link(call) => regions::serve_link(api, backend, call, &drop).await,
+            Work::Api(operation, body) => {
+                let (rights, setting) = (&Rights::all(), &Setting::of_region("sim"));
+                api.call(backend, Call { operation, body, rights, meter: None, setting }).await.result
+            }
+            Work::Order(event) => regions::order(&api.database, backend, TABLE, &event).await.map(|()| Bytes::new()),
+            Work::DropCursors(partition) => {
+                let Some(table) = api.database.catalog.read(backend, TABLE).await? else { return Ok(Bytes::new()) };
+                let links =
+                    table.definition.global.iter().flat_map(|its| its.others()).map(|(name, its)| its.link(name));
+                let action = Action::Log(Box::new(LogAction::Unsubscribe(links.collect())));
+                backend.request(Request { partition, table: table.id, consistent: true, action }).await.log()?;
+                Ok(Bytes::new())
+            }
+        }
+    }
+}
+
+/// A call reaches a cluster. With `Ok` it needs exactly that node, and with `Err` any one from there on.
+pub struct Happening {
+    pub number: u64,
+    pub region: usize,
+    pub via: Result<u8, u8>,
+    pub work: Work,
+}
+
+enum Due {
+    Arrives(Happening),
+    Ends(u64, Result<Bytes, String>),
+}
+
+struct Open {
+    /// For a call between regions: the way of its answer.
+    back: Option<(usize, usize)>,
+    waker: Option<Waker>,
+    answer: Option<Result<Bytes, String>>,
+}
+
+pub struct Wire {
+    pub now_us: u64,
+    /// From where to where nothing gets through.
+    pub cuts: BTreeSet<(usize, usize)>,
+    pub told: Vec<String>,
+    delay_us: u64,
+    chance: Chance,
+    numbers: u64,
+    due: BTreeMap<(u64, u64), Due>,
+    open: BTreeMap<u64, Open>,
+}
+
+impl Wire {
+    pub fn new(seed: u64, delay_ms: u32) -> Self {
+        let ((now_us, cuts, told, numbers, due, open), chance) =
+            (Default::default(), Chance::new(seed, For::Link, 1 << 31));
+        Self { now_us, cuts, told, delay_us: u64::from(delay_ms) * 1000, chance, numbers, due, open }
+    }
+
+    fn after(&mut self, us: u64, due: Due) {
+        self.numbers += 1;
+        self.due.insert((self.now_us + us, self.numbers), due);
+    }
+
+    /// How long a message takes. `None` if it is lost.
+    fn travel_us(&mut self, way: Option<(usize, usize)>) -> Option<u64> {
+        let Some(way) = way else { return Some(0) };
+        (!self.cuts.contains(&way) && !self.chance.permille(2))
+            .then(|| self.delay_us + self.chance.below(self.delay_us / 2))
+    }
+
+    fn begin(&mut self, back: Option<(usize, usize)>, patience_us: u64) -> u64 {
+        self.numbers += 1;
+        let number = self.numbers;
+        self.open.insert(number, Open { back, waker: None, answer: None });
+        self.after(patience_us, Due::Ends(number, Err("no answer in time".to_owned())));
+        number
+    }
+
+    pub fn on_served(&mut self, number: u64, answer: Result<Bytes, String>) {
+        if let Some(us) = self.open.get(&number).map(|open| open.back).and_then(|back| self.travel_us(back)) {
+            self.after(us, Due::Ends(number, answer));
+        }
+    }
+
+    /// The next call that has arrived. It ends the calls and pauses that are due before.
+    pub fn next(&mut self) -> Option<Happening> {
+        loop {
+            match self.due.first_entry().filter(|first| first.key().0 <= self.now_us)?.remove() {
+                Due::Arrives(happening) => return Some(happening),
+                Due::Ends(number, answer) => {
+                    let Some(open) = self.open.get_mut(&number) else { continue };
+                    open.answer.get_or_insert(answer);
+                    open.waker.take().into_iter().for_each(Waker::wake);
+                }
+            }
+        }
+    }
+}
+
+/// The surroundings of a replicator or a client in one region.
+#[derive(Clone)]
+pub struct Place {
+    pub wire: Arc<Mutex<Wire>>,
+    pub region: usize,
+    pub nodes: usize,
+}
+
+impl Place {
+    pub async fn call(&self, region: usize, node: Option<usize>, work: Work) -> Result<Bytes, String> {
+        let number = {
+            let (wire, way) = (&mut *self.wire.lock(), Some((self.region, region)).filter(|(from, to)| from != to));
+            let patience_us = if matches!(work, Work::Api(..)) { API_PATIENCE_US } else { PATIENCE_US };
+            let number = wire.begin(way.map(|(from, to)| (to, from)), patience_us);
+            let via = node.map(|node| node as u8).ok_or(wire.chance.below(64) as u8);
+            if let Some(us) = wire.travel_us(way) {
+                if way.is_some() && wire.chance.permille(50) {
+                    let late_us = us + wire.chance.below(LATE_US);
+                    wire.after(late_us, Due::Arrives(Happening { number: 0, region, via, work: work.clone() }));
+                }
+                wire.after(us, Due::Arrives(Happening { number, region, via, work }));
+            }
+            number
+        };
+        self.wait(number).await
+    }
+
+    async fn wait(&self, number: u64) -> Result<Bytes, String> {
+        poll_fn(|context| {
+            let mut wire = self.wire.lock();
+            let open = wire.open.get_mut(&number).expect("it is open until it is answered");
+            open.waker = Some(context.waker().clone());
+            open.answer.take().inspect(|_| drop(wire.open.remove(&number))).map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    pub fn now_us(&self) -> u64 {
+        self.wire.lock().now_us
+    }
+}
+
+impl Surroundings for Place {
+    fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
+        Box::pin(self.call(
+            self.region,
+            if let Route::Node(node) = route { Some(node) } else { None },
+            Work::Local(call),
+        ))
+    }
+
+    fn remote(&self, region: &str, call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>> {
+        Box::pin(self.call((0..).find(|other| name(*other) == region).expect("it has a link"), None, Work::Link(call)))
+    }
+
+    fn nodes(&self) -> usize {
+        self.nodes
+    }
+
+    fn expires_ms(&self, _: &str) -> Option<u64> {
+        None
+    }
+
+    fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let number = self.wire.lock().begin(None, ms * 1000);
+            self.wait(number).await.ok();
+        })
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.now_us() / 1000
+    }
+
+    fn tell(&self, sentence: &str) {
+        self.wire.lock().told.push(format!("the replicator of {}: {sentence}", name(self.region)));
+    }
+}

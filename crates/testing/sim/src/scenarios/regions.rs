@@ -1,0 +1,219 @@
+//! The scenarios with several regions, and with one ring over several sites.
+
+use super::{
+    losses,
+    tables::{any_fault, any_faults, cluster, cut, others, scatter},
+    workload::{Mix, add, faults, fill},
+};
+use crate::{
+    chance::{Chance, For},
+    fault::Fault,
+    plan::{BucketPlan, Plan},
+    region_plan::{Act, ActKind, ActKind::*, RegionsPlan},
+    table_plan::RequestKind,
+};
+
+/// The other regions are added from this time on, under writes.
+const ADD_MS: u64 = 4_000;
+
+/// Six nodes in three zones, with 100 ms between the zones in each direction.
+fn three_sites(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = cluster(seed, shape, &[3], 6, 0);
+    (plan.cluster.zones, plan.network.zone_us, plan.keys) = (3, 100_000, 16);
+    plan
+}
+
+/// Without faults, nothing waits for another site unless its quorum needs that.
+pub fn sites(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = three_sites(seed, shape);
+    (plan.buckets, plan.cluster.collect_every_ms) =
+        (vec![BucketPlan { r: Some(1), w: Some(1), ..BucketPlan::DEFAULT }], 0);
+    fill(&mut plan, Mix { clients: 3, anywhere: 100, ..Mix::USUAL });
+    // A query is settled only if its whole partition is: a write that is not chosen yet may have deleted an item.
+    let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
+    requests.filter(|its| its.what == RequestKind::EventualQuery).for_each(|its| its.what = RequestKind::EventualGet);
+    plan
+}
+
+pub fn sites_apart(seed: u64, shape: &mut Chance) -> Plan {
+    let (mut plan, chance) = (three_sites(seed, shape), &mut faults(seed));
+    plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
+    fill(&mut plan, Mix::USUAL);
+    let zone = chance.below(3) as u8;
+    let site = vec![zone, zone + 3];
+    let away = cut(site.clone(), others(&plan, &site), true);
+    add(&mut plan, chance.between(5_000, 12_000), chance.between(2_000, 15_000), away);
+    scatter(&mut plan, chance, 20_000, any_fault);
+    plan
+}
+
+/// A plan under construction.
+struct Story {
+    /// Region 0 first.
+    plans: Vec<Plan>,
+    acts: Vec<Act>,
+    chance: Chance,
+}
+
+/// A cluster with few faults, or none.
+fn quiet(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = cluster(seed, shape, &[1, 3, 3], 2, 0);
+    if shape.permille(500) {
+        scatter(&mut plan, &mut faults(seed), 10_000, any_fault);
+    }
+    plan
+}
+
+impl Story {
+    /// The table is created, gets all regions, and takes writes in each of them.
+    fn new(first: Plan, shape: &mut Chance, other: fn(u64, &mut Chance) -> Plan) -> Story {
+        let (seed, run_ms, count) = (first.seed, first.run_ms, shape.between(2, 3));
+        let mut plans = vec![first];
+        for region in 1..count {
+            let mut plan = if region == 1 { other } else { quiet }(seed ^ region << 48, shape);
+            // The rings may differ.
+            plan.cluster.partitions = *shape.pick(&[8, 16]);
+            plans.push(Plan { run_ms, regions: Some(RegionsPlan::default()), ..plan });
+        }
+        plans.iter_mut().flat_map(|plan| &mut plan.table).for_each(|table| table.requests.clear());
+        let mut story = Story { plans, acts: Vec::new(), chance: Chance::new(seed, For::Api, 1 << 31) };
+        (2_000..9_000).step_by(1_000).for_each(|at_ms| story.act(at_ms, 0, Create, 0));
+        for (step, at_ms) in (ADD_MS..ADD_MS + 6_000).step_by(750).enumerate() {
+            story.act(at_ms, 0, Add, 1 + step as u64 % (count - 1));
+        }
+        // With many items, some get no write after a fault, which would hide it.
+        let ((items, pause_ms), mut at_ms) = (*story.chance.pick(&[(6, 120), (40, 120), (150, 80)]), 2_500);
+        while at_ms < run_ms.into() {
+            let (what, region) = (*story.chance.pick(&[Put, Put, Put, Delete, Delete, Lease, Transact]), story.any());
+            let item = story.chance.below(items);
+            story.act(at_ms, region, what, item);
+            // Another region writes the same item soon.
+            if story.chance.permille(300) {
+                let (what, region, later_ms) =
+                    (*story.chance.pick(&[Put, Delete]), story.any(), story.chance.below(2_500));
+                story.act(at_ms + later_ms, region, what, item);
+            }
+            at_ms += story.chance.below(pause_ms);
+        }
+        story.now_and_then(&[SwitchIndex, SwitchIndex, Check], 4);
+        story
+    }
+
+    fn any(&mut self) -> u64 {
+        self.chance.below(self.plans.len() as u64)
+    }
+
+    fn time(&mut self) -> u64 {
+        self.chance.between(ADD_MS, self.plans[0].run_ms.into())
+    }
+
+    fn act(&mut self, at_ms: u64, region: u64, what: ActKind, about: u64) {
+        self.acts.push(Act { at_ms: at_ms as u32, region: region as u8, what, about: about as u16 });
+    }
+
+    fn now_and_then(&mut self, kinds: &[ActKind], most: u64) {
+        for _ in 0..self.chance.below(most + 1) {
+            let (at_ms, region, what, partition) =
+                (self.time(), self.any(), *self.chance.pick(kinds), self.chance.below(8));
+            self.act(at_ms, region, what, partition);
+        }
+    }
+
+    fn cut_links(&mut self) {
+        for _ in 0..self.chance.below(4) {
+            let (at_ms, one, other, for_ms) = (self.time(), self.any(), self.any(), self.chance.between(200, 12_000));
+            for (from, to) in [(one, other), (other, one)].into_iter().take(*self.chance.pick(&[1, 2, 2])) {
+                self.act(at_ms, from, Cut, to);
+                self.act(at_ms + for_ms, from, Heal, 0);
+            }
+        }
+    }
+
+    /// In some plans all clocks of a region are wrong from the start.
+    fn set_clocks(&mut self) {
+        let (region, by_ms) =
+            (self.any() as usize, *self.chance.pick(&[0, 0, 0, -3_600_000, -1_500, 1_500, 3_600_000]));
+        let plan = &mut self.plans[region];
+        (0..plan.cluster.nodes)
+            .filter(|_| by_ms != 0)
+            .for_each(|node| add(plan, 0, 600_000, Fault::Clock { node, by_ms }));
+    }
+
+    /// Regions leave in all ways, and are added again.
+    fn change_members(&mut self, every_ms: u64) {
+        for at_ms in (12_000..u64::from(self.plans[0].run_ms) - 3_000).step_by(every_ms as usize) {
+            let (region, at_ms) = (self.any().max(1), at_ms + self.chance.below(2_000));
+            let by = Some(self.any()).filter(|by| *by != region).unwrap_or(0);
+            match self.chance.below(5) {
+                0 | 1 => self.act(at_ms, by, Remove, region),
+                2 => self.act(at_ms, region, DeleteTable, 0),
+                3 => self.act(at_ms, region, Destroy, 0),
+                _ => {
+                    self.act(at_ms, by, Force, region);
+                    self.act(at_ms + 2_500, region, DeleteTable, 0);
+                }
+            }
+            for later_ms in [2_000, 5_000] {
+                let (by, at_ms) = (self.any(), at_ms + self.chance.below(later_ms));
+                self.act(at_ms, by, Add, region);
+            }
+        }
+    }
+
+    fn end(mut self) -> Plan {
+        self.acts.sort_by_key(|act| act.at_ms);
+        let (first, delay_ms) = (self.plans.remove(0), *self.chance.pick(&[2, 40, 150]));
+        Plan { regions: Some(RegionsPlan { others: self.plans, delay_ms, acts: self.acts }), ..first }
+    }
+}
+
+pub fn among_faults(seed: u64, shape: &mut Chance) -> Plan {
+    let mut story = Story::new(any_faults(seed, shape), shape, any_faults);
+    story.cut_links();
+    story.set_clocks();
+    story.now_and_then(&[RestartReplicator, RestartReplicator, Overflow, Repair], 5);
+    story.end()
+}
+
+pub fn links(seed: u64, shape: &mut Chance) -> Plan {
+    let mut story = Story::new(quiet(seed, shape), shape, quiet);
+    story.cut_links();
+    story.cut_links();
+    story.set_clocks();
+    story.now_and_then(&[RestartReplicator, Overflow], 3);
+    story.end()
+}
+
+pub fn members(seed: u64, shape: &mut Chance) -> Plan {
+    let mut story = Story::new(quiet(seed, shape), shape, quiet);
+    story.cut_links();
+    story.change_members(7_000);
+    story.now_and_then(&[RestartReplicator], 3);
+    story.end()
+}
+
+/// Region 1 loses most of its disks, or all of its nodes go back to snapshots.
+pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
+    let mut story =
+        Story::new(quiet(seed, shape), shape, if seed.is_multiple_of(2) { losses::most_disks } else { snapshots });
+    story.cut_links();
+    if story.plans[1].edits.is_empty() && story.chance.permille(500) {
+        story.act(22_000, 1, RestartReplicator, 0);
+    }
+    story.end()
+}
+
+fn snapshots(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = cluster(seed, shape, &[1, 3], 2, 0);
+    for (node, at_ms) in (0..plan.cluster.nodes).flat_map(|node| [(node, 13_000), (node, 22_000)]) {
+        add(&mut plan, at_ms, 100, Fault::PutBack { node });
+    }
+    plan
+}
+
+/// Adds other regions, which come and go, to a long life.
+pub(super) fn with_regions(plan: Plan, shape: &mut Chance) -> Plan {
+    let mut story = Story::new(plan, shape, quiet);
+    story.change_members(12_000);
+    story.end()
+}

@@ -1,0 +1,109 @@
+//! `dynamo replicate` over TLS: wrong links and credentials are refused with their cause, and lose nothing.
+
+use std::fs;
+
+use dynamo_test_cluster::{
+    backups::until,
+    nodes::Nodes,
+    pki::{Authority, CLUSTER, Life, Pki},
+    user::{Running, User},
+};
+use dynamo_tls::{Name, Role};
+use serde_json::json;
+
+use super::{items, put, until_link};
+
+/// One node with an authority of its own.
+struct Region {
+    nodes: Nodes,
+    authority: Authority,
+    admin: User,
+    _pki: Pki,
+}
+
+impl Region {
+    fn start(user: &User) -> Self {
+        let authority = Authority::new("ours");
+        let pki = Pki::new(1, &authority);
+        let mut settings = pki.settings(&json!({ "client_auth": "certificate" }));
+        let keys = "[boss]\naws_access_key_id = boss\naws_secret_access_key = a-secret-for-tests\n\
+                    read = *\nwrite = *\nmanage = *";
+        let address = rcgen::SanType::IpAddress([127, 0, 0, 2].into());
+        pki.give("api", authority.sign_with(|params| params.subject_alt_names.push(address)));
+        settings["dynamodb"] = json!({
+            "listen": "$DYNAMODB", "keys_dir": pki.mount("keys", &[("all", keys)]),
+            "certificate_file": pki.path("api/certificate"), "key_file": pki.path("api/key"),
+        });
+        let (nodes, file) = (Nodes::start_for(1, &settings, Some(pki.caller("boss"))), |name| pki.path(name));
+        let admin =
+            [("DYNAMO_TLS_CA", "trust"), ("DYNAMO_TLS_CERT", "boss/certificate"), ("DYNAMO_TLS_KEY", "boss/key")]
+                .into_iter()
+                .fold(user.clone(), |user, (variable, name)| user.with(variable, file(name).to_str().unwrap()))
+                .with("DYNAMO_ENDPOINT", &nodes.endpoint("node-1"))
+                .with("DYNAMO_DYNAMODB_ENDPOINT", &format!("https://{}", nodes.dynamodb_address("node-1")))
+                .with_keys("boss", "a-secret-for-tests");
+        Self { nodes, authority, admin, _pki: pki }
+    }
+
+    /// Fills a folder with credentials for this cluster.
+    fn grants(&self, folder: &str, role: Role, life: Life) {
+        let (certificate, key) = self.authority.sign(&Name::new(CLUSTER, role, "other"), life);
+        for (file, text) in [("ca.crt", &self.authority.pem), ("tls.key", &key), ("tls.crt", &certificate)] {
+            self.admin.write("new", text);
+            fs::create_dir_all(self.admin.path(folder)).unwrap();
+            fs::rename(self.admin.path("new"), self.admin.path(folder).join(file)).unwrap();
+        }
+    }
+
+    /// Starts the replicator, with one link that leads to `to`.
+    fn replicates(&self, name: &str, link: &str, to: &Region, folder: &str) -> Running {
+        let endpoint = to.nodes.endpoint("node-1");
+        self.admin.start(&format!("replicate --region {name} --link {link}={endpoint} --credentials {link}={folder}"))
+    }
+}
+
+#[test]
+fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
+    let user = User::new();
+    let [eu, us] = [(); 2].map(|()| Region::start(&user));
+    eu.grants("to-eu", Role::Link, Life::Now);
+    us.grants("to-us", Role::Link, Life::Now);
+    eu.admin.ok("table create Orders --partition-key id:S");
+    eu.admin.refused("region add us --table Orders", "need a replicator");
+    eu.admin.refused("replicate --region eu --link eu=127.0.0.1:1", "own name");
+
+    eu.replicates("eu", "us", &eu, "to-eu").until_it_says("leads to this cluster itself");
+    let mut replicator = eu.replicates("eu", "us", &us, "to-us");
+    replicator.until_it_says("no region yet");
+    for (name, words) in [("eu", "calls itself eu too"), ("ap", "leads to the region ap, not to us")] {
+        let _other = us.replicates(name, "sa", &eu, "to-eu");
+        replicator.until_it_says(words);
+    }
+    let _back = us.replicates("us", "eu", &eu, "to-eu");
+    until_link(&eu.admin, None);
+
+    us.admin.ok("table create Orders --partition-key number:N");
+    put(&eu.admin, "first", 1);
+    eu.admin.refused("region add us --table Orders", "with other keys");
+    assert!(items(&us.admin).is_empty());
+    us.admin.ok("table delete Orders --yes");
+    eu.admin.ok("region add us --table Orders");
+    assert_eq!(items(&us.admin), ["first=1"]);
+
+    let as_link = us.admin.with("DYNAMO_TLS_CERT", "to-us/tls.crt").with("DYNAMO_TLS_KEY", "to-us/tls.key");
+    for line in ["export --table Orders all.json", "get key", "region status"] {
+        as_link.refused(line, "your credentials are not enough");
+    }
+    for (number, (role, life, words)) in
+        [(Role::Link, Life::Past, "expired"), (Role::Restore, Life::Now, "role `link`")].into_iter().enumerate()
+    {
+        us.grants("to-us", role, life);
+        drop(replicator);
+        replicator = eu.replicates("eu", "us", &us, "to-us");
+        replicator.until_it_says(words);
+        put(&eu.admin, "waits", number);
+    }
+    assert_eq!(items(&us.admin), ["first=1"]);
+    us.grants("to-us", Role::Link, Life::Now);
+    until("the write arrives", || items(&us.admin) == ["first=1", "waits=1"]);
+}

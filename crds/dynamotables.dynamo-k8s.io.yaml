@@ -315,6 +315,27 @@ spec:
                     minimum: 1.0
                     type: integer
                 type: object
+              replicas:
+                description: |-
+                  The table's other regions, among the links of the cluster's spec.region. One that you add gets a copy while the
+                  table serves. One that you remove sends its last writes, and deletes its copy. Without this key, the operator
+                  leaves the regions as they are. Declare a table in one of its regions only.
+                items:
+                  description: Another region of a table.
+                  properties:
+                    regionName:
+                      description: The region's name.
+                      maxLength: 32
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - regionName
+                  type: object
+                maxItems: 4
+                type: array
+                x-kubernetes-list-map-keys:
+                - regionName
+                x-kubernetes-list-type: map
               streamSpecification:
                 description: The table's stream of changes.
                 properties:
@@ -489,6 +510,11 @@ spec:
                 description: The generation of the spec that this status describes.
                 format: int64
                 type: integer
+              replicas:
+                additionalProperties:
+                  type: string
+                description: The table's other regions, each with `CREATING`, `ACTIVE`, `DELETING` or `CREATION_FAILED`.
+                type: object
               tableId:
                 description: The table's id. A table that is deleted and created again gets another one.
                 type: string

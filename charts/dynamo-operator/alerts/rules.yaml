@@ -412,3 +412,88 @@ groups:
             {{ $labels.namespace }}/{{ $labels.pod }}: one {{ $labels.operation }} in a hundred takes over 50 ms
           description: >-
             Background work yields already. Look at the node's disk and processor, and at the size of its requests.
+  - name: dynamo-regions
+    rules:
+      - alert: DynamoReplicatorAbsent
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster) (max_over_time(dynamo_region_report_age_seconds[2m])) > 120
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoreplicatorabsent
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            the replicator does not report
+          description: >-
+            No write reaches another region. The cluster keeps them.
+      - alert: DynamoRegionLinkDown
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, to) (dynamo_region_link_down) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionlinkdown
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            the link to {{ $labels.to }} is down
+          description: >-
+            Both regions go on taking writes, and catch up afterwards. `dynamo region status` has the cause.
+      - alert: DynamoRegionBehind
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, to, table) (dynamo_region_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionbehind
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            {{ $labels.to }} is {{ $value | humanizeDuration }} behind with {{ $labels.table }}
+          description: >-
+            These writes are lost if this region is.
+      - alert: DynamoRegionNeedsCopy
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, to, table) (dynamo_region_copying) == 1
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionneedscopy
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            {{ $labels.to }} has waited for a copy of {{ $labels.table }} for 6 hours
+          description: >-
+            It lacks items until the copy has ended.
+      - alert: DynamoRegionsDiffer
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, to, table) (dynamo_region_differences) > 0
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionsdiffer
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            {{ $value }} items of {{ $labels.table }} differ from {{ $labels.to }}
+          description: >-
+            All their writes have arrived, so this does not pass by itself.
+      - alert: DynamoRegionClockSkew
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, to) (abs(dynamo_region_skew_seconds)) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionclockskew
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            the time in {{ $labels.to }} differs by {{ $value | humanizeDuration }}
+          description: >-
+            The region that is ahead wins concurrent writes, even earlier ones.
+      - alert: DynamoRegionCertificateEnds
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, to) (dynamo_region_certificate_expiry_seconds > 0) - time() < 14 *
+          86400
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregioncertificateends
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            the certificate for {{ $labels.to }} ends in {{ $value | humanizeDuration }}
+          description: >-
+            Copy the renewed Secret from that region.

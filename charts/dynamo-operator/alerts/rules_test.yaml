@@ -860,3 +860,143 @@ tests:
               description: >-
                 Tables can't be restored to a later time. The cluster keeps the changes for 23 hours, or until they
                 take a tenth of a disk.
+  - name: DynamoReplicatorAbsent
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_report_age_seconds{namespace="prod", dynamo_k8s_io_cluster="shop"}
+        values: '600x420'
+      - series: >-
+          dynamo_region_report_age_seconds{namespace="test", dynamo_k8s_io_cluster="shop"}
+        values: '5x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoReplicatorAbsent
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, severity: critical}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoreplicatorabsent
+              summary: >-
+                prod/shop: the replicator does not report
+              description: >-
+                No write reaches another region. The cluster keeps them.
+  - name: DynamoRegionLinkDown
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_link_down{namespace="prod", dynamo_k8s_io_cluster="shop", to="us"}
+        values: '1x420'
+      - series: >-
+          dynamo_region_link_down{namespace="test", dynamo_k8s_io_cluster="shop", to="us"}
+        values: '0x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionLinkDown
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, to: us, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionlinkdown
+              summary: >-
+                prod/shop: the link to us is down
+              description: >-
+                Both regions go on taking writes, and catch up afterwards. `dynamo region status` has the cause.
+  - name: DynamoRegionBehind
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_lag_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", to="us", table="Orders"}
+        values: '90x420'
+      - series: >-
+          dynamo_region_lag_seconds{namespace="test", dynamo_k8s_io_cluster="shop", to="us", table="Orders"}
+        values: '1x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionBehind
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, to: us, table: Orders, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionbehind
+              summary: >-
+                prod/shop: us is 1m 30s behind with Orders
+              description: >-
+                These writes are lost if this region is.
+  - name: DynamoRegionNeedsCopy
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_copying{namespace="prod", dynamo_k8s_io_cluster="shop", to="us", table="Orders"}
+        values: '1x420'
+      - series: >-
+          dynamo_region_copying{namespace="test", dynamo_k8s_io_cluster="shop", to="us", table="Orders"}
+        values: '0x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionNeedsCopy
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, to: us, table: Orders, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionneedscopy
+              summary: >-
+                prod/shop: us has waited for a copy of Orders for 6 hours
+              description: >-
+                It lacks items until the copy has ended.
+  - name: DynamoRegionsDiffer
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_differences{namespace="prod", dynamo_k8s_io_cluster="shop", to="us", table="Orders"}
+        values: '3x420'
+      - series: >-
+          dynamo_region_differences{namespace="test", dynamo_k8s_io_cluster="shop", to="us", table="Orders"}
+        values: '0x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionsDiffer
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, to: us, table: Orders, severity: critical}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionsdiffer
+              summary: >-
+                prod/shop: 3 items of Orders differ from us
+              description: >-
+                All their writes have arrived, so this does not pass by itself.
+  - name: DynamoRegionClockSkew
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_skew_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", to="us"}
+        values: '-90x420'
+      - series: >-
+          dynamo_region_skew_seconds{namespace="test", dynamo_k8s_io_cluster="shop", to="us"}
+        values: '1x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionClockSkew
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, to: us, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionclockskew
+              summary: >-
+                prod/shop: the time in us differs by 1m 30s
+              description: >-
+                The region that is ahead wins concurrent writes, even earlier ones.
+  - name: DynamoRegionCertificateEnds
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_certificate_expiry_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", to="us"}
+        values: '111600x420'
+      - series: >-
+          dynamo_region_certificate_expiry_seconds{namespace="test", dynamo_k8s_io_cluster="shop", to="us"}
+        values: '0x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionCertificateEnds
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, to: us, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregioncertificateends
+              summary: >-
+                prod/shop: the certificate for us ends in 1d 0h 0m 0s
+              description: >-
+                Copy the renewed Secret from that region.

@@ -112,7 +112,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, create, delete]
-# For the archiver of a schedule.
+# For the archiver of a schedule, and the replicator of a region.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, create, delete]

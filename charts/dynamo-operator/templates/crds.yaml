@@ -491,6 +491,11 @@ spec:
                     x-kubernetes-validations:
                     - message: 'each node needs an address of its own: write it as host:port with {pod} in it, such as {pod}.dynamo.example.com:7400'
                       rule: self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')
+                  preferZone:
+                    description: |-
+                      Whether the Services lead an application to the nodes in its own zone, while one of them is ready. Default true.
+                      Switch it off if most applications run in one zone. It needs Kubernetes 1.31.
+                    type: boolean
                   serviceAnnotations:
                     additionalProperties:
                       type: string
@@ -3141,6 +3146,289 @@ spec:
                 - fieldPath: .volumes
                   message: 'the volumes data, config, trust, signer, tls, tokens, dynamodb-keys and dynamodb-tls are reserved for the operator: give yours another name'
                   rule: '!has(self.volumes) || self.volumes.all(v, !(v.name in [''data'', ''config'', ''trust'', ''signer'', ''tls'', ''tokens'', ''dynamodb-keys'', ''dynamodb-tls'']))'
+              region:
+                description: |-
+                  Makes the cluster a region of global tables. The operator then runs the replicator, which sends their writes to
+                  the other regions. It needs release 0.4.
+                properties:
+                  links:
+                    description: |-
+                      The other regions, up to four. Each of them needs a link back. Changing them restarts the replicator, and no
+                      node.
+                    items:
+                      description: The way to another region.
+                      properties:
+                        endpoint:
+                          description: |-
+                            The clients' port of that cluster, as host:port. Several are separated by commas. The host has to be among its
+                            tls.extraNames, unless the Secret has a `server-name`.
+                          maxLength: 1024
+                          pattern: ^[^\s,/]+:[0-9]+(,[^\s,/]+:[0-9]+)*$
+                          type: string
+                        name:
+                          description: That cluster's region.name.
+                          maxLength: 32
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        plaintext:
+                          description: Whether that cluster has tls.mode `Plaintext`. The items then travel unencrypted.
+                          type: boolean
+                        secretName:
+                          description: |-
+                            The Secret in this namespace with that cluster's `ca.crt`, and with a `tls.crt` and `tls.key` or a `token` of
+                            the role `link`. The replicator loads changes without a restart.
+                          maxLength: 253
+                          pattern: ^[a-z0-9][-a-z0-9.]*$
+                          type: string
+                      required:
+                      - endpoint
+                      - name
+                      type: object
+                      x-kubernetes-validations:
+                      - fieldPath: .secretName
+                        message: 'a link needs either credentials or plaintext: set secretName, or plaintext: true if that cluster has no TLS'
+                        rule: has(self.secretName) != (has(self.plaintext) && self.plaintext)
+                    maxItems: 4
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  name:
+                    description: |-
+                      The region's name, such as eu-west-1: up to 32 characters a-z, 0-9 and -. It cannot change while a table has
+                      other regions.
+                    maxLength: 32
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  replicator:
+                    default:
+                      timeoutSeconds: 86400
+                    description: The settings of the replicator's pod. It has the role `restore`, and timeoutSeconds has no effect.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Job and its pod, for example for a service mesh.
+                        maxProperties: 64
+                        type: object
+                      certificateSecretName:
+                        description: |-
+                          Only for a cluster with tls.mode `Secret`: a Secret in this namespace with a `tls.crt` and `tls.key` of the role
+                          `backup`, or `restore` for a restore. Default: the token of that role in the cluster's tls.tokensSecretName.
+                        maxLength: 253
+                        pattern: ^[a-z0-9][-a-z0-9.]*$
+                        type: string
+                      env:
+                        description: Environment variables of its container, such as `HTTPS_PROXY`.
+                        items:
+                          description: EnvVar represents an environment variable present in a Container.
+                          properties:
+                            name:
+                              description: Name of the environment variable. May consist of any printable ASCII characters except '='.
+                              type: string
+                            value:
+                              description: 'Variable references $(VAR_NAME) are expanded using the previously defined environment variables in the container and any service environment variables. If a variable cannot be resolved, the reference in the input string will be unchanged. Double $$ are reduced to a single $, which allows for escaping the $(VAR_NAME) syntax: i.e. "$$(VAR_NAME)" will produce the string literal "$(VAR_NAME)". Escaped references will never be expanded, regardless of whether the variable exists or not. Defaults to "".'
+                              type: string
+                            valueFrom:
+                              description: Source for the environment variable's value. Cannot be used if value is not empty.
+                              properties:
+                                configMapKeyRef:
+                                  description: Selects a key of a ConfigMap.
+                                  properties:
+                                    key:
+                                      description: The key to select.
+                                      type: string
+                                    name:
+                                      description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                                      type: string
+                                    optional:
+                                      description: Specify whether the ConfigMap or its key must be defined
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                                fieldRef:
+                                  description: 'Selects a field of the pod: supports metadata.name, metadata.namespace, `metadata.labels[''<KEY>'']`, `metadata.annotations[''<KEY>'']`, spec.nodeName, spec.serviceAccountName, status.hostIP, status.podIP, status.podIPs.'
+                                  properties:
+                                    apiVersion:
+                                      description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                                      type: string
+                                    fieldPath:
+                                      description: Path of the field to select in the specified API version.
+                                      type: string
+                                  required:
+                                  - fieldPath
+                                  type: object
+                                fileKeyRef:
+                                  description: FileKeyRef selects a key of the env file. Requires the EnvFiles feature gate to be enabled.
+                                  properties:
+                                    key:
+                                      description: The key within the env file. An invalid key will prevent the pod from starting. The keys defined within a source may consist of any printable ASCII characters except '='. During Alpha stage of the EnvFiles feature gate, the key size is limited to 128 characters.
+                                      type: string
+                                    optional:
+                                      description: |-
+                                        Specify whether the file or its key must be defined. If the file or key does not exist, then the env var is not published. If optional is set to true and the specified key does not exist, the environment variable will not be set in the Pod's containers.
+
+                                        If optional is set to false and the specified key does not exist, an error will be returned during Pod creation.
+                                      type: boolean
+                                    path:
+                                      description: The path within the volume from which to select the file. Must be relative and may not contain the '..' path or start with '..'.
+                                      type: string
+                                    volumeName:
+                                      description: The name of the volume mount containing the env file.
+                                      type: string
+                                  required:
+                                  - key
+                                  - path
+                                  - volumeName
+                                  type: object
+                                resourceFieldRef:
+                                  description: 'Selects a resource of the container: only resources limits and requests (limits.cpu, limits.memory, limits.ephemeral-storage, requests.cpu, requests.memory and requests.ephemeral-storage) are currently supported.'
+                                  properties:
+                                    containerName:
+                                      description: 'Container name: required for volumes, optional for env vars'
+                                      type: string
+                                    divisor:
+                                      description: Specifies the output format of the exposed resources, defaults to "1"
+                                      x-kubernetes-int-or-string: true
+                                    resource:
+                                      description: 'Required: resource to select'
+                                      type: string
+                                  required:
+                                  - resource
+                                  type: object
+                                secretKeyRef:
+                                  description: Selects a key of a secret in the pod's namespace
+                                  properties:
+                                    key:
+                                      description: The key of the secret to select from.  Must be a valid secret key.
+                                      type: string
+                                    name:
+                                      description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                                      type: string
+                                    optional:
+                                      description: Specify whether the Secret or its key must be defined
+                                      type: boolean
+                                  required:
+                                  - key
+                                  - name
+                                  type: object
+                              type: object
+                          required:
+                          - name
+                          type: object
+                        maxItems: 64
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      envFrom:
+                        description: ConfigMaps and Secrets whose keys become environment variables of its container.
+                        items:
+                          description: EnvFromSource represents the source of a set of ConfigMaps or Secrets
+                          properties:
+                            configMapRef:
+                              description: The ConfigMap to select from
+                              properties:
+                                name:
+                                  description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                                  type: string
+                                optional:
+                                  description: Specify whether the ConfigMap must be defined
+                                  type: boolean
+                              required:
+                              - name
+                              type: object
+                            prefix:
+                              description: Optional text to prepend to the name of each environment variable. May consist of any printable ASCII characters except '='.
+                              type: string
+                            secretRef:
+                              description: The Secret to select from
+                              properties:
+                                name:
+                                  description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                                  type: string
+                                optional:
+                                  description: Specify whether the Secret must be defined
+                                  type: boolean
+                              required:
+                              - name
+                              type: object
+                          type: object
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                          type: string
+                        description: Labels of the Job and its pod, beside the operator's own.
+                        maxProperties: 64
+                        type: object
+                      priorityClassName:
+                        description: The priority class of its pod.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      resources:
+                        description: 'The CPU and memory of its container. Default: no requests and no limits.'
+                        properties:
+                          claims:
+                            description: |-
+                              Claims lists the names of resources, defined in spec.resourceClaims, that are used by this container.
+
+                              This field depends on the DynamicResourceAllocation feature gate.
+
+                              This field is immutable. It can only be set for containers.
+                            items:
+                              description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                              properties:
+                                name:
+                                  description: Name must match the name of one entry in pod.spec.resourceClaims of the Pod where this field is used. It makes that resource available inside a container.
+                                  type: string
+                                request:
+                                  description: Request is the name chosen for a request in the referenced claim. If empty, everything from the claim is made available, otherwise only the result of this request.
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            type: array
+                          limits:
+                            additionalProperties:
+                              description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                              x-kubernetes-int-or-string: true
+                            description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                            type: object
+                          requests:
+                            additionalProperties:
+                              description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                              x-kubernetes-int-or-string: true
+                            description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                            type: object
+                        type: object
+                      serviceAccountName:
+                        description: The ServiceAccount of its pod, for example for a workload identity. The pod gets no token for the API server.
+                        maxLength: 253
+                        pattern: ^[a-z0-9][-a-z0-9.]*$
+                        type: string
+                      timeoutSeconds:
+                        default: 86400
+                        description: After how many seconds the Job fails, with all its attempts. The default is a day.
+                        maximum: 2592000.0
+                        minimum: 10.0
+                        type: integer
+                    type: object
+                    x-kubernetes-validations:
+                    - fieldPath: .labels
+                      message: 'labels that begin with dynamo-k8s.io/ or app.kubernetes.io/ are reserved for the operator: choose other names'
+                      rule: '!has(self.labels) || self.labels.all(k, !k.startsWith(''dynamo-k8s.io/'') && !k.startsWith(''app.kubernetes.io/''))'
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .name
+                  message: 'each region needs a name of its own, and `local` is reserved: rename the region or its link'
+                  rule: self.name != 'local' && (!has(self.links) || self.links.all(l, l.name != self.name && l.name != 'local'))
               replaceAfterSeconds:
                 default: 600
                 description: |-
@@ -3393,12 +3681,14 @@ spec:
                           default: client
                           description: |-
                             What it may do. `client` (the default): read and write. `admin`: make buckets and change the ring, too.
-                            `backup`: read, list keys, export and back up. `restore`: that, and also write, import and restore.
+                            `backup`: read, list keys, export and back up. `restore`: that, and also write, import and restore. `link`:
+                            speak for another region, about the tables that are replicated.
                           enum:
                           - client
                           - admin
                           - backup
                           - restore
+                          - link
                           type: string
                       required:
                       - name
@@ -3443,8 +3733,9 @@ spec:
                     description: |-
                       With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
                       rights, and each is optional: `read`, `client` (read and write), `list` (read and list keys), `backup` (also
-                      export and back up), `restore` (also write and restore), `admin` (everything) and `metrics` (read metrics only).
-                      A key may also name the tokens' owner, as in `client.shop`. You can add and remove tokens without a restart.
+                      export and back up), `restore` (also write and restore), `admin` (everything), `link` (another region) and
+                      `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can add and remove
+                      tokens without a restart.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -3837,6 +4128,9 @@ spec:
               reason:
                 description: 'The state in one word: "settled", or the reason of the condition or wait that summary describes.'
                 maxLength: 64
+                type: string
+              region:
+                description: The region for which the operator runs a replicator. `kubectl dynamo region status` shows its links.
                 type: string
               replicas:
                 default: 0
@@ -5581,6 +5875,27 @@ spec:
                     minimum: 1.0
                     type: integer
                 type: object
+              replicas:
+                description: |-
+                  The table's other regions, among the links of the cluster's spec.region. One that you add gets a copy while the
+                  table serves. One that you remove sends its last writes, and deletes its copy. Without this key, the operator
+                  leaves the regions as they are. Declare a table in one of its regions only.
+                items:
+                  description: Another region of a table.
+                  properties:
+                    regionName:
+                      description: The region's name.
+                      maxLength: 32
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - regionName
+                  type: object
+                maxItems: 4
+                type: array
+                x-kubernetes-list-map-keys:
+                - regionName
+                x-kubernetes-list-type: map
               streamSpecification:
                 description: The table's stream of changes.
                 properties:
@@ -5755,6 +6070,11 @@ spec:
                 description: The generation of the spec that this status describes.
                 format: int64
                 type: integer
+              replicas:
+                additionalProperties:
+                  type: string
+                description: The table's other regions, each with `CREATING`, `ACTIVE`, `DELETING` or `CREATION_FAILED`.
+                type: object
               tableId:
                 description: The table's id. A table that is deleted and created again gets another one.
                 type: string

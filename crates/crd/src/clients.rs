@@ -19,6 +19,10 @@ pub struct Clients {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub service_annotations: BTreeMap<String, String>,
+    /// Whether the Services lead an application to the nodes in its own zone, while one of them is ready. Default true.
+    /// Switch it off if most applications run in one zone. It needs Kubernetes 1.31.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefer_zone: Option<bool>,
     /// The address that each node advertises to clients for direct requests, as host:port. {pod} stands for the name of
     /// the node's pod and {zone} for its zone, as in {pod}.dynamo.example.com:7400. The default address works only
     /// inside this Kubernetes cluster. Clients outside then use the Service, which costs one more hop. Changing it

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Bucket, BucketSettings, Clients, DynamoClusterStatus, DynamoDb, Maintenance, PodOverrides, Replication, Storage,
-    Tls, Zone,
+    Bucket, BucketSettings, Clients, DynamoClusterStatus, DynamoDb, Maintenance, PodOverrides, Region, Replication,
+    Storage, Tls, Zone,
     backup::Bootstrap,
     quantity::{self, QuantityError},
     rules,
@@ -186,6 +186,10 @@ pub struct DynamoClusterSpec {
     /// set `version` in the same edit or before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dynamodb: Option<DynamoDb>,
+    /// Makes the cluster a region of global tables. The operator then runs the replicator, which sends their writes to
+    /// the other regions. It needs release 0.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<Region>,
     /// Whether NetworkPolicies limit the peer port to the cluster's own nodes. Default true. The client port is always
     /// open to all pods.
     #[serde(default = "yes")]
@@ -282,6 +286,7 @@ impl Default for DynamoClusterSpec {
             slo: Slo::default(),
             clients: Clients::default(),
             dynamodb: None,
+            region: None,
             network_policies: yes(),
             service_monitor: false,
             pod_template: PodOverrides::default(),

@@ -20,6 +20,7 @@ mod maintenance;
 pub mod names;
 mod pods;
 pub mod quantity;
+mod region;
 mod replication;
 pub mod rules;
 pub mod status;
@@ -36,6 +37,7 @@ pub use definition::{backup_definitions, declared_definitions, definition, defin
 pub use dynamodb::{DynamoDb, DynamoDbService, TableLimits};
 pub use maintenance::{Maintenance, Replacement};
 pub use pods::PodOverrides;
+pub use region::{Region, RegionLink};
 pub use replication::Replication;
 pub use status::DynamoClusterStatus;
 pub use storage::{Reclaim, ReclaimPolicy, Storage, ZoneStorage};

@@ -113,6 +113,11 @@ pub fn archiver(schedule: &str) -> String {
     format!("{schedule}-archiver")
 }
 
+/// The Deployment of a cluster's replicator.
+pub fn replicator(cluster: &str) -> String {
+    format!("{cluster}-replicator")
+}
+
 /// The Job that tells the cluster that a schedule's archive has ended.
 pub fn archive_end_job(schedule: &str) -> String {
     format!("{schedule}-archive-end")

@@ -102,6 +102,8 @@ pub const ALL: &[Check] = &[
     CONTAINER_OF_OTHERS,
     VOLUMES_OF_OTHERS,
     ADVERTISED_NAMES_POD,
+    REGIONS_DIFFER,
+    LINK_IS_SECURED,
     ONE_LOCATION,
     BOOTSTRAP_IS_FOR_NEW_CLUSTERS,
     BACKUP_OR_TIME,
@@ -547,6 +549,24 @@ pub const ADVERTISED_NAMES_POD: Check = always(
     "self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')",
     "each node needs an address of its own: write it as host:port with {pod} in it, such as \
      {pod}.dynamo.example.com:7400",
+);
+
+// At the region.
+
+/// Clients sign with `local` for whichever cluster answers.
+pub const REGIONS_DIFFER: Check = always(
+    "regions differ",
+    ".name",
+    "self.name != 'local' && (!has(self.links) || self.links.all(l, l.name != self.name && l.name != 'local'))",
+    "each region needs a name of its own, and `local` is reserved: rename the region or its link",
+);
+
+/// A forgotten field must not send items unencrypted.
+pub const LINK_IS_SECURED: Check = always(
+    "link is secured",
+    ".secretName",
+    "has(self.secretName) != (has(self.plaintext) && self.plaintext)",
+    "a link needs either credentials or plaintext: set secretName, or plaintext: true if that cluster has no TLS",
 );
 
 #[cfg(test)]

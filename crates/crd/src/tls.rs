@@ -42,8 +42,9 @@ pub struct Tls {
     pub client_auth: ClientAuth,
     /// With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
     /// rights, and each is optional: `read`, `client` (read and write), `list` (read and list keys), `backup` (also
-    /// export and back up), `restore` (also write and restore), `admin` (everything) and `metrics` (read metrics only).
-    /// A key may also name the tokens' owner, as in `client.shop`. You can add and remove tokens without a restart.
+    /// export and back up), `restore` (also write and restore), `admin` (everything), `link` (another region) and
+    /// `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can add and remove
+    /// tokens without a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tokens_secret_name: Option<String>,
@@ -82,7 +83,8 @@ pub struct TlsClient {
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// What it may do. `client` (the default): read and write. `admin`: make buckets and change the ring, too.
-    /// `backup`: read, list keys, export and back up. `restore`: that, and also write, import and restore.
+    /// `backup`: read, list keys, export and back up. `restore`: that, and also write, import and restore. `link`:
+    /// speak for another region, about the tables that are replicated.
     #[serde(default)]
     pub role: ClientRole,
 }
@@ -100,6 +102,8 @@ pub enum ClientRole {
     Backup,
     /// Write, import and restore, too.
     Restore,
+    /// Speak for another region.
+    Link,
 }
 
 impl ClientRole {
@@ -110,6 +114,7 @@ impl ClientRole {
             Self::Admin => "admin",
             Self::Backup => "backup",
             Self::Restore => "restore",
+            Self::Link => "link",
         }
     }
 }

@@ -27,7 +27,7 @@ Exit codes:
 /// The commands, by what people come for.
 const GROUPS: &help::Groups = &[
     ("See what a cluster does", &["status", "why", "plan", "nodes", "ring", "tasks", "hot", "console", "bench"]),
-    ("Use DynamoDB tables", &["table", "sql", "watch", "tables", "keys"]),
+    ("Use DynamoDB tables", &["table", "sql", "watch", "region", "tables", "keys"]),
     ("Read and write one item or key", &["get", "put", "delete"]),
     ("Use buckets", &["bucket", "list"]),
     ("Move and protect data", &["backup", "backups", "import", "export"]),
@@ -233,6 +233,12 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Adds, compares and removes the regions of global tables (`dynamo region`)
+    #[command(disable_help_flag = true)]
+    Region {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Prints a table's changes (`dynamo watch`)
     #[command(disable_help_flag = true)]
     Watch {
@@ -307,8 +313,9 @@ pub enum Command {
 const WITH_VALUE: [&str; 6] = ["-n", "--namespace", "-c", "--cluster", "--context", "--kubeconfig"];
 /// Commands that are passed on to `dynamo`. All words after them belong to `dynamo`, even if this program has a flag
 /// of the same name.
-const PASSED: [&str; 17] = [
+const PASSED: [&str; 18] = [
     "table",
+    "region",
     "sql",
     "watch",
     "ring",
@@ -344,6 +351,7 @@ impl Cli {
             Command::Ring { arguments }
             | Command::Table { arguments }
             | Command::Sql { arguments }
+            | Command::Region { arguments }
             | Command::Watch { arguments }
             | Command::Nodes { arguments }
             | Command::Tasks { arguments }

@@ -86,6 +86,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Forward { port } => forward::until_interrupted(&target, port).await?,
         Command::Ring { arguments } => return pass::run(&target, "ring", &arguments).await,
         Command::Table { arguments } => return pass::run(&target, "table", &arguments).await,
+        Command::Region { arguments } => return pass::run(&target, "region", &arguments).await,
         Command::Sql { arguments } => return pass::run(&target, "sql", &arguments).await,
         Command::Watch { arguments } => return pass::run(&target, "watch", &arguments).await,
         Command::Get { arguments } => return pass::run(&target, "get", &arguments).await,

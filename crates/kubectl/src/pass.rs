@@ -49,6 +49,7 @@ fn uses_the_api(command: &str, arguments: &[OsString]) -> bool {
         arguments.iter().any(|word| word == "--table" || word.as_encoded_bytes().starts_with(b"--table="));
     ["console", "table", "sql"].contains(&command)
         || ["get", "put", "delete", "bench"].contains(&command) && names_table
+        || command == "region" && arguments.first().is_some_and(|word| word == "add" || word == "remove") && names_table
 }
 
 /// Whether an environment variable is set. An empty one counts as not set, as in `dynamo`.

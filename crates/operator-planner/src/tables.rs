@@ -9,6 +9,7 @@
 //!   has declared it for [`GRACE_S`].
 //! - Another resource takes over from one that is being deleted, as if it adopted the table.
 //! - Adopting a table removes nothing from it.
+//! - A table with other regions is created only if none of them has it. One that they have brought back is adopted.
 //! - Items that a restore has rescued from their TTL stay until a user releases them.
 
 use std::{
@@ -62,6 +63,8 @@ pub struct Definition {
     pub tags: BTreeMap<String, String>,
     /// Whether the table is protected from deletion.
     pub protected: bool,
+    /// The other regions. `None`: they stay as they are.
+    pub replicas: Option<BTreeSet<String>>,
 }
 
 /// A DynamoTable.
@@ -81,6 +84,8 @@ pub struct Declared {
     pub is_deleted: bool,
     /// Set while the table may have items that were rescued from their TTL: the annotation that releases them.
     pub ttl_held_until: Option<String>,
+    /// Those of its other regions that have never told the cluster their tables.
+    pub unheard: Vec<String>,
     /// The table that it asks for.
     pub wanted: Definition,
 }
@@ -96,6 +101,12 @@ pub struct Found {
     pub status: String,
     /// The global indexes that do not serve yet.
     pub filling: Vec<String>,
+    /// The other regions that are being added or removed.
+    pub moving: Vec<String>,
+    /// Those of them that are being removed.
+    pub leaving: Vec<String>,
+    /// Why a region could not be added.
+    pub failure: Option<String>,
 }
 
 /// One call to the cluster.
@@ -116,6 +127,8 @@ pub enum Change {
     RemoveIndex(String),
     AddIndex(String),
     SetRecovery(Option<u64>),
+    RemoveReplica(String),
+    AddReplica(String),
 }
 
 /// Why a table is not as its spec says.
@@ -132,6 +145,9 @@ pub enum Hold {
     StillDeclared { other: String },
     Updating { status: String },
     Backfilling { indexes: Vec<String> },
+    LinkMissing { regions: Vec<String> },
+    Replicating { regions: Vec<String> },
+    ReplicaFailed { why: String },
 }
 
 /// What to do about a table.
@@ -191,12 +207,20 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
     if let Some(other) = manager.filter(|manager| **manager != declared.name) {
         return Next::Wait(Hold::Conflict { other: other.clone() });
     }
-    let Some(found) = found else { return Next::Make(Change::Create) };
+    let Some(found) = found else {
+        // A cluster that was built again gets the table from its other regions. An empty one would be in their way.
+        return match declared.unheard.clone() {
+            regions if regions.is_empty() => Next::Make(Change::Create),
+            regions => Next::Wait(Hold::LinkMissing { regions }),
+        };
+    };
     let (wanted, has, is_own) = (&declared.wanted, &found.definition, owner == Some(&declared.name));
     if found.status != "ACTIVE" {
         return Next::Wait(Hold::Updating { status: found.status.clone() });
     }
-    if !is_own && !declared.adopts && !inherits {
+    let is_global = |table: &Definition| table.replicas.as_ref().is_some_and(|regions| !regions.is_empty());
+    let has_come_back = owner.is_none() && is_global(wanted) && is_global(has);
+    if !is_own && !declared.adopts && !inherits && !has_come_back {
         return Next::Wait(Hold::TableExists);
     }
     if wanted.keys != has.keys || wanted.local != has.local {
@@ -209,8 +233,15 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
     }
     let held = declared.ttl_held_until.clone().filter(|_| wanted.ttl.is_some() && has.ttl.is_none());
     changes.retain(|change| held.is_none() || !matches!(change, Change::StartTtl(_)));
+    changes.retain(|change| match change {
+        Change::AddReplica(_) => found.moving.is_empty(),
+        Change::RemoveReplica(region) => !found.leaving.contains(region),
+        _ => true,
+    });
     match (changes.into_iter().next(), held) {
         (Some(change), _) => Next::Make(change),
+        _ if let Some(why) = found.failure.clone() => Next::Wait(Hold::ReplicaFailed { why }),
+        _ if !found.moving.is_empty() => Next::Wait(Hold::Replicating { regions: found.moving.clone() }),
         _ if !found.filling.is_empty() => Next::Wait(Hold::Backfilling { indexes: found.filling.clone() }),
         (None, Some(annotation)) => Next::Wait(Hold::TtlHeld { resource: declared.name.clone(), annotation }),
         (None, None) => Next::Ready,
@@ -241,6 +272,10 @@ fn changes(wanted: &Definition, has: &Definition) -> Vec<Change> {
     };
     all.extend(only_in(has, wanted).into_iter().map(Change::RemoveIndex));
     all.extend(only_in(wanted, has).into_iter().map(Change::AddIndex));
+    if let (Some(wanted), Some(has)) = (&wanted.replicas, &has.replicas) {
+        all.extend(has.difference(wanted).cloned().map(Change::RemoveReplica));
+        all.extend(wanted.difference(has).cloned().map(Change::AddReplica));
+    }
     all.extend((wanted.recovery_days != has.recovery_days).then_some(Change::SetRecovery(wanted.recovery_days)));
     all
 }
@@ -250,6 +285,7 @@ impl Change {
         match self {
             Change::SetRecovery(days) => *days < has.recovery_days,
             Change::Protect(is_on) => !is_on,
+            Change::RemoveReplica(_) => true,
             _ => matches!(self, Change::Untag(_) | Change::EndTtl(_) | Change::EndStream | Change::RemoveIndex(_)),
         }
     }
@@ -276,6 +312,8 @@ impl fmt::Display for Change {
             Change::AddIndex(name) => write!(f, "add the index {name}"),
             Change::SetRecovery(None) => f.write_str("switch recovery off"),
             Change::SetRecovery(Some(days)) => write!(f, "keep {days} days for recovery"),
+            Change::RemoveReplica(region) => write!(f, "delete the table's copy in {region}"),
+            Change::AddReplica(region) => write!(f, "copy the table to {region}"),
         }
     }
 }
@@ -330,6 +368,20 @@ impl fmt::Display for Hold {
             ),
             Hold::Updating { status } => write!(f, "waiting while the table is {status}"),
             Hold::Backfilling { indexes } => write!(f, "the table serves while the nodes fill {}", listed(indexes)),
+            Hold::LinkMissing { regions } => write!(
+                f,
+                "the table is not created yet, because {} may have it: link the regions in spec.region of both \
+                 clusters, and see `kubectl dynamo region status`",
+                listed(regions)
+            ),
+            Hold::Replicating { regions } => write!(
+                f,
+                "the table serves while its replicas in {} change: `kubectl dynamo region status` shows how far",
+                listed(regions)
+            ),
+            Hold::ReplicaFailed { why } => {
+                write!(f, "{why}. Then remove the region from spec.replicas, and add it again")
+            }
         }
     }
 }

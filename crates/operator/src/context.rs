@@ -46,6 +46,8 @@ pub struct Context {
     pub clock: Clock,
     /// Whether the API server knows the Prometheus operator's ServiceMonitor.
     pub service_monitors: AtomicBool,
+    /// Whether it knows a Service's `trafficDistribution`.
+    pub traffic_distribution: AtomicBool,
     /// What is remembered of each cluster. Losing it is safe.
     pub memories: Memories,
 }
@@ -71,6 +73,7 @@ impl Context {
             rings,
             clock,
             service_monitors,
+            traffic_distribution: AtomicBool::new(false),
             memories,
         }
     }
@@ -95,6 +98,10 @@ impl Context {
 
     /// Finds out which optional kinds the API server knows.
     pub async fn look_for_kinds(&self) {
+        if let Ok(version) = self.client.apiserver_version().await {
+            let minor = version.minor.trim_end_matches('+').parse::<u32>();
+            self.traffic_distribution.store(minor.is_ok_and(|minor| minor >= 31), Ordering::Relaxed);
+        }
         let served = match self.client.list_api_group_resources("monitoring.coreos.com/v1").await {
             Ok(list) => list.resources.iter().any(|resource| resource.kind == "ServiceMonitor"),
             Err(kube::Error::Api(status)) if status.is_not_found() => false,

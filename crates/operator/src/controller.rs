@@ -18,7 +18,7 @@ use kube::{
     },
 };
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     act::{self, ActError, Done, right_that_lacks},
@@ -30,6 +30,7 @@ use crate::{
     declared,
     metrics::{self, Ended},
     observe::{self, ObserveError, Seen},
+    render::Basis,
     report,
     rivals::{Rivals, Signed, Verdict},
     status::Trouble,
@@ -74,12 +75,14 @@ pub enum TendError {
 
 /// Tends all clusters until it is dropped.
 pub async fn run(context: Arc<Context>, mut watches: Watches) {
+    // Otherwise each start would take a field from the Services, and give it back.
+    timeout(WAITING, context.look_for_kinds()).await.ok();
     let queues = watches.queues().into_iter().map(|queue| tend_all(&context, queue).boxed());
     let mut outcomes = stream::select_all(queues);
     let kinds = async {
         loop {
-            context.look_for_kinds().await;
             sleep(KINDS).await;
+            context.look_for_kinds().await;
         }
     };
     tokio::select! {
@@ -274,7 +277,11 @@ async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (boo
     if matches!(mended, Ok(true)) {
         context.memories.rivals(cluster, Rivals::told);
     }
-    let basis = seen.basis(cluster, context.service_monitors.load(Ordering::Relaxed));
+    let basis = Basis {
+        service_monitors: context.service_monitors.load(Ordering::Relaxed),
+        traffic_distribution: context.traffic_distribution.load(Ordering::Relaxed),
+        ..seen.basis(cluster)
+    };
     let applied = apply::beside(&context.client, &context.caches, &basis).await;
     tracing::trace!(changed = ?applied.changed, "applied");
     let pods_may_come = applied.pods_may_come && mended.is_ok();

@@ -40,6 +40,8 @@ pub async fn looked(
     troubles.extend(losses::tend(context, cluster, seen).boxed().await.err());
     let restore = restore::tend(context, cluster, seen, plan).boxed().await;
     troubles.extend(restore.as_ref().and_then(State::trouble));
+    let (region, hindrance) = crate::backups::replicator::tend(context, cluster, seen).boxed().await;
+    troubles.extend(hindrance);
     // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
     if cluster.spec.buckets.is_empty() {
         there = Some(BTreeSet::new());
@@ -74,6 +76,7 @@ pub async fn looked(
         volume_bytes: volume_bytes(seen),
         wall_s,
     });
+    status.region = region;
     told.extend(restore.and_then(|restore| restore.report(cluster, &mut status, wall_s)));
     status::sum_up(cluster, &mut status, Some(plan), wall_s);
     finish(context, cluster, &status, seen.observed.slot.current.as_ref().map(|slot| &slot.work), told).await

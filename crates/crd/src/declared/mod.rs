@@ -8,7 +8,7 @@ pub use access_key::{DynamoAccessKey, DynamoAccessKeySpec, DynamoAccessKeyStatus
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use table::{
     AttributeDefinition, DynamoTable, DynamoTableSpec, DynamoTableStatus, IndexStatus, KeySchemaElement, KeyType,
-    OnDemandThroughput, PointInTimeRecovery, Projection, ProjectionType, SecondaryIndex, StreamSpecification,
+    OnDemandThroughput, PointInTimeRecovery, Projection, ProjectionType, Replica, SecondaryIndex, StreamSpecification,
     StreamViewType, Tag, TimeToLive,
 };
 
@@ -27,6 +27,6 @@ pub const ROTATED: &str = "Rotated";
 
 /// Whether a condition reports a problem that does not pass by itself.
 pub fn needs_a_person(condition: &Condition) -> bool {
-    let passing = ["Updating", "Backfilling", "Loading", "Overlap", "GracePeriod", "StillDeclared"];
+    let passing = ["Updating", "Backfilling", "Replicating", "Loading", "Overlap", "GracePeriod", "StillDeclared"];
     condition.status == "False" && !passing.contains(&condition.reason.as_str())
 }

@@ -1,5 +1,7 @@
 //! The resource `DynamoTable`. Its fields have the names of DynamoDB's API, with a small first letter.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema, ResourceExt};
 use schemars::JsonSchema;
@@ -82,6 +84,13 @@ pub struct DynamoTableSpec {
     /// cluster has dynamodb.tableLimits. A provisioned table is changed to pay per request for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_demand_throughput: Option<OnDemandThroughput>,
+    /// The table's other regions, among the links of the cluster's spec.region. One that you add gets a copy while the
+    /// table serves. One that you remove sends its last writes, and deletes its copy. Without this key, the operator
+    /// leaves the regions as they are. Declare a table in one of its regions only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["regionName".into()]))]
+    pub replicas: Option<Vec<Replica>>,
     /// The table's tags. The operator adds the tag dynamo-k8s.io/resource, and removes all others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 49))]
@@ -241,6 +250,15 @@ pub struct PointInTimeRecovery {
     pub recovery_period_in_days: u32,
 }
 
+/// Another region of a table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Replica {
+    /// The region's name.
+    #[schemars(length(max = 32), regex(pattern = crate::region::NAME))]
+    pub region_name: String,
+}
+
 /// A tag of a table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = rules::TAG_OF_OTHERS)]
@@ -289,6 +307,9 @@ pub struct DynamoTableStatus {
     /// While indexes are filled: an estimate of the share that is done, such as 40%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backfill: Option<String>,
+    /// The table's other regions, each with `CREATING`, `ACTIVE`, `DELETING` or `CREATION_FAILED`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replicas: BTreeMap<String, String>,
 }
 
 /// A global index that exists.

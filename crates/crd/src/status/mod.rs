@@ -108,6 +108,9 @@ pub struct DynamoClusterStatus {
     /// Certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
+    /// The region for which the operator runs a replicator. `kubectl dynamo region status` shows its links.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
     /// The names of the spec's buckets that exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]

@@ -352,6 +352,12 @@ fn images() -> Vec<Case> {
             .breaks(TABLE_LIMITS_NEED_THEIR_RELEASE),
         new("limits", json!({ "version": "0.4.0", "dynamodb": { "tableLimits": "All" } }))
             .keeps(&[TABLE_LIMITS_NEED_THEIR_RELEASE]),
+        new("a link to itself", json!({ "region": { "name": "eu", "links": [link("eu", "secretName", json!("s"))] } }))
+            .breaks(REGIONS_DIFFER),
+        new("an open link", json!({ "region": { "name": "eu", "links": [link("us", "plaintext", json!(false))] } }))
+            .breaks(LINK_IS_SECURED),
+        new("a region", json!({ "region": { "name": "eu", "links": [link("us", "secretName", json!("s"))] } }))
+            .keeps(&[REGIONS_DIFFER, LINK_IS_SECURED]),
         new("the engine", json!({ "config": { "storage.engine": "memory" } })).breaks(CONFIG_OF_OTHERS),
         change(
             "the durability in other words, where there was no key",
@@ -581,6 +587,10 @@ fn edits() -> Vec<Case> {
             }),
         ),
     ]
+}
+
+fn link(name: &str, key: &str, value: Value) -> Value {
+    json!({ "name": name, "endpoint": "us.example.com:7400", key: value })
 }
 
 #[cfg(test)]

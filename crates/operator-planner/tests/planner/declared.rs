@@ -36,12 +36,13 @@ fn declared(wanted: Definition) -> Declared {
         adopts: false,
         is_deleted: false,
         ttl_held_until: None,
+        unheard: vec![],
         wanted,
     }
 }
 
 fn found(definition: Definition, owner: Option<&str>) -> Found {
-    Found { definition, owner: owner.map(str::to_owned), status: "ACTIVE".into(), filling: vec![] }
+    Found { definition, owner: owner.map(str::to_owned), status: "ACTIVE".into(), ..Found::default() }
 }
 
 /// Makes a change as the API would, and panics where that refuses.
@@ -58,7 +59,9 @@ fn make(change: Change, wanted: &Definition, has: &mut Definition) {
         Change::RemoveIndex(name) => assert_ne!(has.global.remove(&name).as_ref(), wanted.global.get(&name)),
         Change::AddIndex(name) => assert_eq!(has.global.insert(name.clone(), wanted.global[&name].clone()), None),
         Change::SetRecovery(days) => has.recovery_days = days,
-        Change::Create | Change::Adopt | Change::Delete => panic!("{change}"),
+        Change::Create | Change::Adopt | Change::Delete | Change::AddReplica(_) | Change::RemoveReplica(_) => {
+            panic!("{change}")
+        }
     }
 }
 
@@ -177,4 +180,24 @@ fn a_rotation_takes_its_steps_in_order_and_the_next_one_waits_for_it() {
     assert_eq!(step(None, Some(0), None), KeyStep::FindPods);
     assert_eq!(step(None, Some(0), Some(web.clone())), KeyStep::AwaitPods(web));
     assert_eq!(step(None, Some(0), Some(vec![])), KeyStep::Revoke);
+}
+
+#[test]
+fn a_global_table_waits_for_its_regions_and_gets_them_one_by_one() {
+    let with = |regions: &[&str]| Definition {
+        replicas: Some(regions.iter().map(|region| (*region).to_owned()).collect()),
+        ..Definition::default()
+    };
+    let (wants, regions) = (declared(with(&["ap", "us"])), vec!["us".to_owned()]);
+    let cut_off = Declared { unheard: regions.clone(), ..wants.clone() };
+    assert_eq!(next(&cut_off, None), Next::Wait(Hold::LinkMissing { regions: regions.clone() }));
+    let own = |regions: &[&str]| found(with(regions), Some(&wants.name));
+    assert_eq!(next(&wants, Some(&own(&["us"]))), Next::Make(Change::AddReplica("ap".into())));
+    let copying = Found { moving: regions.clone(), ..own(&["us"]) };
+    assert_eq!(next(&wants, Some(&copying)), Next::Wait(Hold::Replicating { regions }));
+    assert_eq!(next(&declared(with(&[])), Some(&copying)), Next::Make(Change::RemoveReplica("us".into())));
+    assert_eq!(next(&declared(Definition::default()), Some(&own(&["us"]))), Next::Ready, "the key is left out");
+
+    assert_eq!(next(&wants, Some(&found(with(&["us"]), None))), Next::Make(Change::Adopt), "it has come back");
+    assert_eq!(next(&wants, Some(&found(with(&[]), None))), Next::Wait(Hold::TableExists));
 }

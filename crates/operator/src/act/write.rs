@@ -61,7 +61,7 @@ impl<'a> Writer<'a> {
     }
 
     pub fn basis(&self) -> Basis<'a> {
-        self.seen.basis(self.cluster, false)
+        self.seen.basis(self.cluster)
     }
 
     pub fn api<K: Written>(&self) -> Api<K> {

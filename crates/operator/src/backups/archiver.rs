@@ -5,27 +5,19 @@
 
 use dynamo_crd::{DynamoBackupSchedule, DynamoCluster, backup::condition::ARCHIVING, names};
 use dynamo_operator_planner::Archiver;
-use k8s_openapi::{
-    api::{apps::v1::Deployment, core::v1::Pod},
-    apimachinery::pkg::apis::meta::v1::Condition,
-};
+use k8s_openapi::{api::apps::v1::Deployment, apimachinery::pkg::apis::meta::v1::Condition};
 use kube::{ResourceExt, api::PostParams};
 
 use super::{
-    api, cluster_of, created_s, credentials, delete, is_owned_by, jobs, name_is_taken,
+    api, cluster_of, credentials, delete,
+    deployment::{self, Health, pod_hash},
+    is_owned_by, jobs, name_is_taken,
     progress::{self, Progress},
-    seconds, single,
+    single,
     status::{self, Conditions},
     trouble, unless_stale,
 };
-use crate::{
-    context::Context,
-    render::job::{ANNOTATION_POD, Task},
-    status::Trouble,
-};
-
-/// An archiver that has failed counts as running again after this time.
-const PROOF_S: u64 = 30;
+use crate::{context::Context, render::job::Task, status::Trouble};
 
 /// What a schedule's archiver does.
 pub(super) enum State {
@@ -48,9 +40,8 @@ pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> 
         Some(Task::archive(schedule, (cluster, called), image, continues))
     });
     let wanted = task.as_ref().filter(|_| spec.archive.is_some() && rival.is_none()).map(Task::deployment);
-    let pod_of = |deployment: &Deployment| deployment.annotations().get(ANNOTATION_POD).cloned();
     let is_outdated =
-        |found: &Deployment| is_owned_by(found, schedule) && pod_of(found) != wanted.as_ref().and_then(pod_of);
+        |found: &Deployment| is_owned_by(found, schedule) && pod_hash(found) != wanted.as_ref().and_then(pod_hash);
     let found = match api::<Deployment>(context, schedule).get_opt(&name).await? {
         Some(found) if jobs::is_orphan(&found) || is_outdated(&found) => {
             delete(context, &found).await?;
@@ -102,7 +93,7 @@ async fn run(
     wanted: &Deployment,
     found: Option<Deployment>,
 ) -> Result<State, Trouble> {
-    let (name, now_s) = (&task.name, context.clock.now_s());
+    let name = &task.name;
     let starting = State::Waiting(trouble("Starting", format!("waiting for the pod of Deployment {name} to start")));
     let Some(deployment) = found else {
         jobs::check(context, task).await?;
@@ -116,27 +107,13 @@ async fn run(
         return Ok(starting);
     };
     credentials::keep(context, task, &deployment).await?;
-    let pods = jobs::pods(context, &deployment, name).await?.into_iter();
-    let pod = pods.filter(|pod| pod.metadata.deletion_timestamp.is_none()).max_by_key(Pod::creation_timestamp);
-    let container = pod.as_ref().and_then(progress::container);
-    let running = container.and_then(|container| container.state.as_ref()?.running.as_ref());
-    let is_proven = running.is_some_and(|running| running.started_at.as_ref().map_or(0, seconds) + PROOF_S <= now_s);
-    let failure = container.and_then(|it| it.state.iter().chain(&it.last_state).find_map(|it| it.terminated.as_ref()));
-    if let Some(failure) = failure.filter(|_| !is_proven) {
-        let error = single::with_advice(&progress::error(failure));
-        return Err(trouble("ArchiverFailed", format!("the archiver has failed, and is started again: {error}")));
-    }
-    if running.is_some() {
-        return Ok(State::Running);
-    }
-    if now_s < pod.as_ref().map_or(created_s(&deployment), created_s) + jobs::START_S {
-        return Ok(starting);
-    }
-    let conditions = deployment.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-    let refused = conditions.iter().find(|it| it.type_ == "ReplicaFailure").and_then(|it| it.message.clone());
-    match refused.or(jobs::hindrance(context, &deployment, pod.as_ref()).await?) {
-        Some(why) => Err(trouble("PodNotStarted", format!("the pod of Deployment {name} does not start: {why}"))),
-        None => Ok(starting),
+    match deployment::health(context, &deployment).await? {
+        Health::Starting => Ok(starting),
+        Health::Running => Ok(State::Running),
+        Health::Failed(error) => {
+            let error = single::with_advice(&error);
+            Err(trouble("ArchiverFailed", format!("the archiver has failed, and is started again: {error}")))
+        }
     }
 }
 

@@ -6,11 +6,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{DynamoCluster, TlsClient, TlsMode, names};
-use k8s_openapi::{
-    ByteString,
-    api::{batch::v1::Job, core::v1::Secret},
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
-};
+use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{ResourceExt, api::PostParams};
 use serde_json::json;
 
@@ -60,10 +56,10 @@ pub(super) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) ->
     unless_stale(written).map(drop)
 }
 
-/// Deletes the Secret of a Job that has ended.
-pub(super) async fn remove(context: &Context, job: &Job) -> Result<(), Trouble> {
-    match api::<Secret>(context, job).get_opt(&secret_name(&job.name_any())).await? {
-        Some(secret) if is_owned_by(&secret, job) => delete(context, &secret).await,
+/// Deletes the Secret of a task that has ended.
+pub(super) async fn remove(context: &Context, owner: &impl Kind, task: &str) -> Result<(), Trouble> {
+    match api::<Secret>(context, owner).get_opt(&secret_name(task)).await? {
+        Some(secret) if is_owned_by(&secret, owner) => delete(context, &secret).await,
         _ => Ok(()),
     }
 }
@@ -116,7 +112,7 @@ async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, Trouble> {
     } else {
         let message = format!(
             "with tls.mode Secret the operator can't sign for the Job: name a Secret with a certificate for the URI {} \
-             in job.certificateSecretName",
+             in the certificateSecretName of its settings",
             crate::authority::uri(&task.called, role, "job")
         );
         return Err(trouble("NoCredentials", message));

@@ -73,12 +73,16 @@ pub(super) fn has_ended(pod: &Pod) -> bool {
 }
 
 /// Refuses an image whose tag shows that it is too old. With any other tag, the Job finds that out.
-fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
+pub(super) fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
     let is = |release: &str| tag_of(&task.image).is_some_and(|tag| tag.trim_start_matches('v').starts_with(release));
+    if task.location.is_none() && ["0.1.", "0.2.", "0.3."].into_iter().any(is) {
+        let message = "regions need release 0.4, so nothing is replicated: set the cluster's version to 0.4.0 or later";
+        return Err(trouble("NodesTooOld", message));
+    }
     if is("0.1.") {
         return Err(trouble("NodesTooOld", "release 0.1 has no backups: set the cluster's version to 0.2.0 or later"));
     }
-    if is("0.2.") && task.location.s3.as_ref().is_some_and(|s3| s3.is_virtual_hosted() || s3.kms_key.is_some()) {
+    if is("0.2.") && task.s3().is_some_and(|s3| s3.is_virtual_hosted() || s3.kms_key.is_some()) {
         return Err(trouble("NodesTooOld", progress::LACKS_S3_FLAGS));
     }
     if is("0.2.") && task.uses_archive() {
@@ -93,7 +97,7 @@ fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
 }
 
 async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Trouble> {
-    if let Some(s3) = &task.location.s3 {
+    if let Some(s3) = task.s3() {
         let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
         let job = task.settings;
         if let Some(name) = s3.credentials_secret() {
@@ -107,7 +111,7 @@ async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Troubl
             credentials::entries(context, task.cluster, name, &["ca.crt"]).await?;
         }
     }
-    if let Some(volume) = &task.location.volume
+    if let Some(volume) = task.location.and_then(|location| location.volume.as_ref())
         && api::<PersistentVolumeClaim>(context, task.cluster).get_opt(&volume.claim_name).await?.is_none()
     {
         let message = format!("PersistentVolumeClaim {} does not exist: create it", volume.claim_name);
@@ -122,7 +126,7 @@ pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Tro
     pods.retain(|pod| is_owned_by(pod, job));
     pods.sort_by_key(|pod| Reverse(pod.creation_timestamp()));
     if progress::has_ended(job) {
-        credentials::remove(context, job).await?;
+        credentials::remove(context, job, &job.name_any()).await?;
     }
     let progress = progress::of(job, &pods);
     let is_late = context.clock.now_s() >= pods.first().map_or(created_s(job), created_s) + START_S;

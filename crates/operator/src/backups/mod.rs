@@ -5,6 +5,7 @@
 //! depend on it, so clusters are tended while these kinds or their rights are not installed.
 //!
 //! - `single`, `schedule`, `archiver`, `drill`, `restore`: one reconciliation of each.
+//! - `replicator`: the same for a region's replicator, which runs as the archiver does. `deployment` follows both.
 //! - [`calendar`]: cron expressions and time zones.
 //! - `jobs`: starts, supplies and stops a Job. `progress` reads its state, and `credentials` makes its Secret.
 //! - `status`, `gauges`: what people see.
@@ -12,10 +13,12 @@
 pub(crate) mod archiver;
 pub mod calendar;
 mod credentials;
+mod deployment;
 mod drill;
 pub(crate) mod gauges;
 mod jobs;
 mod progress;
+pub(crate) mod replicator;
 pub mod restore;
 mod schedule;
 mod single;

@@ -147,7 +147,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan:
 }
 
 async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, Trouble> {
-    let (name, basis) = (cluster.name_any(), seen.basis(cluster, false));
+    let (name, basis) = (cluster.name_any(), seen.basis(cluster));
     let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &basis));
     let job = jobs::find(context, cluster, &names::restore_job(&name)).await?;
     let view = match (&job, &task) {
@@ -204,7 +204,7 @@ async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> R
     }
     let progress = jobs::follow(context, job).await?;
     if let (Progress::Succeeded(result), Some(founders)) = (&progress, &seen.objects.founders) {
-        let (source, disabled_ttl) = (task.location.to_string(), disables_ttl(task.cluster));
+        let (source, disabled_ttl) = (task.place(), disables_ttl(task.cluster));
         let done = Done { source, result: result.clone(), disabled_ttl };
         let mut founders = ConfigMap::clone(founders);
         let text = serde_json::to_string(&done).expect("plain data can be written");

@@ -94,7 +94,7 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
         );
         return Ok(Progress::Waiting(trouble("PossibleLoss", message)));
     }
-    let (place, all) = (task.location.to_string(), ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup")));
+    let (place, all) = (task.place(), ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup")));
     let writes_there =
         |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&place);
     if let Some(other) = api::<Job>(context, backup).list(&all).await?.into_iter().find(writes_there) {

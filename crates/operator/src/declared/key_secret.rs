@@ -96,13 +96,14 @@ fn data(
     let connection = context.caches.secrets.get(&namespace, &name).map(|secret| secret.data()).unwrap_or_default();
     let waits = || trouble("ClusterNotReady", format!("waiting until Secret {name} has the API's endpoint"));
     let endpoint = connection.get(DYNAMODB_ENDPOINT).ok_or_else(waits)?;
+    let region = cluster.spec.region.as_ref().map_or("us-east-1", |region| &region.name);
     let mut data = vec![
         (ID, pair.id.as_str()),
         (SECRET, &pair.secret),
         ("AWS_ENDPOINT_URL_DYNAMODB", endpoint),
         ("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", endpoint),
-        ("AWS_REGION", "us-east-1"),
-        ("AWS_DEFAULT_REGION", "us-east-1"),
+        ("AWS_REGION", region),
+        ("AWS_DEFAULT_REGION", region),
         // Retries get past a lost node.
         ("AWS_RETRY_MODE", "standard"),
         ("AWS_MAX_ATTEMPTS", "10"),

@@ -89,8 +89,14 @@ async fn advance(
         adopts: table.spec.adopt,
         is_deleted,
         ttl_held_until: release.as_ref().map(|value| format!("{ANNOTATION_RESUME_TTL}={value}")),
+        unheard: Vec::new(),
         wanted: table_api::wanted(table),
     };
+    // Before the description: a region that has been heard has brought its tables.
+    if let Some(regions) = declared.wanted.replicas.as_ref().filter(|regions| !regions.is_empty() && !is_deleted) {
+        let peers = nodes.peers().await?;
+        declared.unheard.extend(regions.iter().filter(|region| !peers.contains(region)).cloned());
+    }
     for _ in 0..CHANGES_MAX {
         let description = table_api::describe(&nodes, &table.table_name()).await?;
         let found = description.as_ref().map(table_api::found);
@@ -217,7 +223,8 @@ fn report(description: &Value, status: &mut DynamoTableStatus) {
     }
     status.latest_stream_arn = description["LatestStreamArn"].as_str().map(str::to_owned);
     status.global_secondary_indexes = list(&description["GlobalSecondaryIndexes"]).map(index).collect();
-    status.backfill = None;
+    let replica = |its: &Value| (text(&its["RegionName"]), text(&its["ReplicaStatus"]));
+    (status.backfill, status.replicas) = (None, list(&description["Replicas"]).map(replica).collect());
 }
 
 /// The share of the items that are copied into these indexes. The nodes report none left before they begin, too.

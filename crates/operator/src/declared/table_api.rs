@@ -46,7 +46,15 @@ pub(super) async fn describe(nodes: &Nodes<'_>, name: &str) -> Result<Option<Val
 pub(super) fn found(description: &Value) -> Found {
     let mut definition = definition(description);
     let filling = list(&description["GlobalSecondaryIndexes"]).filter(|index| index["IndexStatus"] == "CREATING");
+    let replicas = |statuses: &'static [&str]| {
+        list(&description["Replicas"]).filter(move |its| statuses.iter().any(|status| its["ReplicaStatus"] == *status))
+    };
+    let regions = |statuses| replicas(statuses).map(|replica| text(&replica["RegionName"])).collect();
+    definition.replicas.get_or_insert_default();
     Found {
+        moving: regions(&["CREATING", "DELETING"]),
+        leaving: regions(&["DELETING"]),
+        failure: replicas(&["CREATION_FAILED"]).next().map(|replica| text(&replica["ReplicaStatusDescription"])),
         owner: definition.tags.remove(TAG_RESOURCE),
         definition,
         status: text(&description["TableStatus"]),
@@ -108,6 +116,8 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) ->
             let attributes = attributes_of([&index].into_iter(), &spec);
             update(json!({"AttributeDefinitions": attributes, "GlobalSecondaryIndexUpdates": [{"Create": index}]}))
         }
+        Change::RemoveReplica(region) => update(json!({"ReplicaUpdates": [{"Delete": {"RegionName": region}}]})),
+        Change::AddReplica(region) => update(json!({"ReplicaUpdates": [{"Create": {"RegionName": region}}]})),
         Change::SetRecovery(days) => {
             let wanted = json!({"PointInTimeRecoveryEnabled": days.is_some(), "RecoveryPeriodInDays": days});
             ("UpdateContinuousBackups", json!({"PointInTimeRecoverySpecification": wanted}))
@@ -166,6 +176,7 @@ fn definition(table: &Value) -> Definition {
         limits: ["MaxReadRequestUnits", "MaxWriteRequestUnits"].map(limit),
         tags: list(&table["Tags"]).map(|tag| (text(&tag["Key"]), text(&tag["Value"]))).collect(),
         protected: table["DeletionProtectionEnabled"] == true,
+        replicas: table["Replicas"].as_array().map(|all| all.iter().map(|its| text(&its["RegionName"])).collect()),
     }
 }
 

@@ -139,11 +139,21 @@ pub enum ObserveError {
 }
 
 impl Seen {
-    /// What the cluster's objects are rendered from.
-    pub fn basis<'a>(&'a self, cluster: &'a DynamoCluster, service_monitors: bool) -> Basis<'a> {
+    /// What the cluster's objects are rendered from, with nothing that an API server may lack.
+    pub fn basis<'a>(&'a self, cluster: &'a DynamoCluster) -> Basis<'a> {
         let (zones, founders, release) = (&self.zones, &self.founders, &self.release);
         let (templates, restoring) = (&self.templates, self.restore == Record::Pending);
-        Basis { cluster, name: &self.name, zones, founders, release, templates, service_monitors, restoring }
+        Basis {
+            cluster,
+            name: &self.name,
+            zones,
+            founders,
+            release,
+            templates,
+            service_monitors: false,
+            traffic_distribution: false,
+            restoring,
+        }
     }
 
     /// A zone by its name, whether it is wanted or being left.
@@ -203,6 +213,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
             release: &release,
             templates: &templates,
             service_monitors: false,
+            traffic_distribution: false,
             restoring: false,
         };
         wanted::wanted(&basis)?

@@ -1,4 +1,4 @@
-//! The Jobs and the archiver's Deployment, which run `dynamo backup` from the nodes' image.
+//! The Jobs, and the Deployments of the archiver and the replicator. They run `dynamo` from the nodes' image.
 //!
 //! Their pods meet the Pod Security standard `restricted`, and have no token for the API server. They lack the label of
 //! the cluster and the component `node`. So no Service, disruption budget or cache takes them for nodes, and they reach
@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{
-    ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, PodOverrides,
-    backup::{Coverage, JobSettings, Location, RestoreFrom},
+    ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, PodOverrides, Region, RegionLink,
+    backup::{Coverage, JobSettings, Location, RestoreFrom, S3Location},
     names,
 };
 use k8s_openapi::{
@@ -37,13 +37,13 @@ use crate::{apply::hash, observe::ANNOTATION_NAME};
 pub const CONTAINER: &str = "dynamo";
 /// The label with the Job's name, on its pods and its Secret.
 pub const LABEL_JOB: &str = "dynamo-k8s.io/job";
-/// The label that is `backup` or `restore`.
+/// The label that is `backup`, `restore` or `replicator`.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 /// The annotation with the place of the backups.
 pub const ANNOTATION_LOCATION: &str = "dynamo-k8s.io/location";
 /// The annotation with the `restoreFrom` that the Job was made from.
 const ANNOTATION_REQUEST: &str = "dynamo-k8s.io/restore-from";
-/// The annotation with a hash of the archiver's pod.
+/// The annotation with a hash of a Deployment's pod.
 pub const ANNOTATION_POD: &str = "dynamo-k8s.io/pod-hash";
 /// The entry of the Job's Secret that `--profile` reads.
 pub const PROFILE: &str = "profile.json";
@@ -51,6 +51,7 @@ pub const PROFILE: &str = "profile.json";
 const CLIENT_DIR: &str = "/etc/dynamo/client";
 const S3_KEYS_DIR: &str = "/etc/dynamo/s3";
 const S3_CA_DIR: &str = "/etc/dynamo/s3-ca";
+const LINKS_DIR: &str = "/etc/dynamo/links";
 const VOLUME_DIR: &str = "/backups";
 /// How often a failed attempt is repeated. Each attempt waits through short outages, and resumes the one before.
 const RETRIES: i32 = 4;
@@ -75,13 +76,14 @@ pub struct Task<'a> {
     pub image: String,
     /// Its rights in the cluster.
     pub role: ClientRole,
-    /// Where the backups are.
-    pub location: &'a Location,
+    /// Where the backups are. The replicator has none.
+    pub location: Option<&'a Location>,
     /// The user's settings.
     pub settings: &'a JobSettings,
     owner: Option<OwnerReference>,
     request: Option<&'a RestoreFrom>,
-    /// The words after `dynamo backup`, without the flags that all Jobs have.
+    links: &'a [RegionLink],
+    /// The words after `dynamo backup` or `dynamo replicate`, without the flags that all Jobs have.
     words: Vec<String>,
 }
 
@@ -127,10 +129,11 @@ impl<'a> Task<'a> {
             called: called.to_owned(),
             image: image.to_owned(),
             role: ClientRole::Backup,
-            location: &spec.destination,
+            location: Some(&spec.destination),
             settings: &spec.job,
             owner: backup.controller_owner_ref(&()),
             request: None,
+            links: &[],
             words: words.concat(),
         }
     }
@@ -156,10 +159,11 @@ impl<'a> Task<'a> {
             called: basis.name.to_owned(),
             image: super::image(basis),
             role: ClientRole::Restore,
-            location: &from.source,
+            location: Some(&from.source),
             settings: &from.job,
             owner: Some(super::owner(basis.cluster)),
             request: Some(from),
+            links: &[],
             words: words.concat(),
         }
     }
@@ -188,12 +192,46 @@ impl<'a> Task<'a> {
             called: called.to_owned(),
             image: image.to_owned(),
             role: ClientRole::Restore,
-            location: &spec.destination,
+            location: Some(&spec.destination),
             settings: &spec.job,
             owner: schedule.controller_owner_ref(&()),
             request: None,
+            links: &[],
             words: words.concat(),
         }
+    }
+
+    /// Runs a region's replicator.
+    pub fn replicate(region: &'a Region, (cluster, called): (&'a DynamoCluster, &str), image: &str) -> Self {
+        let secured = region.links.iter().filter(|link| link.secret_name.is_some());
+        let words = [
+            flags("region", [&region.name]),
+            flags("link", region.links.iter().map(|link| format!("{}={}", link.name, link.endpoint))),
+            flags("credentials", secured.map(|link| format!("{0}={LINKS_DIR}/{0}", link.name))),
+        ];
+        Task {
+            name: names::replicator(&cluster.name_any()),
+            cluster,
+            called: called.to_owned(),
+            image: image.to_owned(),
+            role: ClientRole::Restore,
+            location: None,
+            settings: &region.replicator,
+            owner: Some(super::owner(cluster)),
+            request: None,
+            links: &region.links,
+            words: words.concat(),
+        }
+    }
+
+    /// The bucket of its backups.
+    pub fn s3(&self) -> Option<&'a S3Location> {
+        self.location?.s3.as_ref()
+    }
+
+    /// Its location, as text.
+    pub fn place(&self) -> String {
+        self.location.map(Location::to_string).unwrap_or_default()
     }
 
     /// Whether it reads or writes an archive.
@@ -217,7 +255,8 @@ impl<'a> Task<'a> {
     pub fn labels(&self) -> BTreeMap<String, String> {
         let mut labels = names::labels(&self.cluster.name_any());
         labels.remove(names::LABEL_CLUSTER);
-        labels.insert(LABEL_COMPONENT.to_owned(), self.role.as_str().to_owned());
+        labels
+            .insert(LABEL_COMPONENT.to_owned(), self.location.map_or("replicator", |_| self.role.as_str()).to_owned());
         labels.insert(LABEL_JOB.to_owned(), self.name.clone());
         labels
     }
@@ -241,7 +280,7 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// The Deployment of an archiver. Unlike a Job, it replaces a pod whose machine is lost.
+    /// The Deployment of an archiver or a replicator. Unlike a Job, it replaces a pod whose machine is lost.
     pub fn deployment(&self) -> Deployment {
         let template = self.template("Always");
         let pod = hash(&serde_json::json!([&template, &self.called]));
@@ -259,8 +298,11 @@ impl<'a> Task<'a> {
     }
 
     fn metadata(&self, further: Option<(&str, String)>) -> ObjectMeta {
-        let annotations = [(ANNOTATION_LOCATION, self.location.to_string()), (ANNOTATION_NAME, self.called.clone())];
-        let annotations = annotations.into_iter().chain(further).map(|(key, text)| (key.to_owned(), text));
+        let place = self.location.map(|_| (ANNOTATION_LOCATION, self.place()));
+        let annotations = [place, Some((ANNOTATION_NAME, self.called.clone())), further]
+            .into_iter()
+            .flatten()
+            .map(|(key, text)| (key.to_owned(), text));
         ObjectMeta {
             name: Some(self.name.clone()),
             annotations: Some(self.settings.annotations.clone().into_iter().chain(annotations).collect()),
@@ -285,16 +327,16 @@ impl<'a> Task<'a> {
     fn pod(&self) -> PodSpec {
         let (nodes, folders) = (&self.cluster.spec.pod_template, self.folders());
         // A restore writes to a volume, too: its lock keeps a prune from removing the backup.
-        let mount = |(path, volume): &(&str, Volume)| VolumeMount {
+        let mount = |(path, volume): &(String, Volume)| VolumeMount {
             name: volume.name.clone(),
-            mount_path: (*path).to_owned(),
+            mount_path: path.clone(),
             read_only: Some(volume.secret.is_some()),
             ..VolumeMount::default()
         };
         let container = Container {
             name: CONTAINER.to_owned(),
             image: Some(self.image.clone()),
-            command: Some(vec!["dynamo".to_owned(), "backup".to_owned()]),
+            command: Some(vec!["dynamo".to_owned(), self.location.map_or("replicate", |_| "backup").to_owned()]),
             args: Some(self.arguments()),
             env: some(self.settings.env.clone()),
             env_from: some(self.settings.env_from.clone()),
@@ -323,10 +365,11 @@ impl<'a> Task<'a> {
 
     fn arguments(&self) -> Vec<String> {
         let mut words = self.words.clone();
-        words.extend([format!("--profile={CLIENT_DIR}/{PROFILE}"), "--report=/dev/termination-log".to_owned()]);
+        words.push(format!("--profile={CLIENT_DIR}/{PROFILE}"));
+        words.extend(flags("report", self.location.map(|_| "/dev/termination-log")));
         // Addresses for clients outside may not work inside.
         words.extend(switches(&[("via-endpoint", self.cluster.spec.clients.advertise.is_some())]));
-        if let Some(s3) = &self.location.s3 {
+        if let Some(s3) = self.s3() {
             words.extend(flags("s3-credentials", s3.credentials_secret().map(|_| S3_KEYS_DIR)));
             words.extend(flags("s3-endpoint", &s3.endpoint));
             words.extend(flags("s3-region", &s3.region));
@@ -338,9 +381,9 @@ impl<'a> Task<'a> {
     }
 
     /// The mounted folders. Secrets are files and not variables, so that a running Job sees their changes.
-    fn folders(&self) -> Vec<(&'static str, Volume)> {
+    fn folders(&self) -> Vec<(String, Volume)> {
         let mut folders = vec![(CLIENT_DIR, secret("client", Some(secret_name(&self.name))))];
-        if let Some(s3) = &self.location.s3 {
+        if let Some(s3) = self.s3() {
             folders.extend(s3.credentials_secret().map(|name| (S3_KEYS_DIR, secret("s3", Some(name.to_owned())))));
             if s3.ca_secret_name.is_some() {
                 // The Secret may also hold the store's private key.
@@ -350,12 +393,18 @@ impl<'a> Task<'a> {
                 folders.push((S3_CA_DIR, volume));
             }
         }
-        if let Some(volume) = &self.location.volume {
+        if let Some(volume) = self.location.and_then(|location| location.volume.as_ref()) {
             let claim = PersistentVolumeClaimVolumeSource { claim_name: volume.claim_name.clone(), read_only: None };
             let name = "backups".to_owned();
             folders.push((VOLUME_DIR, Volume { name, persistent_volume_claim: Some(claim), ..Volume::default() }));
         }
-        folders
+        // The pod starts without a link's Secret, because the other links work.
+        let links = self.links.iter().filter(|link| link.secret_name.is_some()).map(|link| {
+            let mut volume = secret(&format!("link-{}", link.name), link.secret_name.clone());
+            volume.secret.get_or_insert_default().optional = Some(true);
+            (format!("{LINKS_DIR}/{}", link.name), volume)
+        });
+        folders.into_iter().map(|(path, volume)| (path.to_owned(), volume)).chain(links).collect()
     }
 }
 

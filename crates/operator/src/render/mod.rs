@@ -113,6 +113,8 @@ pub struct Basis<'a> {
     pub templates: &'a BTreeSet<String>,
     /// Whether the API server knows the Prometheus operator's ServiceMonitor.
     pub service_monitors: bool,
+    /// Whether the API server knows a Service's `trafficDistribution`.
+    pub traffic_distribution: bool,
     /// Whether the cluster is closed to clients until a backup is restored.
     pub restoring: bool,
 }

@@ -340,6 +340,18 @@ fn a_monitor_is_made_only_where_it_is_wanted_and_served() {
 }
 
 #[test]
+fn clients_prefer_their_zone_where_kubernetes_can_do_that() {
+    let distribution = |spec, served| {
+        let sample = Sample::of(spec);
+        let service = super::services::clients(&super::Basis { traffic_distribution: served, ..sample.basis() });
+        service.spec.unwrap().traffic_distribution
+    };
+    assert_eq!(distribution(json!({}), true).as_deref(), Some("PreferClose"));
+    assert_eq!(distribution(json!({}), false), None);
+    assert_eq!(distribution(json!({"clients": {"preferZone": false}}), true), None);
+}
+
+#[test]
 fn nodes_of_a_zone_must_stand_apart_where_zones_are_fewer_than_replicas() {
     let anti = |zones: Value, n: u32| {
         let all = Sample::of(json!({"zones": zones, "replication": {"factor": n}})).all();

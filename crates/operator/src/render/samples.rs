@@ -65,6 +65,7 @@ impl Sample {
             release: &self.release,
             templates: &self.templates,
             service_monitors: true,
+            traffic_distribution: false,
             restoring: false,
         }
     }

@@ -39,6 +39,7 @@ pub(super) fn clients(basis: &Basis<'_>) -> Service {
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(clients.service_type).to_owned()),
         selector: Some(serving(basis)),
+        traffic_distribution: distribution(basis),
         ports: Some([grpc].into_iter().chain(dynamodb).collect()),
         ..ServiceSpec::default()
     });
@@ -53,6 +54,7 @@ pub(super) fn dynamodb(basis: &Basis<'_>) -> Option<Service> {
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(wanted.type_).to_owned()),
         selector: Some(serving(basis)),
+        traffic_distribution: distribution(basis),
         ports: Some(vec![ServicePort {
             node_port: wanted.node_port.map(i32::from),
             ..port("dynamodb", DYNAMODB_PORT)
@@ -61,6 +63,12 @@ pub(super) fn dynamodb(basis: &Basis<'_>) -> Option<Service> {
         ..ServiceSpec::default()
     });
     Some(service)
+}
+
+/// `PreferSameZone` means the same, but only since Kubernetes 1.34.
+fn distribution(basis: &Basis<'_>) -> Option<String> {
+    let is_wanted = basis.cluster.spec.clients.prefer_zone.unwrap_or(true);
+    (basis.traffic_distribution && is_wanted).then(|| "PreferClose".to_owned())
 }
 
 /// The selector of the pods that clients may reach.

@@ -65,6 +65,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         service_monitor: _,
         buckets: _,
         bootstrap: _,
+        region: _,
     } = spec;
     let Tls {
         mode,
@@ -87,7 +88,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         accept_loss: _,
         replace: _,
     } = maintenance;
-    let Clients { advertise, service_type: _, service_annotations: _ } = clients;
+    let Clients { advertise, service_type: _, service_annotations: _, prefer_zone: _ } = clients;
     let secrets = dynamodb.as_ref().map(|dynamodb| {
         let DynamoDb {
             keys_secret_name,

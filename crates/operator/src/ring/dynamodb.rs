@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dynamo_operator_planner::PodId;
 use dynamo_wire::v1::{
-    AccessKeyRights, DynamoDbCallRequest, DynamoDbError, ListAccessKeysRequest, ListTasksRequest, SuspendRequest,
-    dynamo_db_admin_client::DynamoDbAdminClient, dynamo_db_call_response, tasks_client::TasksClient,
+    AccessKeyRights, DynamoDbCallRequest, DynamoDbError, ListAccessKeysRequest, ListTasksRequest, RegionMessage,
+    SuspendRequest, dynamo_db_admin_client::DynamoDbAdminClient, dynamo_db_call_response,
+    regions_client::RegionsClient, tasks_client::TasksClient,
 };
 use futures_util::future::join_all;
 use serde_json::Value;
@@ -38,8 +39,7 @@ impl Nodes<'_> {
     /// # Errors
     /// The call has failed.
     pub async fn call(&self, operation: &str, parameters: &Value) -> Result<Value, CallError> {
-        let none = || CallError::Unanswered("the cluster has no pod".to_owned());
-        let target = *self.order().first().ok_or_else(none)?;
+        let target = self.next_target()?;
         let request = DynamoDbCallRequest { operation: operation.to_owned(), json: parameters.to_string() };
         let mut client = DynamoDbAdminClient::new(self.line(target));
         match self.answer(target, CALL, client.call(request)).await?.result {
@@ -48,6 +48,24 @@ impl Nodes<'_> {
             None => None,
         }
         .ok_or_else(|| CallError::Unanswered(format!("the answer of {} can't be read", target.pod)))
+    }
+
+    /// The regions that have told the cluster their tables.
+    ///
+    /// # Errors
+    /// The node does not say.
+    pub async fn peers(&self) -> Result<Vec<String>, CallError> {
+        let target = self.next_target()?;
+        let mut client = RegionsClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES);
+        let status = match self.answer(target, CALL, client.describe(RegionMessage::default())).await {
+            Err(CallError::TooOld) => return Ok(Vec::new()),
+            answer => serde_json::from_slice::<Value>(&answer?.body).unwrap_or_default(),
+        };
+        Ok(serde_json::from_value(status["peers"].clone()).unwrap_or_default())
+    }
+
+    fn next_target(&self) -> Result<&Target, CallError> {
+        self.order().first().copied().ok_or_else(|| CallError::Unanswered("the cluster has no pod".to_owned()))
     }
 
     /// The access keys that each node has loaded.

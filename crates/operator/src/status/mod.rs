@@ -152,6 +152,7 @@ pub fn status(told: &Told<'_>) -> DynamoClusterStatus {
         tls: certificates::tls(told),
         buckets: buckets.unwrap_or(before.buckets),
         restore: None,
+        region: None,
         nodes,
     }
 }

@@ -7,18 +7,6 @@ use k8s_openapi::api::apps::v1::Deployment;
 use super::*;
 use crate::declared::Engine;
 
-impl World {
-    async fn archiver_pod(&self, argument: &str) -> Pod {
-        let (own, mut found) = (ListParams::default().labels("dynamo-k8s.io/job=first-archiver"), None);
-        patient(&format!("an archiver with {argument}"), async || {
-            found = self.api::<Pod>().list(&own).await.unwrap().into_iter().find(|pod| has_argument(pod, argument));
-            found.is_some()
-        })
-        .await;
-        found.unwrap()
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     let world = World::start().await;
@@ -30,7 +18,7 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     world.add::<Schedule>("first", spec("first")).await;
     world.reports::<Schedule>("first", "Archiving", "ClusterNotFound").await;
     world.create(3, json!({})).await;
-    let pod = world.archiver_pod("--keep=35d").await;
+    let pod = world.pod_of("first-archiver", "--keep=35d").await;
     assert!(has_argument(&pod, "--all-tables") && !has_argument(&pod, "--new-cluster"));
     assert_own_settings(&pod);
     patient("it has its credentials", async || world.has::<Secret>("first-archiver-credentials").await).await;
@@ -39,7 +27,7 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     world.set_state(&pod, "Running", json!({"terminated": {"exitCode": 2, "message": report}})).await;
     assert!(world.reports::<Schedule>("first", "Archiving", "ArchiverFailed").await.contains("bucket does not exist"));
     world.change::<Schedule>("first", json!({"spec": {"archive": {"keep": "7d"}}})).await;
-    world.set_state(&world.archiver_pod("--keep=7d").await, "Running", json!({"running": {}})).await;
+    world.set_state(&world.pod_of("first-archiver", "--keep=7d").await, "Running", json!({"running": {}})).await;
     world.reports::<Schedule>("first", "Archiving", "Running").await;
 
     world.edit(json!({"maintenance": {"hibernate": true}})).await;
@@ -82,7 +70,7 @@ async fn hibernation_refuses_clients_and_waits_for_the_archiver_before_the_nodes
     world.create(3, json!({"dynamodb": {}})).await;
     let spec = json!({"cluster": "c", "schedule": "0 0 29 2 *", "destination": s3("c"), "archive": {}});
     world.add::<Schedule>("first", spec).await;
-    let pod = world.archiver_pod("archive").await.name_any();
+    let pod = world.pod_of("first-archiver", "archive").await.name_any();
     world.change::<Pod>(&pod, json!({"metadata": {"finalizers": ["example.com/last-round"]}})).await;
     world.settles_at(3).await;
     patient("clients are served", async || engine.serves_clients().await).await;

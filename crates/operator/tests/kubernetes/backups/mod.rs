@@ -1,6 +1,7 @@
 //! Tests backups, schedules, drills and restores. The real Job controller creates pods, and the tests end them.
 
 mod archiver;
+mod replicator;
 mod restores;
 mod schedules;
 mod single;
@@ -65,6 +66,17 @@ impl World {
         patient(&format!("a pod of {prefix}"), async || {
             let mut pods = self.api::<Pod>().list(&pending).await.unwrap().into_iter();
             found = pods.find(|pod| pod.name_any().starts_with(prefix) && pod.metadata.deletion_timestamp.is_none());
+            found.is_some()
+        })
+        .await;
+        found.unwrap()
+    }
+
+    /// Waits for a pod of a Deployment with this argument.
+    async fn pod_of(&self, deployment: &str, argument: &str) -> Pod {
+        let (own, mut found) = (ListParams::default().labels(&format!("dynamo-k8s.io/job={deployment}")), None);
+        patient(&format!("a pod of {deployment} with {argument}"), async || {
+            found = self.api::<Pod>().list(&own).await.unwrap().into_iter().find(|pod| has_argument(pod, argument));
             found.is_some()
         })
         .await;

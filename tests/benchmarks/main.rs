@@ -161,6 +161,12 @@ fn overload_probes_the_time_after_a_flood() {
 }
 
 #[test]
+fn regions_measures_the_cost_the_lag_and_a_backlog() {
+    let rows = like_published("regions", &mut bench("regions --rounds 1 --seconds 1"));
+    assert!(positive(&rows[5]["drained_s"]), "{rows:?}");
+}
+
+#[test]
 fn writes_measures_each_kind() {
     let rows = like_published("writes", &mut bench("writes --rounds 1 --seconds 1"));
     assert!(rows.iter().all(|row| positive(&row["us_per_call"])), "{rows:?}");

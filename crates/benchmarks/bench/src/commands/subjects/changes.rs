@@ -63,7 +63,7 @@ async fn lag(api: &Api, arn: &Value, rate: f64, seconds: u64) -> Result<Value> {
         Ok(())
     };
     let write = async {
-        let (note, mut lags) = (async |group: &str| Ok((json!(group), Instant::now())), Vec::new());
+        let (note, mut lags) = (async |item: &Value| Ok((item["g"]["S"].clone(), Instant::now())), Vec::new());
         for (group, written) in probed(api, "streamed", rate, seconds, note).await? {
             until("a stream record", 0.01, async || Ok(read.borrow().contains_key(&group))).await?;
             lags.push(read.borrow()[&group] - written);

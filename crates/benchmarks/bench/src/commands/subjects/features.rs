@@ -52,9 +52,14 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         lab.report(cost(table, together, items, &watch))?;
         rates.extend((table == "indexed").then_some(items as f64 / flags.seconds as f64));
     }
-    let lag = async |group: &str| {
+    let lag = async |item: &Value| {
         let written = Instant::now();
-        let query = query("indexed", "g", group, json!({ "IndexName": "by_g", "Select": "COUNT" }));
+        let query = query(
+            "indexed",
+            "g",
+            item["g"]["S"].as_str().expect("it is text"),
+            json!({ "IndexName": "by_g", "Select": "COUNT" }),
+        );
         until("an index entry", 0.01, async || Ok(bed.api.call(1, "Query", &query).await?["Count"] != 0)).await?;
         Ok(written.elapsed())
     };

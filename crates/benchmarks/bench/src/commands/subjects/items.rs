@@ -53,13 +53,13 @@ pub async fn count(load: Arc<impl Counted>, seconds: u64) -> Result<u64> {
     Ok(load.done())
 }
 
-/// Loads a table at a rate, while probes write further items. Right after such a write, `then` gets the item's `g`.
+/// Loads a table at a rate, while probes write further items. Right after such a write, `then` gets the item.
 pub async fn probed<T>(
     api: &Api,
     table: &'static str,
     rate: f64,
     seconds: u64,
-    then: impl AsyncFn(&str) -> Result<T>,
+    then: impl AsyncFn(&Value) -> Result<T>,
 ) -> Result<Vec<T>> {
     let (began, load) = (Instant::now(), writers(api, table, 1));
     let probe = async || {
@@ -67,7 +67,7 @@ pub async fn probed<T>(
         while found.is_empty() || began.elapsed().as_secs() < seconds {
             let item = new_item();
             api.call(0, "PutItem", &json!({ "TableName": table, "Item": item })).await?;
-            found.push(then(item["g"]["S"].as_str().expect("it is text")).await?);
+            found.push(then(&item).await?);
             pause((fresh() % 100) as f64 / 1e3).await;
         }
         anyhow::Ok(found)

@@ -10,6 +10,7 @@ mod items;
 mod neighbours;
 mod overload;
 mod queue;
+mod regions;
 mod ring;
 mod space;
 mod testbed;
@@ -56,6 +57,8 @@ pub enum Command {
     Overload(Subject<overload::Flags>),
     /// What a Query costs behind many deleted items
     Queue(Subject<queue::Flags>),
+    /// CPU and lag of a global table, and how fast its backlog drains
+    Regions(Subject<regions::Flags>),
     /// How soon the disk space of removed data is free
     Space(Subject<space::Freeing>),
     /// Disk space for items of real text
@@ -114,6 +117,7 @@ impl Command {
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
             Self::Overload(subject) => subject.run("overload", overload::measure).await,
             Self::Queue(subject) => subject.run("queue", queue::measure).await,
+            Self::Regions(subject) => subject.run("regions", regions::measure).await,
             Self::Space(subject) => subject.run("space", space::freeing).await,
             Self::Text(subject) => subject.run("text", space::text).await,
             Self::Threads(subject) => subject.run("threads", threads::measure).await,

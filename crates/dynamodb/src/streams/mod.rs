@@ -1,16 +1,22 @@
-//! The operations of DynamoDB Streams, and a client of them that follows one table.
+//! The operations of DynamoDB Streams, and the parts of a client that follows one table.
 
+mod bookmark;
 mod describe;
 mod follower;
 pub(crate) mod names;
 mod records;
+mod shard_reader;
 
 use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_database::streams::ended::{self, Readable};
 use serde::Deserialize;
 
-pub use self::follower::{Bookmark, Follower, NextStep, Start, StreamProblem};
+pub use self::{
+    bookmark::{Bookmark, Parents, Place, Start},
+    follower::{Follower, NextStep},
+    shard_reader::{ShardReader, StreamProblem},
+};
 use crate::{
     Operation,
     api::Context,

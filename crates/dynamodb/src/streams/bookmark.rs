@@ -1,0 +1,158 @@
+//! How far a reader of a stream is in each shard, and which shards it may read next. The stream may be of any server.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::names::Sequence;
+
+/// Where a reader without a bookmark begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Start {
+    /// At the oldest record that the stream has.
+    Oldest,
+    /// At the next change.
+    Now,
+}
+
+/// How far a reader is. `dynamo watch`, `copy` and `trigger` store it as JSON.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Bookmark {
+    /// The table's name.
+    pub table: String,
+    /// The stream's ARN. Empty until it is found.
+    pub stream: String,
+    /// Empty until the stream was described.
+    shards: BTreeMap<String, Place>,
+}
+
+/// How far a reader is in one shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Place {
+    /// It has not begun. Records that are trimmed meanwhile do not count as missed.
+    At(Start),
+    /// In front of the record with this sequence number.
+    Before(String),
+    /// Behind the record with this sequence number.
+    After(String),
+    /// It has read the whole shard.
+    Done,
+}
+
+/// The parent of each shard that a stream lists.
+pub type Parents = BTreeMap<String, Option<String>>;
+
+impl Place {
+    fn is_begun(&self) -> bool {
+        matches!(self, Self::Before(_) | Self::After(_))
+    }
+
+    /// The start of a shard of which no record may be missed. Our shards begin with a number that no record has.
+    /// Another server's first number is that of a record.
+    fn start_of(shard: &Json) -> Self {
+        let number = shard["SequenceNumberRange"]["StartingSequenceNumber"].as_str().unwrap_or_default();
+        match Sequence::parse(number).filter(|its| its.position == 0 && its.to_string() == number) {
+            Some(_) => Self::After(number.to_owned()),
+            None => Self::At(Start::Oldest),
+        }
+    }
+}
+
+impl Bookmark {
+    /// That of a reader that has read nothing.
+    pub fn new(table: &str) -> Self {
+        Self::in_stream(table, "")
+    }
+
+    /// The same if the stream is known.
+    pub fn in_stream(table: &str, stream: &str) -> Self {
+        Self { table: table.to_owned(), stream: stream.to_owned(), shards: BTreeMap::new() }
+    }
+
+    /// Whether a reader that resumes here gets each change from now on.
+    pub fn is_fixed(&self) -> bool {
+        !self.shards.is_empty() && self.shards.values().all(|place| *place != Place::At(Start::Now))
+    }
+
+    /// Moves the place in a shard, unless the stream no longer lists that shard.
+    pub fn advance(&mut self, shard: &str, place: Place) {
+        self.shards.get_mut(shard).into_iter().for_each(|known| *known = place.clone());
+    }
+
+    /// The unfinished shards whose parents are finished.
+    pub fn ready<'a>(&'a self, parents: &'a Parents) -> impl Iterator<Item = (&'a String, &'a Place)> {
+        let is_done = |shard: &String| self.shards.get(shard).is_none_or(|place| *place == Place::Done);
+        let may_begin = move |shard: &String| parents.get(shard).is_some_and(|its| its.as_ref().is_none_or(is_done));
+        self.shards.iter().filter(move |(shard, _)| !is_done(shard) && may_begin(shard))
+    }
+
+    /// Takes all shards that `DescribeStream` lists. `start` counts only the first time. Also returns whether a shard
+    /// has gone before it was read to its end.
+    pub fn on_shards(&mut self, listed: &[Json], start: Start) -> (Parents, bool) {
+        let text = |value: &Json| value.as_str().map(str::to_owned);
+        let id = |shard: &Json| text(&shard["ShardId"]).unwrap_or_default();
+        let parents = Parents::from_iter(listed.iter().map(|shard| (id(shard), text(&shard["ParentShardId"]))));
+        let known = std::mem::take(&mut self.shards);
+        let mut has_missed = known.iter().any(|(id, place)| place.is_begun() && !parents.contains_key(id));
+        for shard in listed {
+            let (id, is_closed) = (id(shard), !shard["SequenceNumberRange"]["EndingSequenceNumber"].is_null());
+            let parent = parents[&id].as_ref();
+            let is_parent_begun = parent.and_then(|parent| self.shards.get(parent)).is_some_and(Place::is_begun);
+            let place = match known.get(&id) {
+                // The parent's records are older, and they were not trimmed.
+                Some(Place::At(Start::Oldest)) if is_parent_begun => Place::start_of(shard),
+                Some(place) => place.clone(),
+                None if known.is_empty() && start == Start::Now && is_closed => Place::Done,
+                None if known.is_empty() => Place::At(start),
+                None => {
+                    has_missed |= parent.is_some_and(|its| !known.contains_key(its) && !parents.contains_key(its));
+                    Place::start_of(shard)
+                }
+            };
+            self.shards.insert(id, place);
+        }
+        (parents, has_missed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn shard(id: &str, parent: Option<&str>, first: &str) -> Json {
+        json!({ "ShardId": id, "ParentShardId": parent, "SequenceNumberRange": { "StartingSequenceNumber": first } })
+    }
+
+    #[test]
+    fn a_child_of_another_server_begins_with_its_first_record_and_after_its_parent() {
+        let (mut bookmark, first) = (Bookmark::new("t"), "1100000000017454423009");
+        bookmark.on_shards(&[shard("b", None, first)], Start::Oldest);
+        let listed = [shard("a", Some("c"), first), shard("b", None, first), shard("c", Some("b"), first)];
+        let (parents, has_missed) = bookmark.on_shards(&listed, Start::Now);
+        assert!(!has_missed);
+        for next in ["b", "c", "a"] {
+            assert_eq!(Vec::from_iter(bookmark.ready(&parents)), [(&next.to_owned(), &Place::At(Start::Oldest))]);
+            bookmark.advance(next, Place::Done);
+        }
+        assert!(bookmark.on_shards(&[shard("e", Some("d"), first)], Start::Oldest).1, "d was never seen");
+    }
+
+    #[test]
+    fn a_shard_that_goes_while_it_waits_behind_its_parent_is_missed() {
+        let start = |shard| Sequence { shard, position: 0 }.to_string();
+        let listed = [shard("a", None, &start(1)), shard("b", Some("a"), &start(2)), shard("c", Some("b"), &start(3))];
+        let mut bookmark = Bookmark::new("t");
+        bookmark.on_shards(&listed, Start::Oldest);
+        assert!(!bookmark.clone().on_shards(&listed[2..], Start::Oldest).1, "it has not begun");
+        bookmark.advance("a", Place::Before("1".to_owned()));
+        bookmark.on_shards(&listed, Start::Oldest);
+        bookmark.advance("a", Place::Done);
+        assert!(bookmark.on_shards(&listed[2..], Start::Oldest).1);
+    }
+}

@@ -1,0 +1,78 @@
+//! Reads one shard of a stream, which may be of any server. It makes no calls itself.
+
+use serde_json::{Value as Json, json};
+
+use super::{
+    bookmark::{Place, Start},
+    names::ShardIterator,
+};
+use crate::Operation;
+
+/// Why a reader can't go on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StreamProblem {
+    /// The table has no stream.
+    NoStream,
+    /// Records that it has not read were deleted because of their age.
+    Missed,
+    /// A call was refused, with this message.
+    Refused(String),
+}
+
+/// The reader of one shard.
+#[derive(Debug, Clone)]
+pub struct ShardReader {
+    /// It lies behind all records that [`ShardReader::on_answer`] has returned.
+    pub place: Place,
+    /// The iterator for that place, if it has one.
+    pub iterator: Option<String>,
+}
+
+impl ShardReader {
+    /// The next call. It stays the same until it is answered.
+    pub fn call(&self, stream: &str, shard: &str) -> (Operation, Json) {
+        if let Some(iterator) = &self.iterator {
+            return (Operation::GetRecords, json!({ "ShardIterator": iterator }));
+        }
+        let (kind, number) = match &self.place {
+            Place::Before(number) => ("AT_SEQUENCE_NUMBER", Some(number)),
+            Place::After(number) => ("AFTER_SEQUENCE_NUMBER", Some(number)),
+            Place::At(Start::Oldest) => ("TRIM_HORIZON", None),
+            Place::At(Start::Now) | Place::Done => ("LATEST", None),
+        };
+        let mut call = json!({ "StreamArn": stream, "ShardId": shard, "ShardIteratorType": kind });
+        number.into_iter().for_each(|number| call["SequenceNumber"] = number.as_str().into());
+        (Operation::GetShardIterator, call)
+    }
+
+    /// Whether the stream is one of ours. Only then does an empty page mean that no record follows yet.
+    pub fn is_ours(&self) -> bool {
+        self.iterator.as_deref().and_then(ShardIterator::parse).is_some()
+    }
+
+    /// Takes the answer to the last call, and returns its records. An error is a name and a message.
+    pub fn on_answer(&mut self, answer: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
+        let mut answer = match answer {
+            Ok(answer) => answer,
+            Err(("ExpiredIteratorException", _)) => {
+                self.iterator = None;
+                return Ok(Vec::new());
+            }
+            Err(("TrimmedDataAccessException", _)) => return Err(StreamProblem::Missed),
+            Err((_, message)) => return Err(StreamProblem::Refused(message.to_owned())),
+        };
+        let text = |value: &Json| value.as_str().map(str::to_owned);
+        self.iterator = text(&answer["NextShardIterator"]).or_else(|| text(&answer["ShardIterator"]));
+        let records = answer["Records"].as_array_mut().map(std::mem::take).unwrap_or_default();
+        // Our iterators name their place, also before the first record.
+        let own = self.iterator.as_deref().and_then(ShardIterator::parse).filter(|its| !its.is_horizon);
+        let last =
+            own.map(|its| its.after.to_string()).or_else(|| text(&records.last()?["dynamodb"]["SequenceNumber"]));
+        match last {
+            _ if self.iterator.is_none() => self.place = Place::Done,
+            Some(number) => self.place = Place::After(number),
+            None => {}
+        }
+        Ok(records)
+    }
+}

@@ -3,6 +3,7 @@
 //! Each test here starts a cluster, and runs a function of a Python file in this folder against it.
 
 mod examples;
+mod moves;
 
 use std::{fs, path::Path};
 

@@ -8,6 +8,7 @@ mod change;
 mod commands;
 mod confirm;
 mod console;
+mod copy;
 mod local;
 mod moment;
 mod output;
@@ -15,6 +16,7 @@ mod patience;
 mod records;
 mod replicator;
 mod tables;
+mod trigger;
 mod typed;
 
 use std::process::ExitCode;

@@ -31,6 +31,7 @@ struct State {
 
 struct Stage {
     doing: String,
+    text: Option<String>,
     bar: Option<ProgressBar>,
     keys: u64,
     bytes: u64,
@@ -49,7 +50,8 @@ impl Progress {
             bar.enable_steady_tick(DRAW_INTERVAL);
             bar
         });
-        self.state().stage = Some(Stage { doing, bar, keys: 0, bytes: 0, percent: None, started: now, shown: now });
+        self.state().stage =
+            Some(Stage { doing, text: None, bar, keys: 0, bytes: 0, percent: None, started: now, shown: now });
     }
 
     /// Says how far the stage is, in any unit.
@@ -69,6 +71,11 @@ impl Progress {
     /// Counts more keys, and their bytes.
     pub fn add(&self, keys: u64, bytes: u64) {
         self.update(|stage| (stage.keys, stage.bytes) = (stage.keys + keys, stage.bytes + bytes));
+    }
+
+    /// Replaces the stage's name and counts by this text.
+    pub fn describe(&self, text: String) {
+        self.update(|stage| stage.text = Some(text));
     }
 
     /// Prints a line above the bar.
@@ -113,7 +120,8 @@ impl Stage {
             return;
         }
         self.shown = Instant::now();
-        let text = format!("{}: {}", self.doing, amounts(self.keys, self.bytes, self.started.elapsed()));
+        let counts = || format!("{}: {}", self.doing, amounts(self.keys, self.bytes, self.started.elapsed()));
+        let text = self.text.clone().unwrap_or_else(counts);
         match (&self.bar, self.percent) {
             (Some(bar), _) => bar.set_message(text),
             (None, Some(percent)) => dynamo_output::errln!("{text}, {percent}% done"),

@@ -60,6 +60,10 @@ pub const SESSION_PATH: &str = "/dynamo.v1.Kv/Session";
 pub const EXCHANGE_PATH: &str = "/dynamo.v1.Replica/Exchange";
 /// Name of the bucket that always exists.
 pub const DEFAULT_BUCKET: &str = "default";
+/// The tag of a table while `dynamo copy` fills it.
+pub const COPY_TAG: &str = "dynamo-k8s.io/copy";
+/// The triggers of a table keep their state in the table whose name has this end.
+pub const TRIGGERS_SUFFIX: &str = ".triggers";
 
 /// Package `dynamo.v1`.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]

@@ -17,9 +17,9 @@ use parking_lot::Mutex;
 
 use super::{Error, variable};
 
-const KEY: &str = "AWS_ACCESS_KEY_ID";
-const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
-const TOKEN: &str = "AWS_SESSION_TOKEN";
+pub const KEY: &str = "AWS_ACCESS_KEY_ID";
+pub const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
+pub const TOKEN: &str = "AWS_SESSION_TOKEN";
 /// More than any file of keys or authorities has.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -129,14 +129,16 @@ fn read(path: &Path) -> Result<Arc<AwsCredential>, Error> {
 
 /// The settings of each profile, with their names in capitals. Lines above the first header are the profile "", so a
 /// file of shell variables works, too.
-fn profiles(text: &str) -> BTreeMap<&str, BTreeMap<String, &str>> {
+pub fn profiles(text: &str) -> BTreeMap<&str, BTreeMap<String, &str>> {
     let (mut profiles, mut profile) = (BTreeMap::<_, BTreeMap<_, _>>::new(), "");
     for (_, line) in ini::lines(text, LeadingSign::Value) {
         match line {
             Line::Section(name) => profile = unquoted(name.trim_start_matches("profile ").trim()),
             Line::Setting(name, value) => {
                 let name = name.trim_start_matches("export ").trim().to_ascii_uppercase();
-                profiles.entry(profile).or_default().insert(name, unquoted(value));
+                // A command line may begin and end with quoted words.
+                let value = if name == "CREDENTIAL_PROCESS" { value } else { unquoted(value) };
+                profiles.entry(profile).or_default().insert(name, value);
             }
             Line::Other => {}
         }
@@ -144,7 +146,10 @@ fn profiles(text: &str) -> BTreeMap<&str, BTreeMap<String, &str>> {
     profiles
 }
 
-fn assemble(origin: &str, get: impl Fn(&str) -> Result<Option<String>, Error>) -> Result<Arc<AwsCredential>, Error> {
+pub fn assemble(
+    origin: &str,
+    get: impl Fn(&str) -> Result<Option<String>, Error>,
+) -> Result<Arc<AwsCredential>, Error> {
     let optional = |name| match get(name)?.as_deref().map(str::trim) {
         None | Some("") => Ok(None),
         // The key and the token become HTTP headers.
@@ -154,7 +159,7 @@ fn assemble(origin: &str, get: impl Fn(&str) -> Result<Option<String>, Error>) -
         Some(value) => Ok(Some(value.to_owned())),
     };
     let required = |name| {
-        optional(name)?.ok_or_else(|| Error::refused(format!("{origin} lacks {name}. S3 needs {KEY} and {SECRET}")))
+        optional(name)?.ok_or_else(|| Error::refused(format!("{origin} lacks {name}. Give both {KEY} and {SECRET}")))
     };
     Ok(Arc::new(AwsCredential { key_id: required(KEY)?, secret_key: required(SECRET)?, token: optional(TOKEN)? }))
 }

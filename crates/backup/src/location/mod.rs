@@ -7,6 +7,7 @@ mod address;
 mod credentials;
 mod failure;
 mod folder;
+mod profile;
 mod s3;
 mod transport;
 mod trust;
@@ -29,8 +30,8 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path, prefix::
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-pub use self::failure::Error;
 use self::{address::Address, credentials::Keys, failure::Kind};
+pub use self::{failure::Error, profile::AwsProfile};
 
 /// The first and the longest pause between two attempts.
 const PAUSES: Range<Duration> = Duration::from_millis(50)..Duration::from_secs(5);

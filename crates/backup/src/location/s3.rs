@@ -85,6 +85,13 @@ fn kms_key(options: &Options) -> Result<Option<String>, Error> {
     }
 }
 
+/// The keys that STS gives for a web identity. They renew themselves.
+pub fn web_keys(token_file: String, role: String, region: &str) -> Result<AwsCredentialProvider, Error> {
+    let builder = AmazonS3Builder::new().with_bucket_name("none").with_region(region);
+    let store = with_web_identity(builder, token_file, role)?.build().map_err(|error| Error::of_store(&error, None))?;
+    Ok(store.credentials().clone())
+}
+
 fn with_web_identity(builder: AmazonS3Builder, token_file: String, role: String) -> Result<AmazonS3Builder, Error> {
     let session = variable("AWS_ROLE_SESSION_NAME").unwrap_or_else(|| "dynamo-backup".to_owned());
     let builder = builder

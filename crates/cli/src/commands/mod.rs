@@ -9,6 +9,7 @@ mod cart;
 mod completion;
 mod conditional;
 mod console;
+mod copy;
 mod delete;
 mod delete_prefix;
 mod explain;
@@ -30,6 +31,7 @@ mod sql;
 mod status;
 mod table;
 mod tasks;
+mod trigger;
 mod update;
 mod verify;
 mod watch;
@@ -72,10 +74,10 @@ Exit codes:
 /// The commands, by what people come for.
 const GROUPS: &help::Groups = &[
     ("Run a database on this machine", &["local", "sandbox"]),
-    ("Use DynamoDB tables", &["table", "sql", "watch"]),
+    ("Use DynamoDB tables", &["table", "sql", "watch", "trigger"]),
     ("Read and write one item or key", &["get", "put", "delete"]),
     ("Use buckets", &["bucket", "list", "update", "cart"]),
-    ("Move and protect data", &["import", "export", "backup", "load", "verify"]),
+    ("Move and protect data", &["copy", "import", "export", "backup", "load", "verify"]),
     ("Keep tables in several regions", &["region", "replicate"]),
     ("See what a cluster does", &["status", "console", "tasks", "hot", "bench"]),
     ("Change a cluster", &["node", "ring", "accept-loss"]),
@@ -102,6 +104,8 @@ enum Command {
     Delete(delete::Command),
     List(list::Command),
     Watch(watch::Command),
+    Trigger(trigger::Command),
+    Copy(copy::Command),
     Bucket(bucket::Command),
     Ring(ring::Command),
     Node(node::Command),
@@ -172,6 +176,8 @@ impl Cli {
             Command::Delete(command) => command.run().await,
             Command::List(command) => command.run().await,
             Command::Watch(command) => command.run().await,
+            Command::Trigger(command) => command.run().await,
+            Command::Copy(command) => command.run().await,
             Command::Bucket(command) => command.run().await,
             Command::Ring(command) => command.run().await,
             Command::Node(command) => command.run().await,

@@ -5,13 +5,18 @@ use std::{
     env, fs,
     net::{IpAddr, SocketAddr},
     path::PathBuf,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
+use bytes::Bytes;
+use dynamo_backup::location::AwsProfile;
 use dynamo_client::CallerFiles;
 use dynamo_dynamodb::{Operation, signature::Secret};
-use reqwest::{Certificate, Client, Url, redirect::Policy};
+use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, Url, redirect::Policy};
 use serde_json::Value;
 
 use crate::{
@@ -24,6 +29,11 @@ use crate::{
 pub const PATIENCE: Duration = Duration::from_secs(30);
 const THROTTLED: [&str; 3] = ["ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded"];
 const UNAVAILABLE: [&str; 2] = ["InternalServerError", "ServiceUnavailable"];
+/// The further errors that pass if the call is harmless when it is made twice.
+const PASSING: [&str; 3] = ["LimitExceededException", "InternalFailure", "TransactionConflictException"];
+const EXPIRED: [&str; 2] = ["ExpiredTokenException", "ExpiredToken"];
+/// How long a write without an answer may still take effect.
+pub const LATE_WRITE: Duration = Duration::from_secs(5);
 
 /// The nodes of one cluster.
 pub struct Api {
@@ -32,8 +42,24 @@ pub struct Api {
     /// The one that has answered last.
     preferred: AtomicUsize,
     client: Client,
-    key_id: String,
-    secret: Secret,
+    signer: Signer,
+}
+
+enum Signer {
+    /// The key in the environment, for a cluster of ours.
+    Own { key_id: String, secret: Box<Secret> },
+    /// For any server.
+    Aws(Arc<AwsProfile>),
+}
+
+/// How [`Api::insist`] waits.
+pub struct Insistence {
+    /// For one answer. Then it tries another node.
+    pub attempt: Duration,
+    /// For all attempts together.
+    pub patience: Duration,
+    /// Is told why it waits.
+    pub on_wait: Box<dyn Fn(&str)>,
 }
 
 /// Why a call has failed.
@@ -68,6 +94,7 @@ impl From<CallError> for Failure {
             "UnrecognizedClientException" | "InvalidSignatureException" => Self::usage(format!(
                 "{message}. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an access key of this cluster"
             )),
+            name if EXPIRED.contains(&name) => Self::unavailable(format!("{message}. Renew the credentials")),
             name if THROTTLED.contains(&name) || UNAVAILABLE.contains(&name) => Self::unavailable(message),
             _ => Self::usage(message),
         }
@@ -87,9 +114,8 @@ impl Api {
     /// It connects only when it is called. `tls` has further authorities to trust.
     pub fn new(urls: &[Url], tls: Option<&CallerFiles>) -> Result<Self, Failure> {
         let is_plain = urls.iter().all(|url| url.scheme() == "http");
-        let trusted = if is_plain { Vec::new() } else { authorities(tls)? };
-        let mut builder = Client::builder().http1_only().no_proxy().redirect(Policy::none());
-        builder = builder.connect_timeout(Duration::from_secs(10)).timeout(Duration::from_secs(30));
+        let trusted = if is_plain { Vec::new() } else { authorities(tls.map(|files| files.trust.clone()))? };
+        let mut builder = builder().no_proxy();
         if is_plain || !trusted.is_empty() {
             builder = builder.tls_certs_only(trusted);
         }
@@ -104,11 +130,24 @@ impl Api {
         if let Some(name) = name.filter(|_| !addresses.is_empty()) {
             builder = builder.resolve_to_addrs(&name, &addresses);
         }
-        let no_tls = |error| Failure::usage(format!("can't use TLS: {}. Set AWS_CA_BUNDLE", cause(&error)));
         let [key_id, secret] =
             ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| variable(name).unwrap_or("local".into()));
-        let (client, secret) = (builder.build().map_err(no_tls)?, Secret::new(secret));
-        Ok(Self { urls, preferred: AtomicUsize::new(0), client, key_id, secret })
+        Self::with(urls, builder, Signer::Own { key_id, secret: Secret::new(secret).into() })
+    }
+
+    /// A client of any server, which signs as AWS's tools do. It trusts `ca` beside the system's authorities.
+    pub fn of_any(urls: &[Url], ca: Option<PathBuf>, profile: Arc<AwsProfile>) -> Result<Self, Failure> {
+        let builder = match urls.iter().all(|url| url.scheme() == "http") {
+            true => builder().tls_certs_only([]),
+            false => builder().tls_certs_merge(authorities(ca)?),
+        };
+        let builder = if urls.iter().any(is_loopback) { builder.no_proxy() } else { builder };
+        Self::with(urls.iter().map(|url| (url.clone(), url.clone())).collect(), builder, Signer::Aws(profile))
+    }
+
+    fn with(urls: Vec<(Url, Url)>, builder: ClientBuilder, signer: Signer) -> Result<Self, Failure> {
+        let no_tls = |error| Failure::usage(format!("can't use TLS: {}. Set AWS_CA_BUNDLE", cause(&error)));
+        Ok(Self { urls, preferred: AtomicUsize::new(0), client: builder.build().map_err(no_tls)?, signer })
     }
 
     /// Its URLs, as they were given.
@@ -132,6 +171,40 @@ impl Api {
         }
     }
 
+    /// Makes a call that is harmless if it is made twice, and repeats it through outages and expired keys.
+    pub async fn insist(&self, how: &Insistence, operation: Operation, parameters: &Value) -> Result<Value, CallError> {
+        let (began, mut pause) = (Instant::now(), Duration::from_millis(20));
+        loop {
+            let node = self.preferred.load(Ordering::Relaxed);
+            let error = match tokio::time::timeout(how.attempt, self.call_once(None, operation, parameters)).await {
+                Ok(Err(error)) => error,
+                Ok(answer) => return answer,
+                Err(_) => {
+                    self.preferred.store(node + 1, Ordering::Relaxed);
+                    let url = &self.urls[node % self.urls.len()].0;
+                    CallError::Lost(Failure::unavailable(format!("{url} does not answer in time")))
+                }
+            };
+            let is_one_of = |names: &[&str]| names.iter().any(|name| error.is(name));
+            let is_unsure =
+                is_one_of(&UNAVAILABLE) || matches!(error, CallError::Lost(Failure::Told(Exit::Unavailable, _)));
+            let may_pass = match &self.signer {
+                Signer::Aws(profile) if is_one_of(&EXPIRED) => profile.can_renew(),
+                _ => is_unsure || is_one_of(&THROTTLED) || is_one_of(&PASSING),
+            };
+            if !may_pass || began.elapsed() >= how.patience {
+                return Err(error);
+            }
+            if began.elapsed() >= Duration::from_secs(1) {
+                (how.on_wait)(Failure::from(error).message());
+            }
+            // Otherwise the first attempt could overwrite what the caller writes next.
+            let is_late = is_unsure && operation == Operation::BatchWriteItem;
+            tokio::time::sleep(if is_late { LATE_WRITE } else { pause.mul_f64(rand::random_range(0.5..1.5)) }).await;
+            pause = (2 * pause).min(Duration::from_secs(2));
+        }
+    }
+
     /// Makes a call once. It tries the node with this number first.
     pub async fn call_once(
         &self,
@@ -148,20 +221,37 @@ impl Api {
 
     /// Returns the API's answer, which may be one of its errors.
     pub async fn send(&self, node: Option<usize>, operation: Operation, parameters: &Value) -> Result<Value, Failure> {
-        let (target, body) = (format!("{}_20120810.{}", operation.service(), operation.name()), parameters.to_string());
+        let target = format!("{}_20120810.{}", operation.service(), operation.name());
+        let body = Bytes::from(serde_json::to_vec(parameters).expect("JSON can be written"));
         let first = node.unwrap_or(self.preferred.load(Ordering::Relaxed));
         let mut failure = Failure::usage(super::find::UNKNOWN);
         for at in (0..self.urls.len()).map(|step| (first + step) % self.urls.len()) {
-            let ((given, url), now) = (&self.urls[at], UNIX_EPOCH.elapsed().unwrap_or_default());
-            let headers = self.secret.sign(&self.key_id, url.authority(), &target, body.as_bytes(), now);
-            let request =
-                headers.into_iter().fold(self.client.post(url.clone()), |its, (name, value)| its.header(name, value));
-            match async { request.body(body.clone()).send().await?.bytes().await }.await {
-                Ok(answer) => {
+            let (given, url) = &self.urls[at];
+            let request = self.signed(url, &target, &body).await?;
+            let exchange = async {
+                let answer = request.send().await?;
+                Ok::<_, reqwest::Error>((answer.status(), answer.bytes().await?))
+            };
+            match exchange.await {
+                Ok((status, answer)) => {
                     self.preferred.store(at, Ordering::Relaxed);
-                    let strange = || Failure::usage(format!("{given} is no DynamoDB API: check --dynamodb-endpoint"));
-                    let is_ours = |answer: &Value| answer.is_object() && answer.get("error").is_none();
+                    let strange = || match status.is_server_error() || status == 429 {
+                        true => Failure::unavailable(format!("{given} answers with the status {status}")),
+                        false => Failure::usage(format!("{given} is no DynamoDB API: check the endpoint")),
+                    };
+                    let is_error = |answer: &Value| answer.get("__type").is_some();
+                    let is_ours = |answer: &Value| {
+                        answer.is_object() && answer.get("error").is_none() && (status.is_success() || is_error(answer))
+                    };
                     return serde_json::from_slice(&answer).ok().filter(is_ours).ok_or_else(strange);
+                }
+                // Its caller knows what that means for the data, and when to try again.
+                Err(error) if matches!(self.signer, Signer::Aws(_)) => {
+                    failure = Failure::unavailable(format!("{given} does not answer ({})", cause(&error)));
+                    if !error.is_connect() {
+                        self.preferred.store(at + 1, Ordering::Relaxed);
+                        break;
+                    }
                 }
                 Err(error) if error.is_connect() || only_reads(operation, parameters) => {
                     let advice = "nothing was written; check that the nodes run, and for TLS set AWS_CA_BUNDLE";
@@ -179,6 +269,28 @@ impl Api {
         }
         Err(failure)
     }
+
+    async fn signed(&self, url: &Url, target: &str, body: &Bytes) -> Result<RequestBuilder, Failure> {
+        let request = self.client.post(url.clone()).body(body.clone());
+        Ok(match &self.signer {
+            Signer::Own { key_id, secret } => {
+                let headers =
+                    secret.sign(key_id, url.authority(), target, body, UNIX_EPOCH.elapsed().unwrap_or_default());
+                headers.into_iter().fold(request, |its, (name, value)| its.header(name, value))
+            }
+            Signer::Aws(profile) => request.headers(profile.sign(url.as_str(), target, body.clone()).await?),
+        })
+    }
+}
+
+fn builder() -> ClientBuilder {
+    let builder = Client::builder().http1_only().redirect(Policy::none());
+    builder.connect_timeout(Duration::from_secs(10)).timeout(Duration::from_secs(30))
+}
+
+fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// The commands use batches only to fill a new table.
@@ -190,13 +302,14 @@ fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn cause(error: &dyn std::error::Error) -> String {
+/// The innermost error.
+pub fn cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), cause)
 }
 
-fn authorities(tls: Option<&CallerFiles>) -> Result<Vec<Certificate>, Failure> {
+fn authorities(further: Option<PathBuf>) -> Result<Vec<Certificate>, Failure> {
     let mut trusted = Vec::new();
-    for path in variable("AWS_CA_BUNDLE").map(PathBuf::from).into_iter().chain(tls.map(|files| files.trust.clone())) {
+    for path in variable("AWS_CA_BUNDLE").map(PathBuf::from).into_iter().chain(further) {
         let cannot = format!("can't read the authorities in {}", path.display());
         let pem = fs::read(&path).map_err(|error| Failure::file(&cannot, &error))?;
         let pem = dynamo_text::decode(pem).map_err(|error| Failure::usage(format!("{cannot}: {error}")))?;

@@ -51,6 +51,11 @@ impl Description {
         text(&self.0["TableName"])
     }
 
+    /// The ARN of its stream, if that is switched on.
+    pub fn stream(&self) -> Option<&str> {
+        self.0["LatestStreamArn"].as_str().filter(|_| self.0["StreamSpecification"]["StreamEnabled"] == true)
+    }
+
     /// The name of the partition key, and then that of the sort key.
     pub fn key_names(&self) -> Vec<String> {
         list(&self.0["KeySchema"]).map(|key| text(&key["AttributeName"]).to_owned()).collect()

@@ -99,7 +99,7 @@ pub async fn api_port(config: &Config) -> Option<ApiPort> {
 }
 
 /// Without a scheme, it is plaintext.
-fn url(text: &str) -> Result<Url, &'static str> {
+pub fn url(text: &str) -> Result<Url, &'static str> {
     let is_plain = |url: &Url| {
         ["http", "https"].contains(&url.scheme()) && url.as_str() == url.origin().ascii_serialization() + "/"
     };

@@ -6,6 +6,7 @@
 //! - [`description`]: reads a table's description
 //! - [`create`]: creates the tables of files, with their items
 //! - [`seed`]: the same for `--seed`
+//! - [`reading`]: reads all shards of a stream at once
 //! - [`cells`]: prints items so that they stay text
 
 pub mod api;
@@ -13,4 +14,5 @@ pub mod cells;
 pub mod create;
 pub mod description;
 pub mod find;
+pub mod reading;
 pub mod seed;

@@ -75,7 +75,7 @@ fn document(status: &RegionStatus) -> Value {
 }
 
 /// Such as 250 ms, 3.2 s or 4 h.
-pub(super) fn span(ms: u64) -> String {
+pub fn span(ms: u64) -> String {
     match ms {
         0..1000 => format!("{ms} ms"),
         1000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),

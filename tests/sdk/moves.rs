@@ -1,0 +1,85 @@
+//! `dynamo copy` and `dynamo trigger`.
+
+use std::{fs, path::Path};
+
+use dynamo_test_cluster::sdk::{check, cluster};
+use dynamo_test_support::ports::ten_ports;
+
+use crate::no_files;
+
+const KEYS: &str = "--set=dynamodb.keys_dir=$FILES/keys";
+const ALL: &str = "read = *\nwrite = *\nmanage = *";
+const ROLLING: &str = "--set=dynamodb.stream_shard_ms=1000";
+
+fn key(dir: &Path, name: &str, rights: &str) {
+    let text = format!("aws_access_key_id = {name}\naws_secret_access_key = only-for-this-test\n{rights}");
+    fs::create_dir_all(dir.join("keys")).unwrap();
+    fs::write(dir.join("keys").join(name), text).unwrap();
+}
+
+#[test]
+fn a_bank_moves_here_from_moto_and_back_while_the_copy_is_killed() {
+    check("moving.with_moto", 1, &[], no_files);
+}
+
+#[test]
+fn a_bank_moves_between_two_clusters_with_rolling_shards_and_back() {
+    let other = cluster(1, &[ROLLING]);
+    check("moving.between_clusters", 3, &[ROLLING], |dir| {
+        fs::write(dir.join("other.json"), other.described().to_string()).unwrap();
+    });
+}
+
+#[test]
+fn a_copy_refuses_a_wrong_target_and_changes_nothing() {
+    check("moving.refusals", 1, &[], no_files);
+}
+
+#[test]
+fn a_copy_finds_and_mends_differences_and_stops_at_another_source() {
+    check("moving.differences", 1, &[], no_files);
+}
+
+#[test]
+fn a_copy_goes_on_through_throttling_expired_keys_and_a_gap() {
+    check("moving.troubles", 1, &[], no_files);
+}
+
+#[test]
+fn a_copy_signs_with_a_profile_and_keeps_to_its_budget() {
+    check("moving.budget", 1, &[KEYS, "--tls"], |dir| key(dir, "mover", ALL));
+}
+
+#[test]
+fn a_handler_with_powertools_gets_each_record_in_order_while_nodes_and_the_trigger_are_killed() {
+    check("triggers.powertools", 3, &[ROLLING], no_files);
+}
+
+#[test]
+fn a_trigger_filters_and_batches_as_its_settings_say() {
+    check("triggers.settings", 1, &[], no_files);
+}
+
+#[test]
+fn a_handler_that_fails_hangs_or_never_ends_loses_no_record() {
+    check("triggers.failures", 1, &[], no_files);
+}
+
+#[test]
+fn a_trigger_goes_on_behind_a_gap_and_reports_it_until_it_is_accepted() {
+    check("triggers.gaps", 1, &["--set=dynamodb.stream_retention_ms=2000"], no_files);
+}
+
+#[test]
+fn only_a_key_that_reads_the_table_starts_a_trigger() {
+    check("triggers.rights", 1, &[KEYS], |dir| {
+        key(dir, "all", ALL);
+        key(dir, "writer", "write = things*\nmanage = things*");
+        key(dir, "reader", "read = things");
+    });
+}
+
+#[test]
+fn the_twitter_example_fills_its_timelines_through_a_trigger() {
+    check("triggers.twitter", 1, &[], |dir| fs::write(dir.join("port"), (ten_ports() + 9).to_string()).unwrap());
+}

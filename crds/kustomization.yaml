@@ -7,3 +7,4 @@ resources:
 - dynamobackupschedules.dynamo-k8s.io.yaml
 - dynamotables.dynamo-k8s.io.yaml
 - dynamoaccesskeys.dynamo-k8s.io.yaml
+- dynamotriggers.dynamo-k8s.io.yaml

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # The Twitter example is declared in a folder. An index is added, the key is rotated, and the cluster hibernates.
+# Its trigger outlives its pod, its handler and the hibernation.
 # subject: crates/operator/src/declared crates/operator-planner/src/hibernation.rs e2e/lib/declared_client.py
 # subject: docs/examples/twitter/kubernetes crates/kubectl/src/dynamodb.rs
 example=$e2e/../docs/examples/twitter
@@ -7,10 +8,10 @@ machine=$DYNAMO_E2E_CLUSTER-control-plane
 image=$("$e2e/images/boto3")
 "$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" --nodes "$machine" "$image" >/dev/null 2>&1
 
-# The example's objects of one kind. No registry is in reach, so the Job gets an image that has the SDK.
+# The example's objects of one kind. No registry is in reach, so its pods get an image that has the SDK.
 declared() { # KIND
   k create -k "$example" --dry-run=client -o json | jq --arg kind "$1" --arg image "$image" --arg machine "$machine" '
-    select(.kind == $kind) | if .kind != "Job" then . else .spec.template.spec |= (del(.initContainers)
+    select(.kind == $kind) | if .spec.template == null then . else .spec.template.spec |= (del(.initContainers)
       | .nodeName = $machine
       | .containers[0] |= (. + {image: $image, imagePullPolicy: "Never", args: .command[1:]} | del(.command))
       | .containers[0].env |= map(select(.name != "PYTHONPATH"))
@@ -57,12 +58,23 @@ console_lists_tables() (
     -d '{"call": "dynamodb", "operation": "ListTables", "parameters": {}}'
 )
 
+tweeted() { # TEXT
+  calls "put_item(TableName='twitter', Item={'PK': {'S': 'USER#bob'}, 'SK': {'S': 'TWEET#$1'},
+    'author': {'S': 'bob'}, 'text': {'S': '$1'}})" >/dev/null
+}
+
+is_in_timeline() { # TEXT
+  tells "'$1'" calls "get_item(TableName='twitter', Key={'PK': {'S': 'USER#carol'}, 'SK': {'S': 'TIMELINE#$1'}})"
+}
+
 variable() { k get secret twitter -o "jsonpath={.data.$1}" | base64 -d; }
 
 begins "the application comes first, and the cluster last"
 # shellcheck disable=SC2119
 operator_is_there
-for kind in Job ConfigMap DynamoAccessKey DynamoTable; do declared $kind | applies; done
+for kind in Job Deployment Service ConfigMap DynamoTrigger DynamoAccessKey DynamoTable; do
+  declared $kind | applies
+done
 wait_for 60 "the table waits" reports dynamotable Ready ClusterNotFound
 declared DynamoCluster | applies
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
@@ -73,6 +85,7 @@ is "$(k get job twitter -o 'jsonpath={.status.succeeded}')" 1 "the runs that suc
 # The last two lines come from the index, which is eventually consistent.
 is "$(k logs job/twitter | sed -n 1,12p)" "$(grep -A 11 '^@alice signed up' "$example/README.md")" "the output"
 lives=$(lives_of shop)
+wait_for 60 "the trigger is ready" reports dynamotrigger Delivering Flowing
 
 begins "an index is added under load, and the API gets a node port with a name of its own"
 k create configmap writer --from-file="$e2e/lib/declared_client.py" >/dev/null
@@ -89,7 +102,7 @@ wait_for 30 "the plugin lists it" tells by-author kd tables
 
 begins "the console and the hot keys work through forwarded ports"
 wait_for 60 "the table is hot, and its key is hidden" tells "(hidden)" kd hot --duration 2s
-wait_for 60 "the console lists the table" tells '["twitter"]' console_lists_tables
+wait_for 60 "the console lists the table" tells '["twitter","twitter.triggers"]' console_lists_tables
 
 begins "the key is rotated under load"
 former=("AWS_ACCESS_KEY_ID=$(variable AWS_ACCESS_KEY_ID)" "AWS_SECRET_ACCESS_KEY=$(variable AWS_SECRET_ACCESS_KEY)")
@@ -102,11 +115,29 @@ writer_ends old "0 lost, 0 failed"
 wait_for 120 "the rotation is over" reports dynamoaccesskey Rotated Done
 wait_for 120 "the former key is refused" tells UnrecognizedClientException calls "list_tables()" "${former[@]}"
 wait_for 30 "the key has only its rights" tells AccessDeniedException calls "delete_table(TableName='twitter')"
-# Her 25 tweets, 2 copies for tags, and 24 in each of two timelines.
-wait_for 30 "the index has the example's tweets" tells "'Count': 75," calls "query(TableName='twitter',
+# Her 25 tweets, 2 copies for tags, and 25 in each of two timelines.
+wait_for 30 "the index has the example's tweets" tells "'Count': 77," calls "query(TableName='twitter',
   IndexName='by-author', KeyConditionExpression='author = :a', ExpressionAttributeValues={':a': {'S': 'alice'}})"
 goes_on new
 wait_for 10 "no request has failed" tells ", 0 failed" k logs new --tail=1
+
+begins "a tweet waits while the handler is away and the pod of the trigger is replaced"
+k scale deployment fan-out --replicas=0 >/dev/null
+k wait --for=delete pod -l app=fan-out --timeout=60s >/dev/null
+tweeted first
+wait_for 60 "the status has the cause" reports dynamotrigger Delivering Retrying
+wait_for 60 "the status has its time" tells Z k get dynamotrigger twitter -o 'jsonpath={.status.oldestWaiting}'
+k delete pod -l app.kubernetes.io/component=trigger --grace-period=0 --force >/dev/null 2>&1
+k scale deployment fan-out --replicas=1 >/dev/null
+wait_for 120 "the tweet arrives" is_in_timeline first
+wait_for 30 "the pod has the command for dead letters" tells "None is left" \
+  k exec deployment/twitter-trigger -- dynamo trigger twitter --table twitter --redrive
+
+begins "a user who may not read the table creates no trigger"
+k create role author --verb=create --resource=dynamotriggers >/dev/null
+k create rolebinding author --role=author --user=author >/dev/null
+spies() { declared DynamoTrigger | jq '.metadata.name = "spy"' | k create --as=author -f - 2>&1; }
+wait_for 30 "it is refused" tells "you need the right to get Secret shop-connection" spies
 
 begins "a client outside accepts the certificate"
 address=$("$kubectl" get node "$machine" -o 'jsonpath={.status.addresses[?(@.type=="InternalIP")].address}')
@@ -130,6 +161,8 @@ wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
 is "$(claim_of shop-a-0)" "$claim" "the claim of shop-a-0"
 goes_on new
 wait_for 60 "the table is ready" reports dynamotable Ready Active
+tweeted second
+wait_for 120 "the trigger goes on" is_in_timeline second
 wait_for 60 "the autoscaler reads the cluster's size" tells SucceededGetScale k describe hpa shop
 kd tables
 kd keys

@@ -80,11 +80,15 @@ rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamotables]
     verbs: [get, list, watch, patch]
+  # A trigger owns an access key.
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoaccesskeys]
+    verbs: [get, list, watch, create, delete]
+  - apiGroups: [dynamo-k8s.io]
+    resources: [dynamotriggers]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables/status, dynamoaccesskeys/status]
+    resources: [dynamotables/status, dynamoaccesskeys/status, dynamotriggers/status]
     verbs: [patch]
   # A schedule creates backup objects, and deletes old ones.
   - apiGroups: [dynamo-k8s.io]
@@ -93,7 +97,7 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, create, delete]
-  # For the archiver of a schedule, and the replicator of a region.
+  # For the archiver of a schedule, the replicator of a region, and triggers.
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, create, delete]
@@ -143,7 +147,7 @@ rules:
     resources: [storageclasses]
     verbs: [get, list, watch]
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables and keys.
+# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables, keys and triggers.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -161,7 +165,7 @@ rules:
     verbs: [create, delete, deletecollection, patch, update]
   # This gives no more than these users have: they can read the Secret with the key for all tables.
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys]
+    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -181,7 +185,7 @@ rules:
     resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys]
+    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -396,3 +400,47 @@ spec:
           key: node.kubernetes.io/not-ready
           operator: Exists
           tolerationSeconds: 10
+---
+# A trigger sends a table to any URL. So its author has to be able to read the Secret with the key for all tables.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dynamo-system-dynamo-operator-triggers
+  labels:
+    app.kubernetes.io/name: dynamo-operator
+    app.kubernetes.io/instance: dynamo-operator
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: kustomize
+spec:
+  failurePolicy: Fail
+  # With the defaults written out, a second `kubectl apply` changes nothing.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+      - apiGroups: [dynamo-k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [dynamotriggers]
+        scope: Namespaced
+  validations:
+    - expression: >-
+        (oldObject != null && object.spec == oldObject.spec) || authorizer.group('').resource('secrets')
+        .namespace(request.namespace).name(object.spec.cluster + '-connection').check('get').allowed()
+      messageExpression: >-
+        'a trigger reads its table, so you need the right to get Secret ' + object.spec.cluster + '-connection'
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dynamo-system-dynamo-operator-triggers
+  labels:
+    app.kubernetes.io/name: dynamo-operator
+    app.kubernetes.io/instance: dynamo-operator
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: kustomize
+spec:
+  policyName: dynamo-system-dynamo-operator-triggers
+  validationActions: [Deny]

@@ -79,6 +79,30 @@ groups:
           summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} needs a person"
           description: >-
             It is not as its spec says. `kubectl dynamo why` says why, and what to do.
+      - alert: DynamoTriggerBehind
+        expr: dynamo_trigger_oldest_record_age_seconds > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotriggerbehind
+          summary: "The trigger {{ $labels.namespace }}/{{ $labels.name }} has records that wait for over five minutes"
+          description: Its condition Delivering says why. The stream deletes them after 24 hours.
+      - alert: DynamoTriggerMissedRecords
+        expr: dynamo_trigger_missed_records == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotriggermissedrecords
+          summary: "The trigger {{ $labels.namespace }}/{{ $labels.name }} has missed records"
+          description: Make up for them from the table, and then accept the gap.
+      - alert: DynamoTriggerDeadLetters
+        expr: dynamo_trigger_dead_letters > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotriggerdeadletters
+          summary: "The trigger {{ $labels.namespace }}/{{ $labels.name }} has dead letters"
+          description: Mend the handler, and then send them again.
   - name: dynamo-backups
     rules:
       - alert: DynamoBackupOverdue

@@ -1000,3 +1000,54 @@ tests:
                 prod/shop: the certificate for us ends in 1d 0h 0m 0s
               description: >-
                 Copy the renewed Secret from that region.
+  - name: DynamoTriggerBehind
+    interval: 1m
+    input_series:
+      - series: dynamo_trigger_oldest_record_age_seconds{namespace="prod", cluster="shop", name="mail"}
+        values: '900x10'
+      - series: dynamo_trigger_oldest_record_age_seconds{namespace="test", cluster="shop", name="mail"}
+        values: '2x10'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DynamoTriggerBehind
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, name: mail, severity: warning}
+            exp_annotations:
+              runbook_url: >-
+                https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotriggerbehind
+              summary: The trigger prod/mail has records that wait for over five minutes
+              description: Its condition Delivering says why. The stream deletes them after 24 hours.
+  - name: DynamoTriggerMissedRecords
+    interval: 1m
+    input_series:
+      - series: dynamo_trigger_missed_records{namespace="prod", cluster="shop", name="mail"}
+        values: '1x10'
+      - series: dynamo_trigger_missed_records{namespace="test", cluster="shop", name="mail"}
+        values: '0x10'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DynamoTriggerMissedRecords
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, name: mail, severity: critical}
+            exp_annotations:
+              runbook_url: >-
+                https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotriggermissedrecords
+              summary: The trigger prod/mail has missed records
+              description: Make up for them from the table, and then accept the gap.
+  - name: DynamoTriggerDeadLetters
+    interval: 1m
+    input_series:
+      - series: dynamo_trigger_dead_letters{namespace="prod", cluster="shop", name="mail"}
+        values: '3x10'
+      - series: dynamo_trigger_dead_letters{namespace="test", cluster="shop", name="mail"}
+        values: '0x10'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DynamoTriggerDeadLetters
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, name: mail, severity: warning}
+            exp_annotations:
+              runbook_url: >-
+                https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamotriggerdeadletters
+              summary: The trigger prod/mail has dead letters
+              description: Mend the handler, and then send them again.

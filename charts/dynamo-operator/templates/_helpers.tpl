@@ -99,11 +99,15 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
 - apiGroups: [dynamo-k8s.io]
   resources: [dynamotables]
   verbs: [get, list, watch, patch]
+# A trigger owns an access key.
 - apiGroups: [dynamo-k8s.io]
   resources: [dynamoaccesskeys]
+  verbs: [get, list, watch, create, delete]
+- apiGroups: [dynamo-k8s.io]
+  resources: [dynamotriggers]
   verbs: [get, list, watch]
 - apiGroups: [dynamo-k8s.io]
-  resources: [dynamotables/status, dynamoaccesskeys/status]
+  resources: [dynamotables/status, dynamoaccesskeys/status, dynamotriggers/status]
   verbs: [patch]
 # A schedule creates backup objects, and deletes old ones.
 - apiGroups: [dynamo-k8s.io]
@@ -112,7 +116,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, create, delete]
-# For the archiver of a schedule, and the replicator of a region.
+# For the archiver of a schedule, the replicator of a region, and triggers.
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, create, delete]

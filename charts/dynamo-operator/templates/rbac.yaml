@@ -159,7 +159,7 @@ subjects:
     namespace: {{ $top.Release.Namespace }}
 {{- end }}
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables and keys.
+# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables, keys and triggers.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -174,7 +174,7 @@ rules:
     verbs: [create, delete, deletecollection, patch, update]
   # This gives no more than these users have: they can read the Secret with the key for all tables.
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys]
+    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -191,6 +191,44 @@ rules:
     resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys]
+    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
     verbs: [get, list, watch]
+---
+# A trigger sends a table to any URL. So its author has to be able to read the Secret with the key for all tables.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ printf "%s-%s-triggers" .Release.Namespace $name | trunc 253 }}
+  labels:
+    {{- include "dynamo-operator.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  # With the defaults written out, a second `kubectl apply` changes nothing.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+      - apiGroups: [dynamo-k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [dynamotriggers]
+        scope: Namespaced
+  validations:
+    - expression: >-
+        (oldObject != null && object.spec == oldObject.spec) || authorizer.group('').resource('secrets')
+        .namespace(request.namespace).name(object.spec.cluster + '-connection').check('get').allowed()
+      messageExpression: >-
+        'a trigger reads its table, so you need the right to get Secret ' + object.spec.cluster + '-connection'
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ printf "%s-%s-triggers" .Release.Namespace $name | trunc 253 }}
+  labels:
+    {{- include "dynamo-operator.labels" . | nindent 4 }}
+spec:
+  policyName: {{ printf "%s-%s-triggers" .Release.Namespace $name | trunc 253 }}
+  validationActions: [Deny]
 {{- end }}

@@ -8,7 +8,7 @@ use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec, DynamoTable,
+    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec, DynamoTable, DynamoTrigger,
     status::readiness::UNOBSERVED,
 };
 
@@ -51,9 +51,9 @@ pub fn backup_definitions() -> [Value; 2] {
     [DynamoBackup::crd(), DynamoBackupSchedule::crd()].map(document)
 }
 
-/// The definitions of `DynamoTable` and `DynamoAccessKey`, as documents.
-pub fn declared_definitions() -> [Value; 2] {
-    [DynamoTable::crd(), DynamoAccessKey::crd()].map(document)
+/// The definitions of `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger`, as documents.
+pub fn declared_definitions() -> [Value; 3] {
+    [DynamoTable::crd(), DynamoAccessKey::crd(), DynamoTrigger::crd()].map(document)
 }
 
 fn document(definition: CustomResourceDefinition) -> Value {

@@ -32,7 +32,7 @@ pub use backup::{DynamoBackup, DynamoBackupSchedule};
 pub use buckets::{Bucket, BucketMode, BucketSettings};
 pub use clients::{Clients, ServiceType};
 pub use cluster::{Durability, DynamoCluster, DynamoClusterSpec, Slo};
-pub use declared::{DynamoAccessKey, DynamoTable};
+pub use declared::{DynamoAccessKey, DynamoTable, DynamoTrigger};
 pub use definition::{backup_definitions, declared_definitions, definition, definition_yaml_value, sorted};
 pub use dynamodb::{DynamoDb, DynamoDbService, TableLimits};
 pub use maintenance::{Maintenance, Replacement};

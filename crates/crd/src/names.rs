@@ -118,6 +118,11 @@ pub fn replicator(cluster: &str) -> String {
     format!("{cluster}-replicator")
 }
 
+/// The Deployment of a trigger, its DynamoAccessKey, and the Secret of that.
+pub fn trigger(trigger: &str) -> String {
+    format!("{trigger}-trigger")
+}
+
 /// The Job that tells the cluster that a schedule's archive has ended.
 pub fn archive_end_job(schedule: &str) -> String {
     format!("{schedule}-archive-end")

@@ -27,7 +27,7 @@ Exit codes:
 /// The commands, by what people come for.
 const GROUPS: &help::Groups = &[
     ("See what a cluster does", &["status", "why", "plan", "nodes", "ring", "tasks", "hot", "console", "bench"]),
-    ("Use DynamoDB tables", &["table", "sql", "watch", "region", "tables", "keys"]),
+    ("Use DynamoDB tables", &["table", "sql", "watch", "region", "tables", "keys", "triggers"]),
     ("Read and write one item or key", &["get", "put", "delete"]),
     ("Use buckets", &["bucket", "list"]),
     ("Move and protect data", &["backup", "backups", "import", "export"]),
@@ -179,6 +179,8 @@ pub enum Command {
     Tables(Output),
     /// Shows the cluster's DynamoAccessKeys
     Keys(Output),
+    /// Shows the cluster's DynamoTriggers
+    Triggers(Output),
     /// Backs up the cluster now, in a Job, and waits for the result
     #[command(after_help = "With create, list, verify, prune or restore as its first word, this runs `dynamo backup` \
         on your machine instead.")]

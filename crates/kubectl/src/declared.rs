@@ -1,9 +1,9 @@
-//! Shows the DynamoTables and DynamoAccessKeys of a cluster.
+//! Shows the DynamoTables, DynamoAccessKeys and DynamoTriggers of a cluster.
 
 use std::fmt::Debug;
 
 use dynamo_crd::{
-    DynamoAccessKey, DynamoTable,
+    DynamoAccessKey, DynamoTable, DynamoTrigger,
     declared::{IndexStatus, needs_a_person},
 };
 use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Condition};
@@ -76,6 +76,25 @@ impl Listed for DynamoAccessKey {
     }
 }
 
+impl Listed for DynamoTrigger {
+    const LIST: &str = "triggers";
+    const COLUMNS: &[&str] = &["TABLE", "OLDEST WAITING", "DEAD LETTERS"];
+
+    fn cluster(&self) -> &str {
+        &self.spec.cluster
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        DynamoTrigger::conditions(self)
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let status = self.status.clone().unwrap_or_default();
+        let oldest = cell(status.oldest_waiting.iter().map(|time| time.0.to_string()));
+        vec![self.spec.table.clone(), oldest, cell(status.dead_letters.iter().map(u64::to_string))]
+    }
+}
+
 fn cell(words: impl Iterator<Item = String>) -> String {
     Some(Vec::from_iter(words).join(",")).filter(|cell| !cell.is_empty()).unwrap_or_else(|| "-".to_owned())
 }
@@ -107,7 +126,7 @@ pub async fn list<K: Listed>(target: &Target, as_json: bool) -> Result<(), Failu
     print(&(warning(target, stale.as_deref()) + &text))
 }
 
-/// The tables and keys that need a person, a sentence each. Kinds that can't be listed are left out.
+/// The tables, keys and triggers that need a person, a sentence each. Kinds that can't be listed are left out.
 pub async fn problems(target: &Target) -> Vec<String> {
     async fn of_kind<K: Listed>(target: &Target) -> Vec<String> {
         let problem = |resource: &K| {
@@ -116,8 +135,12 @@ pub async fn problems(target: &Target) -> Vec<String> {
         };
         of_cluster::<K>(target).await.unwrap_or_default().iter().filter_map(problem).collect()
     }
-    let (tables, keys) = tokio::join!(of_kind::<DynamoTable>(target), of_kind::<DynamoAccessKey>(target));
-    [tables, keys].concat()
+    let (tables, keys, triggers) = tokio::join!(
+        of_kind::<DynamoTable>(target),
+        of_kind::<DynamoAccessKey>(target),
+        of_kind::<DynamoTrigger>(target)
+    );
+    [tables, keys, triggers].concat()
 }
 
 fn unmet(resource: &impl Listed) -> Option<&Condition> {

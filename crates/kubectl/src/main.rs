@@ -37,7 +37,7 @@ use std::{
 };
 
 use clap::CommandFactory;
-use dynamo_crd::{DynamoAccessKey, DynamoTable};
+use dynamo_crd::{DynamoAccessKey, DynamoTable, DynamoTrigger};
 
 use args::{Cli, Command};
 use failure::Failure;
@@ -79,6 +79,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Hibernate(sure) => ask::hibernate(&target, &sure).await?,
         Command::Wake => ask::wake(&target).await?,
         Command::Tables(output) => declared::list::<DynamoTable>(&target, output.json()).await?,
+        Command::Triggers(output) => declared::list::<DynamoTrigger>(&target, output.json()).await?,
         Command::Keys(output) => declared::list::<DynamoAccessKey>(&target, output.json()).await?,
         Command::Backups(output) => backup::list(&target, output.json()).await?,
         Command::Backup(backup) if backup.arguments.is_empty() => backup.run(&target).await?,

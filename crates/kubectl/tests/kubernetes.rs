@@ -69,9 +69,7 @@ async fn renew(client: &Client, second: i64) {
 
 /// A settled cluster of one node, and a user `nina` who may look at its namespace only.
 async fn prepare(client: &Client) {
-    for definition in
-        [backup_definitions(), declared_definitions()].into_iter().flatten().chain([definition_yaml_value()])
-    {
+    for definition in backup_definitions().into_iter().chain(declared_definitions()).chain([definition_yaml_value()]) {
         apply(client, "apiextensions.k8s.io/v1", "CustomResourceDefinition", definition).await;
     }
     let rules = json!([{"apiGroups": ["", "dynamo-k8s.io"], "resources": ["*"], "verbs": ["get", "list"]}]);

@@ -12,7 +12,8 @@ use std::{
 };
 
 use dynamo_crd::{
-    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTable, PodOverrides, names::LABEL_CLUSTER,
+    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTable, DynamoTrigger, PodOverrides,
+    names::LABEL_CLUSTER,
 };
 use futures_util::{StreamExt, pin_mut};
 use k8s_openapi::api::{
@@ -148,6 +149,8 @@ pub struct Caches {
     pub tables: Cache<DynamoTable>,
     /// Access keys. The same holds for them.
     pub keys: Cache<DynamoAccessKey>,
+    /// Triggers. The same holds for them.
+    pub triggers: Cache<DynamoTrigger>,
     /// StatefulSets: one for each zone.
     pub sets: Cache<StatefulSet>,
     /// The nodes' pods.
@@ -207,6 +210,7 @@ impl Caches {
             schedules: watches.keep("", true, |_| None),
             tables: watches.keep("", true, |_| None),
             keys: watches.keep("", true, |_| None),
+            triggers: watches.keep("", true, |_| None),
             sets: watches.parts(false),
             pods: watches.parts(true),
             claims: watches.parts(false),

@@ -70,7 +70,16 @@ fn describe() {
     describe_gauge!("dynamo_cluster_condition", "1 where the condition holds");
     describe_gauge!("dynamo_node_hints_held", "Hints that a node holds for others");
     describe_gauge!("dynamo_node_refilling_partitions", "Partitions that are incomplete on a node");
-    describe_gauge!("dynamo_resource_blocked", "1 if a DynamoTable or a DynamoAccessKey needs a person");
+    describe_gauge!(
+        "dynamo_resource_blocked",
+        "1 if a DynamoTable, a DynamoAccessKey or a DynamoTrigger needs a person"
+    );
+    describe_gauge!(
+        "dynamo_trigger_oldest_record_age_seconds",
+        "The age of the oldest record that waits for a handler"
+    );
+    describe_gauge!("dynamo_trigger_dead_letters", "Records that a trigger has discarded");
+    describe_gauge!("dynamo_trigger_missed_records", "1 until a gap in a trigger's records is accepted");
     crate::backups::gauges::describe();
 }
 

@@ -5,7 +5,9 @@ resources:
   - kubernetes/cluster.yaml
   - kubernetes/table.yaml
   - kubernetes/key.yaml
+  - kubernetes/handler.yaml
+  - kubernetes/trigger.yaml
   - kubernetes/job.yaml
 configMapGenerator:
   - name: twitter-program
-    files: [twitter.py]
+    files: [twitter.py, handler.py]

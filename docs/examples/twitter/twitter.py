@@ -175,7 +175,20 @@ def show_counters(twitter: Twitter, title: str, changed: bool) -> None:
     print(f"{title}: {'done' if changed else 'refused'}, @bob following={following}, @carol followers={followers}")
 
 
-def demonstrate(twitter):
+def read_stream(twitter: Twitter) -> None:
+    """Does without a trigger what handler.py does."""
+    tweets = (record for record in changes(twitter.table) if record["dynamodb"]["Keys"]["SK"]["S"].startswith("TWEET#"))
+    for record in itertools.islice(tweets, 25):
+        twitter.fan_out(record)
+
+
+def wait_for_trigger(twitter: Twitter) -> None:
+    timeline = Key("PK").eq("USER#carol") & Key("SK").begins_with("TIMELINE#")
+    while twitter.table.query(KeyConditionExpression=timeline, Select="COUNT", ConsistentRead=True)["Count"] < 25:
+        time.sleep(0.25)
+
+
+def demonstrate(twitter, fill_timelines):
     for user in ["alice", "bob", "carol", "alice"]:
         print(f"@{user}", "signed up" if twitter.sign_up(user, user.title()) else "is taken")
     for follower, user in [("bob", "alice"), ("carol", "alice"), ("carol", "bob")]:
@@ -187,10 +200,7 @@ def demonstrate(twitter):
     for number in range(1, 25):
         twitter.tweet("alice", f"note {number}")
     twitter.tweet("bob", "hello")
-    # In a real application, a process of its own does this all the time.
-    tweets = (record for record in changes(twitter.table) if record["dynamodb"]["Keys"]["SK"]["S"].startswith("TWEET#"))
-    for record in itertools.islice(tweets, 25):
-        twitter.fan_out(record)
+    fill_timelines(twitter)
 
     alice, followers = twitter.profile("alice"), sorted(twitter.followers("alice"))
     print(f"{alice['name']} has {alice['tweets']} tweets and {alice['followers']} followers: {' and '.join(followers)}")
@@ -211,10 +221,10 @@ def main():
     if not endpoint:
         sys.exit("Set AWS_ENDPOINT_URL_DYNAMODB to the endpoint that `dynamo local` prints.")
     db = boto3.resource("dynamodb", endpoint_url=endpoint)
-    # In Kubernetes the operator creates the table, perhaps after this program has started.
+    # In Kubernetes the operator creates the table and its trigger, perhaps after this program has started.
     if name := os.environ.get("TWITTER_TABLE"):
         db.Table(name).wait_until_exists(WaiterConfig={"Delay": 2, "MaxAttempts": 150})
-        demonstrate(Twitter(db.Table(name)))
+        demonstrate(Twitter(db.Table(name)), wait_for_trigger)
         return
     table = db.create_table(
         TableName=f"twitter-{uuid.uuid4()}",
@@ -228,7 +238,7 @@ def main():
     )
     try:
         table.wait_until_exists()
-        demonstrate(Twitter(table))
+        demonstrate(Twitter(table), read_stream)
     finally:
         table.delete()
 

@@ -1,8 +1,9 @@
-//! The custom resources `DynamoTable` and `DynamoAccessKey`.
+//! The custom resources `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger`.
 
 mod access_key;
 pub mod rules;
 mod table;
+mod trigger;
 
 pub use access_key::{DynamoAccessKey, DynamoAccessKeySpec, DynamoAccessKeyStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -11,6 +12,7 @@ pub use table::{
     OnDemandThroughput, PointInTimeRecovery, Projection, ProjectionType, Replica, SecondaryIndex, StreamSpecification,
     StreamViewType, Tag, TimeToLive,
 };
+pub use trigger::{DynamoTrigger, DynamoTriggerSpec, DynamoTriggerStatus, Filter, FilterCriteria, StartingPosition};
 
 pub use crate::status::readiness::READY;
 
@@ -24,9 +26,12 @@ pub const ANNOTATION_RESUME_TTL: &str = "dynamo-k8s.io/resume-ttl";
 
 /// The condition that a key's last rotation is over.
 pub const ROTATED: &str = "Rotated";
+/// The condition that nothing holds a trigger's records up.
+pub const DELIVERING: &str = "Delivering";
 
 /// Whether a condition reports a problem that does not pass by itself.
 pub fn needs_a_person(condition: &Condition) -> bool {
-    let passing = ["Updating", "Backfilling", "Replicating", "Loading", "Overlap", "GracePeriod", "StillDeclared"];
+    let passing =
+        ["Updating", "Backfilling", "Replicating", "Loading", "Starting", "Overlap", "GracePeriod", "StillDeclared"];
     condition.status == "False" && !passing.contains(&condition.reason.as_str())
 }

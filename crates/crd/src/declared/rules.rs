@@ -1,9 +1,9 @@
-//! The validation rules of tables and access keys. The nodes check the rest of a table, and its status has their
-//! answer.
+//! The validation rules of tables, access keys and triggers. The nodes check the rest of a table, and its status has
+//! their answer.
 
 use crate::rules::{Check, always, on_change};
 
-/// The rules of `DynamoTable` and `DynamoAccessKey`.
+/// The rules of `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger`.
 pub const ALL: &[Check] = &[
     CLUSTER_IS_FIXED,
     TABLE_NAME,
@@ -17,6 +17,7 @@ pub const ALL: &[Check] = &[
     PROJECTION,
     TAG_OF_OTHERS,
     SECRET_NAME_IS_FIXED,
+    TRIGGER_NAME,
 ];
 
 /// The former cluster would keep the table or the key.
@@ -125,4 +126,12 @@ pub const SECRET_NAME_IS_FIXED: Check = on_change(
     "(has(self.spec.secretName) ? self.spec.secretName : self.metadata.name) == \
      (has(oldSelf.spec.secretName) ? oldSelf.spec.secretName : self.metadata.name)",
     "the Secret of a key cannot change: set secretName back, or create another DynamoAccessKey",
+);
+
+/// The name of its Deployment is the value of a label.
+pub const TRIGGER_NAME: Check = always(
+    "trigger name",
+    "",
+    "size(self.metadata.name) <= 55",
+    "a trigger's name has at most 55 characters: choose a shorter metadata.name",
 );

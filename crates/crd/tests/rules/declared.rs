@@ -1,4 +1,4 @@
-//! Tests the rules of `DynamoTable` and `DynamoAccessKey` against a real API server, starting from the example.
+//! Tests the rules of `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger` against a real API server.
 
 use dynamo_crd::declared::rules;
 use kube::{
@@ -11,6 +11,7 @@ use crate::server::{self, person, told, until};
 
 const TABLE: &str = include_str!("../../../../docs/examples/twitter/kubernetes/table.yaml");
 const KEY: &str = include_str!("../../../../docs/examples/twitter/kubernetes/key.yaml");
+const TRIGGER: &str = include_str!("../../../../docs/examples/twitter/kubernetes/trigger.yaml");
 
 /// An edit of the spec, and a part of the answer. An empty one: it is accepted.
 type Edit = (Value, &'static str);
@@ -53,11 +54,22 @@ fn of_key() -> Vec<Edit> {
     ]
 }
 
+fn of_trigger() -> Vec<Edit> {
+    vec![
+        (json!({"cluster": "other"}), rules::CLUSTER_IS_FIXED.message),
+        (json!({"startingPosition": "LATEST", "maximumRetryAttempts": -1, "batchSize": 10_000}), ""),
+        // As a right of its key, this would be all tables.
+        (json!({"table": "twi*"}), "spec.table"),
+        (json!({"url": "file:///etc/passwd"}), "spec.url"),
+        (json!({"batchSize": 0}), "spec.batchSize"),
+    ]
+}
+
 #[tokio::test]
 async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
     let (plane, _) = server::start().await;
     let mut answers = String::new();
-    for (text, edits) in [(TABLE, of_table()), (KEY, of_key())] {
+    for (text, edits) in [(TABLE, of_table()), (KEY, of_key()), (TRIGGER, of_trigger())] {
         let mut object: Value = serde_yaml::from_str(text).unwrap();
         let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, object["kind"].as_str().unwrap());
         let api = Api::<DynamicObject>::default_namespaced_with(plane.admin(), &ApiResource::from_gvk(&kind));
@@ -69,8 +81,10 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
             assert!(said.contains(says) && said.is_empty() == says.is_empty(), "{spec}: {said}");
             answers += &said;
         }
-        object["metadata"]["name"] = json!("ab");
-        answers.extend(api.patch("ab", &person(), &Patch::Apply(&object)).await.err().as_ref().map(told));
+        for name in ["ab".to_owned(), "a".repeat(56)] {
+            object["metadata"]["name"] = json!(name);
+            answers.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(told));
+        }
     }
     for rule in rules::ALL {
         assert!(answers.contains(rule.message), "nothing has broken the rule: {}", rule.name);

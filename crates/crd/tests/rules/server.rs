@@ -23,7 +23,7 @@ pub async fn start() -> (ControlPlane, Api<DynamoCluster>) {
     static PLANE: Shared = Shared::new(Controllers::None, &[]);
     let prepare = async |admin| {
         install(&admin, &definition()).await;
-        for other in [backup_definitions(), declared_definitions()].concat() {
+        for other in backup_definitions().into_iter().chain(declared_definitions()) {
             install(&admin, &serde_json::from_value(other).unwrap()).await;
         }
     };

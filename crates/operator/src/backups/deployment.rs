@@ -1,16 +1,21 @@
-//! Follows the one pod of the archiver or the replicator.
+//! Keeps and follows a Deployment with one pod: that of an archiver, a replicator or a trigger.
 
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
-use kube::ResourceExt;
+use kube::{ResourceExt, api::PostParams};
 
-use super::{created_s, jobs, progress, seconds, trouble};
-use crate::{context::Context, render::job::ANNOTATION_POD, status::Trouble};
+use super::{api, created_s, delete, is_owned_by, jobs, name_is_taken, progress, seconds, trouble, unless_stale};
+use crate::{
+    caches::Kind,
+    context::Context,
+    render::job::{ANNOTATION_POD, Task},
+    status::Trouble,
+};
 
 /// A program that has failed counts as running again after this time.
 const PROOF_S: u64 = 30;
 
 /// What the pod of a Deployment does.
-pub(super) enum Health {
+pub(crate) enum Health {
     Starting,
     Running,
     /// With its last error. It is started again.
@@ -20,6 +25,27 @@ pub(super) enum Health {
 /// Differs between two Deployments whose pods differ.
 pub(super) fn pod_hash(deployment: &Deployment) -> Option<&String> {
     deployment.annotations().get(ANNOTATION_POD)
+}
+
+/// Creates the task's Deployment, or replaces one that differs. The new pod does not wait for the old one.
+pub(crate) async fn keep(context: &Context, task: &Task<'_>, owner: &impl Kind) -> Result<Health, Trouble> {
+    let (deployments, wanted) = (api::<Deployment>(context, owner), task.deployment());
+    match deployments.get_opt(&task.name).await? {
+        Some(found) if jobs::is_orphan(&found) => delete(context, &found).await?,
+        Some(found) if !is_owned_by(&found, owner) => return Err(name_is_taken::<Deployment>(&task.name)),
+        Some(found) if pod_hash(&found) == pod_hash(&wanted) => return health(context, &found).await,
+        Some(outdated) => delete(context, &outdated).await?,
+        None => {}
+    }
+    unless_stale(deployments.create(&PostParams::default(), &wanted).await).map(|_| Health::Starting)
+}
+
+/// Deletes the Deployment, unless it belongs to something else.
+pub(crate) async fn remove(context: &Context, owner: &impl Kind, name: &str) -> Result<(), Trouble> {
+    match api::<Deployment>(context, owner).get_opt(name).await? {
+        Some(found) if is_owned_by(&found, owner) || jobs::is_orphan(&found) => delete(context, &found).await,
+        _ => Ok(()),
+    }
 }
 
 /// Fails if something keeps the pod from starting.

@@ -73,10 +73,11 @@ pub(super) fn has_ended(pod: &Pod) -> bool {
 }
 
 /// Refuses an image whose tag shows that it is too old. With any other tag, the Job finds that out.
-pub(super) fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
+pub(crate) fn check_release(task: &Task<'_>) -> Result<(), Trouble> {
     let is = |release: &str| tag_of(&task.image).is_some_and(|tag| tag.trim_start_matches('v').starts_with(release));
     if task.location.is_none() && ["0.1.", "0.2.", "0.3."].into_iter().any(is) {
-        let message = "regions need release 0.4, so nothing is replicated: set the cluster's version to 0.4.0 or later";
+        let message =
+            "regions and triggers need release 0.4, so nothing is sent: set the cluster's version to 0.4.0 or later";
         return Err(trouble("NodesTooOld", message));
     }
     if is("0.1.") {

@@ -13,7 +13,7 @@
 pub(crate) mod archiver;
 pub mod calendar;
 mod credentials;
-mod deployment;
+pub(crate) mod deployment;
 mod drill;
 pub(crate) mod gauges;
 mod jobs;
@@ -35,6 +35,7 @@ use kube::{
 use tokio::time::sleep;
 
 pub(crate) use drill::is_drill;
+pub(crate) use jobs::check_release;
 
 use crate::{
     caches::Kind,
@@ -98,7 +99,7 @@ fn is_tended(context: &Context, object: &impl Kind, cluster: &str) -> bool {
 }
 
 /// Deletes this very object, and never another one of its name. Kubernetes then deletes what the object owns.
-async fn delete<K>(context: &Context, object: &K) -> Result<(), Trouble>
+pub(crate) async fn delete<K>(context: &Context, object: &K) -> Result<(), Trouble>
 where
     K: Kind + Resource<Scope = NamespaceResourceScope>,
 {

@@ -1,18 +1,18 @@
-//! The replicator of a cluster: a Deployment with one pod, for as long as `spec.region` is set and the cluster is awake.
+//! The replicator of a cluster: a Deployment with one pod, for as long as `spec.region` is set and the cluster is
+//! awake.
 //!
 //! It stores nothing, and two at once do no harm. So a new Deployment does not wait for the pod of the old one.
 //! `status.region` is the operator's record that there may be one to remove.
 
 use dynamo_crd::{DynamoCluster, Region, names};
-use k8s_openapi::api::apps::v1::Deployment;
-use kube::{ResourceExt, api::PostParams};
+use kube::ResourceExt;
 
 use super::{
-    api, credentials, delete,
-    deployment::{self, Health, pod_hash},
-    is_owned_by, jobs, name_is_taken,
+    credentials,
+    deployment::{self, Health},
+    jobs,
     restore::Record,
-    trouble, unless_stale,
+    trouble,
 };
 use crate::{context::Context, observe::Seen, render::job::Task, status::Trouble};
 
@@ -32,36 +32,19 @@ pub(crate) async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen
 
 async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), Trouble> {
     let name = names::replicator(&cluster.name_any());
-    let found = api::<Deployment>(context, cluster).get_opt(&name).await?;
-    if let Some(own) = found.filter(|found| is_owned_by(found, cluster) || jobs::is_orphan(found)) {
-        delete(context, &own).await?;
-    }
+    deployment::remove(context, cluster, &name).await?;
     credentials::remove(context, cluster, &name).await
 }
 
 async fn run(context: &Context, cluster: &DynamoCluster, called: &str, region: &Region) -> Result<(), Trouble> {
     let founded = cluster.status.as_ref().filter(|status| status.ring.is_some());
     let Some(image) = founded.and_then(|status| status.image.as_deref()) else { return Ok(()) };
-    let (task, deployments) = (Task::replicate(region, (cluster, called), image), api::<Deployment>(context, cluster));
-    let (wanted, found) = (task.deployment(), deployments.get_opt(&task.name).await?);
-    if found.as_ref().is_some_and(|found| !is_owned_by(found, cluster) && !jobs::is_orphan(found)) {
-        return Err(name_is_taken::<Deployment>(&task.name));
-    }
+    let task = Task::replicate(region, (cluster, called), image);
     jobs::check_release(&task)?;
     credentials::keep(context, &task, cluster).await?;
-    match found {
-        Some(found) if !jobs::is_orphan(&found) && pod_hash(&found) == pod_hash(&wanted) => {
-            if let Health::Failed(why) = deployment::health(context, &found).await? {
-                let message = format!("the replicator has failed, and is started again; writes wait for it: {why}");
-                return Err(trouble("ReplicatorFailed", message));
-            }
-        }
-        outdated => {
-            if let Some(outdated) = outdated {
-                delete(context, &outdated).await?;
-            }
-            unless_stale(deployments.create(&PostParams::default(), &wanted).await)?;
-        }
+    if let Health::Failed(why) = deployment::keep(context, &task, cluster).await? {
+        let message = format!("the replicator has failed, and is started again; writes wait for it: {why}");
+        return Err(trouble("ReplicatorFailed", message));
     }
     // The other links work without it.
     for name in region.links.iter().filter_map(|link| link.secret_name.as_ref()) {

@@ -1,22 +1,24 @@
-//! Tables and access keys that are declared as resources. The operator asks the nodes as any administrator could, and
-//! the planner decides each step.
+//! Tables, access keys and triggers that are declared as resources. The operator asks the nodes as any administrator
+//! could, and the planner decides each step.
 //!
-//! Each cluster has a loop for its tables and one for its keys. So a cluster that does not answer holds up no other,
-//! and slow tables hold up no revocation. The clusters' own loop depends on neither, and goes on while these kinds or
+//! Each cluster has a loop for each of these kinds. So a cluster that does not answer holds up no other, and slow
+//! tables hold up no revocation. The clusters' own loop depends on none of them, and goes on while these kinds or
 //! their rights are not installed.
 //!
 //! - `table`: one reconciliation of a DynamoTable. `table_api` translates to and from the DynamoDB API.
 //! - `keys`: one reconciliation of all DynamoAccessKeys of a cluster. `key_file` has the format that nodes load, and
 //!   `key_secret` the Secret that applications get.
+//! - `trigger`: one reconciliation of a DynamoTrigger.
 
 mod key_file;
 mod key_secret;
 mod keys;
 mod table;
 mod table_api;
+mod trigger;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
     time::Duration,
 };
@@ -48,7 +50,7 @@ const SETTLED_S: u64 = 60;
 /// The most unchanged tables that a pass looks at. Describing a table asks every partition for its count.
 const TABLES_A_PASS: usize = 4;
 
-/// Tends all tables and keys until it is dropped.
+/// Tends all tables, keys and triggers until it is dropped.
 pub async fn run(context: &Context) {
     let caches = &context.caches;
     let named = |namespace: Option<String>, cluster: &String| (namespace.unwrap_or_default(), cluster.clone());
@@ -60,7 +62,10 @@ pub async fn run(context: &Context) {
         let existing = caches.clusters.everywhere().into_iter().map(|cluster| id_of(&cluster));
         declared.chain(existing.filter(|id| keys::are_given_out(context, id))).collect()
     };
+    let with_triggers =
+        || caches.triggers.everywhere().iter().map(|its| named(its.namespace(), &its.spec.cluster)).collect();
     tokio::join!(
+        for_each_cluster(context, with_triggers, |id| tend_triggers(context, id).boxed()),
         for_each_cluster(context, with_tables, |id| tend_tables(context, id).boxed()),
         for_each_cluster(context, with_keys, |id| tend_keys(context, id).boxed()),
     );
@@ -91,6 +96,24 @@ async fn tend_keys(context: &Context, id: ClusterId) -> ClusterId {
         sleep(context.clock.pause(PASS)).await;
     }
     id
+}
+
+async fn tend_triggers(context: &Context, id: ClusterId) -> ClusterId {
+    let mut due = BTreeMap::new();
+    loop {
+        let mut triggers = context.caches.triggers.within(&id.0);
+        triggers.retain(|its| its.spec.cluster == id.1 && its.metadata.deletion_timestamp.is_none());
+        if triggers.is_empty() || !is_mine(context, &id.0, &id.1) {
+            return id;
+        }
+        due.retain(|_, at_s| *at_s > context.clock.now_s());
+        for trigger in triggers {
+            if let Entry::Vacant(entry) = due.entry((trigger.uid(), trigger.metadata.generation)) {
+                entry.insert(trigger::tend(context, &trigger).await + context.clock.now_s());
+            }
+        }
+        sleep(context.clock.pause(PASS)).await;
+    }
 }
 
 async fn tend_tables(context: &Context, id: ClusterId) -> ClusterId {

@@ -174,7 +174,11 @@ fn definition(table: &Value) -> Definition {
         stream: if_on("StreamSpecification", "StreamEnabled", "StreamViewType").map(text),
         recovery_days: recovery.and_then(Value::as_u64),
         limits: ["MaxReadRequestUnits", "MaxWriteRequestUnits"].map(limit),
-        tags: list(&table["Tags"]).map(|tag| (text(&tag["Key"]), text(&tag["Value"]))).collect(),
+        // Without its tag, a copy into the table would stop.
+        tags: list(&table["Tags"])
+            .filter(|tag| tag["Key"] != dynamo_wire::COPY_TAG)
+            .map(|tag| (text(&tag["Key"]), text(&tag["Value"])))
+            .collect(),
         protected: table["DeletionProtectionEnabled"] == true,
         replicas: table["Replicas"].as_array().map(|all| all.iter().map(|its| text(&its["RegionName"])).collect()),
     }

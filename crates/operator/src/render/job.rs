@@ -1,4 +1,4 @@
-//! The Jobs, and the Deployments of the archiver and the replicator. They run `dynamo` from the nodes' image.
+//! The Jobs, and the Deployments of archivers, replicators and triggers. They run `dynamo` from the nodes' image.
 //!
 //! Their pods meet the Pod Security standard `restricted`, and have no token for the API server. They lack the label of
 //! the cluster and the component `node`. So no Service, disruption budget or cache takes them for nodes, and they reach
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_crd::{
-    ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, PodOverrides, Region, RegionLink,
+    ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTrigger, PodOverrides, Region, RegionLink,
     backup::{Coverage, JobSettings, Location, RestoreFrom, S3Location},
     names,
 };
@@ -19,8 +19,8 @@ use k8s_openapi::{
             PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule,
         },
         core::v1::{
-            Affinity, Container, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Volume,
-            VolumeMount,
+            Affinity, Container, EnvFromSource, EnvVar, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec,
+            PodTemplateSpec, SecretEnvSource, Volume, VolumeMount,
         },
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference},
@@ -37,7 +37,7 @@ use crate::{apply::hash, observe::ANNOTATION_NAME};
 pub const CONTAINER: &str = "dynamo";
 /// The label with the Job's name, on its pods and its Secret.
 pub const LABEL_JOB: &str = "dynamo-k8s.io/job";
-/// The label that is `backup`, `restore` or `replicator`.
+/// The label that is `backup`, `restore`, `replicator` or `trigger`.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 /// The annotation with the place of the backups.
 pub const ANNOTATION_LOCATION: &str = "dynamo-k8s.io/location";
@@ -48,7 +48,9 @@ pub const ANNOTATION_POD: &str = "dynamo-k8s.io/pod-hash";
 /// The entry of the Job's Secret that `--profile` reads.
 pub const PROFILE: &str = "profile.json";
 
-const CLIENT_DIR: &str = "/etc/dynamo/client";
+/// Where a pod has its credentials for the cluster.
+pub const CLIENT_DIR: &str = "/etc/dynamo/client";
+const CA_DIR: &str = "/etc/dynamo/ca";
 const S3_KEYS_DIR: &str = "/etc/dynamo/s3";
 const S3_CA_DIR: &str = "/etc/dynamo/s3-ca";
 const LINKS_DIR: &str = "/etc/dynamo/links";
@@ -76,14 +78,15 @@ pub struct Task<'a> {
     pub image: String,
     /// Its rights in the cluster.
     pub role: ClientRole,
-    /// Where the backups are. The replicator has none.
+    /// Where the backups are. Replicators and triggers have none.
     pub location: Option<&'a Location>,
     /// The user's settings.
     pub settings: &'a JobSettings,
     owner: Option<OwnerReference>,
     request: Option<&'a RestoreFrom>,
     links: &'a [RegionLink],
-    /// The words after `dynamo backup` or `dynamo replicate`, without the flags that all Jobs have.
+    trigger: Option<&'a DynamoTrigger>,
+    /// The words after the name of the command, without the flags that all Jobs have.
     words: Vec<String>,
 }
 
@@ -134,6 +137,7 @@ impl<'a> Task<'a> {
             owner: backup.controller_owner_ref(&()),
             request: None,
             links: &[],
+            trigger: None,
             words: words.concat(),
         }
     }
@@ -164,6 +168,7 @@ impl<'a> Task<'a> {
             owner: Some(super::owner(basis.cluster)),
             request: Some(from),
             links: &[],
+            trigger: None,
             words: words.concat(),
         }
     }
@@ -197,6 +202,7 @@ impl<'a> Task<'a> {
             owner: schedule.controller_owner_ref(&()),
             request: None,
             links: &[],
+            trigger: None,
             words: words.concat(),
         }
     }
@@ -220,7 +226,55 @@ impl<'a> Task<'a> {
             owner: Some(super::owner(cluster)),
             request: None,
             links: &region.links,
+            trigger: None,
             words: words.concat(),
+        }
+    }
+
+    /// Runs a trigger. It has an access key, and no role in the cluster.
+    pub fn trigger(
+        trigger: &'a DynamoTrigger,
+        settings: &'a JobSettings,
+        cluster: &'a DynamoCluster,
+        image: &str,
+    ) -> Self {
+        let spec = &trigger.spec;
+        let position = spec.starting_position.map(|position| serde_json::json!(position));
+        let words = [
+            vec![trigger.name_any(), format!("--table={}", spec.table)],
+            flags("starting-position", position.as_ref().and_then(serde_json::Value::as_str)),
+            flags("batch-size", spec.batch_size),
+            flags("maximum-batching-window-in-seconds", spec.maximum_batching_window_in_seconds),
+            flags("maximum-retry-attempts", spec.maximum_retry_attempts),
+            flags("maximum-record-age-in-seconds", spec.maximum_record_age_in_seconds),
+            switches(&[("bisect-batch-on-function-error", spec.bisect_batch_on_function_error)]),
+            flags("function-response-types", &spec.function_response_types),
+            flags("filter", spec.filter_criteria.iter().flat_map(|its| &its.filters).map(|filter| &filter.pattern)),
+            flags("timeout", spec.timeout_seconds),
+            flags("concurrency", spec.concurrency),
+        ];
+        Task {
+            name: names::trigger(&trigger.name_any()),
+            cluster,
+            called: cluster.name_any(),
+            image: image.to_owned(),
+            role: ClientRole::Client,
+            location: None,
+            settings,
+            owner: trigger.controller_owner_ref(&()),
+            request: None,
+            links: &[],
+            trigger: Some(trigger),
+            words: words.concat(),
+        }
+    }
+
+    /// The command of `dynamo` that it runs, and its component.
+    fn program(&self) -> (&'static str, &'static str) {
+        match (self.location, self.trigger) {
+            (Some(_), _) => ("backup", self.role.as_str()),
+            (_, Some(_)) => ("trigger", "trigger"),
+            _ => ("replicate", "replicator"),
         }
     }
 
@@ -255,8 +309,7 @@ impl<'a> Task<'a> {
     pub fn labels(&self) -> BTreeMap<String, String> {
         let mut labels = names::labels(&self.cluster.name_any());
         labels.remove(names::LABEL_CLUSTER);
-        labels
-            .insert(LABEL_COMPONENT.to_owned(), self.location.map_or("replicator", |_| self.role.as_str()).to_owned());
+        labels.insert(LABEL_COMPONENT.to_owned(), self.program().1.to_owned());
         labels.insert(LABEL_JOB.to_owned(), self.name.clone());
         labels
     }
@@ -280,7 +333,7 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// The Deployment of an archiver or a replicator. Unlike a Job, it replaces a pod whose machine is lost.
+    /// The Deployment of an archiver, a replicator or a trigger. Unlike a Job, it replaces a pod whose machine is lost.
     pub fn deployment(&self) -> Deployment {
         let template = self.template("Always");
         let pod = hash(&serde_json::json!([&template, &self.called]));
@@ -333,13 +386,14 @@ impl<'a> Task<'a> {
             read_only: Some(volume.secret.is_some()),
             ..VolumeMount::default()
         };
+        let (env, env_from) = self.variables();
         let container = Container {
             name: CONTAINER.to_owned(),
             image: Some(self.image.clone()),
-            command: Some(vec!["dynamo".to_owned(), self.location.map_or("replicate", |_| "backup").to_owned()]),
+            command: Some(vec!["dynamo".to_owned(), self.program().0.to_owned()]),
             args: Some(self.arguments()),
-            env: some(self.settings.env.clone()),
-            env_from: some(self.settings.env_from.clone()),
+            env: some(env),
+            env_from: some(env_from),
             resources: self.settings.resources.clone(),
             volume_mounts: Some(folders.iter().map(mount).collect()),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
@@ -363,7 +417,25 @@ impl<'a> Task<'a> {
         }
     }
 
+    /// A trigger has its URL and its key here, so that `kubectl exec` can use them.
+    fn variables(&self) -> (Vec<EnvVar>, Vec<EnvFromSource>) {
+        let Some(DynamoTrigger { spec, .. }) = self.trigger else {
+            return (self.settings.env.clone(), self.settings.env_from.clone());
+        };
+        let variable = |name: &str, value| EnvVar { name: name.to_owned(), value: Some(value), value_from: None };
+        let mut env = vec![
+            variable("DYNAMO_TRIGGER_URL", plain(&spec.url)),
+            variable("DYNAMO_DYNAMODB_ENDPOINT", "$(AWS_ENDPOINT_URL_DYNAMODB)".to_owned()),
+        ];
+        env.extend(spec.ca_secret_name.as_ref().map(|_| variable("SSL_CERT_FILE", format!("{CA_DIR}/ca.crt"))));
+        let key = SecretEnvSource { name: self.name.clone(), optional: None };
+        (env, vec![EnvFromSource { secret_ref: Some(key), ..EnvFromSource::default() }])
+    }
+
     fn arguments(&self) -> Vec<String> {
+        if self.trigger.is_some() {
+            return self.words.iter().map(|word| plain(word)).collect();
+        }
         let mut words = self.words.clone();
         words.push(format!("--profile={CLIENT_DIR}/{PROFILE}"));
         words.extend(flags("report", self.location.map(|_| "/dev/termination-log")));
@@ -382,17 +454,21 @@ impl<'a> Task<'a> {
 
     /// The mounted folders. Secrets are files and not variables, so that a running Job sees their changes.
     fn folders(&self) -> Vec<(String, Volume)> {
-        let mut folders = vec![(CLIENT_DIR, secret("client", Some(secret_name(&self.name))))];
+        let client = if self.trigger.is_some() { self.name.clone() } else { secret_name(&self.name) };
+        let mut folders = vec![(CLIENT_DIR, secret("client", Some(client)))];
+        // The Secret may also hold a private key.
+        let authority = |name: &str, of: &String| {
+            let mut volume = secret(name, Some(of.clone()));
+            let only = KeyToPath { key: "ca.crt".to_owned(), path: "ca.crt".to_owned(), mode: None };
+            volume.secret.get_or_insert_default().items = Some(vec![only]);
+            volume
+        };
         if let Some(s3) = self.s3() {
             folders.extend(s3.credentials_secret().map(|name| (S3_KEYS_DIR, secret("s3", Some(name.to_owned())))));
-            if s3.ca_secret_name.is_some() {
-                // The Secret may also hold the store's private key.
-                let only = KeyToPath { key: "ca.crt".to_owned(), path: "ca.crt".to_owned(), mode: None };
-                let mut volume = secret("s3-ca", s3.ca_secret_name.clone());
-                volume.secret.get_or_insert_default().items = Some(vec![only]);
-                folders.push((S3_CA_DIR, volume));
-            }
+            folders.extend(s3.ca_secret_name.as_ref().map(|name| (S3_CA_DIR, authority("s3-ca", name))));
         }
+        let trusted = self.trigger.and_then(|trigger| trigger.spec.ca_secret_name.as_ref());
+        folders.extend(trusted.map(|name| (CA_DIR, authority("ca", name))));
         if let Some(volume) = self.location.and_then(|location| location.volume.as_ref()) {
             let claim = PersistentVolumeClaimVolumeSource { claim_name: volume.claim_name.clone(), read_only: None };
             let name = "backups".to_owned();

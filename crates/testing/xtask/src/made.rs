@@ -27,8 +27,8 @@ impl Made {
 pub fn all() -> Vec<Made> {
     let definition = dynamo_crd::definition_yaml_value();
     let [backup, schedule] = dynamo_crd::backup_definitions();
-    let [table, key] = dynamo_crd::declared_definitions();
-    let all = [&definition, &backup, &schedule, &table, &key];
+    let [table, key, trigger] = dynamo_crd::declared_definitions();
+    let all = [&definition, &backup, &schedule, &table, &key, &trigger];
     let files = all.map(|definition| format!("{}.yaml", definition["metadata"]["name"].as_str().expect("a name")));
     vec![
         Made { path: "crds/dynamoclusters.dynamo-k8s.io.yaml", text: yaml(&definition) },
@@ -36,10 +36,11 @@ pub fn all() -> Vec<Made> {
         Made { path: "crds/dynamobackupschedules.dynamo-k8s.io.yaml", text: yaml(&schedule) },
         Made { path: "crds/dynamotables.dynamo-k8s.io.yaml", text: yaml(&table) },
         Made { path: "crds/dynamoaccesskeys.dynamo-k8s.io.yaml", text: yaml(&key) },
+        Made { path: "crds/dynamotriggers.dynamo-k8s.io.yaml", text: yaml(&trigger) },
         Made { path: "crds/kustomization.yaml", text: kustomization(&files) },
         Made { path: "docs/reference/DYNAMOCLUSTER.md", text: reference::page(&definition) },
         Made { path: "docs/reference/DYNAMOBACKUP.md", text: reference::backup_page(&[&backup, &schedule]) },
-        Made { path: "docs/reference/DYNAMOTABLE.md", text: reference::declared_page(&[&table, &key]) },
+        Made { path: "docs/reference/DYNAMOTABLE.md", text: reference::declared_page(&[&table, &key, &trigger]) },
         Made { path: "charts/dynamo-operator/templates/crds.yaml", text: charts::definition_template(&all) },
         Made { path: "charts/dynamo-cluster/values.schema.json", text: charts::cluster_values(&definition) },
     ]

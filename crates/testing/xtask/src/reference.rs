@@ -27,10 +27,11 @@ const BACKUP_HEAD: &str = "\
 const DECLARED_HEAD: &str = "\
 <!-- Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. -->
 
-# DynamoTable and DynamoAccessKey
+# DynamoTable, DynamoAccessKey and DynamoTrigger
 
-`dynamo-k8s.io/v1alpha1`, short `dt` and `dak`. Both need `cluster`, and a table also needs `attributeDefinitions` and
-`keySchema`. [Tables and access keys in Kubernetes](../using/CONNECT.md) shows how to use them.
+`dynamo-k8s.io/v1alpha1`, short `dt`, `dak` and `dtr`. All need `cluster`. A table also needs `attributeDefinitions` and
+`keySchema`, and a trigger `table` and `url`. [CONNECT.md](../using/CONNECT.md) and [TRIGGERS.md](../using/TRIGGERS.md)
+show how to use them.
 ";
 
 /// Kubernetes' own types. The page names them, but does not list their keys.
@@ -67,7 +68,7 @@ pub fn backup_page(definitions: &[&Value]) -> String {
     page_of_kinds(BACKUP_HEAD, definitions, dynamo_crd::backup::rules::ALL)
 }
 
-/// The page of the resources for tables and access keys.
+/// The page of the resources for tables, access keys and triggers.
 pub fn declared_page(definitions: &[&Value]) -> String {
     page_of_kinds(DECLARED_HEAD, definitions, dynamo_crd::declared::rules::ALL)
 }

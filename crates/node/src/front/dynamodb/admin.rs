@@ -18,8 +18,8 @@ use crate::{
     front::{self, Visitor, grpc::admitted},
 };
 
-/// None of them reads or writes an item, so they need no share of the port's memory.
-const OPERATIONS: [Operation; 11] = [
+/// They need no share of the port's memory. `GetItem` reads only the state of a trigger.
+const OPERATIONS: [Operation; 12] = [
     Operation::CreateTable,
     Operation::DescribeTable,
     Operation::UpdateTable,
@@ -31,6 +31,7 @@ const OPERATIONS: [Operation; 11] = [
     Operation::ListTagsOfResource,
     Operation::DescribeContinuousBackups,
     Operation::UpdateContinuousBackups,
+    Operation::GetItem,
 ];
 
 /// The longest suspension, so that the port opens again if the operator is gone.
@@ -69,6 +70,11 @@ impl DynamoDbAdmin for DynamoDbAdminService {
             let known = OPERATIONS.map(Operation::name).join(", ");
             return Err(Status::invalid_argument(format!("nothing was done: the operation must be one of {known}")));
         };
+        let table = || serde_json::from_str::<serde_json::Value>(&json).ok()?["TableName"].as_str().map(str::to_owned);
+        if operation == Operation::GetItem && !table().is_some_and(|name| name.ends_with(dynamo_wire::TRIGGERS_SUFFIX))
+        {
+            return Err(Status::invalid_argument("nothing was done: GetItem reads only the tables of triggers here"));
+        }
         let result = match self.run(ticket.visitor(), operation, json).await {
             Ok(json) => dynamo_db_call_response::Result::Json(json),
             Err(error) => dynamo_db_call_response::Result::Error(DynamoDbError {

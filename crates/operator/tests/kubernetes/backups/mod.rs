@@ -20,7 +20,7 @@ pub fn s3(path: &str) -> Value {
     json!({"s3": {"url": url, "endpoint": "http://127.0.0.1:9", "credentialsSecretName": "keys"}})
 }
 
-fn has_argument(pod: &Pod, argument: &str) -> bool {
+pub fn has_argument(pod: &Pod, argument: &str) -> bool {
     pod.spec.as_ref().unwrap().containers[0].args.iter().flatten().any(|found| found == argument)
 }
 
@@ -73,7 +73,7 @@ impl World {
     }
 
     /// Waits for a pod of a Deployment with this argument.
-    async fn pod_of(&self, deployment: &str, argument: &str) -> Pod {
+    pub async fn pod_of(&self, deployment: &str, argument: &str) -> Pod {
         let (own, mut found) = (ListParams::default().labels(&format!("dynamo-k8s.io/job={deployment}")), None);
         patient(&format!("a pod of {deployment} with {argument}"), async || {
             found = self.api::<Pod>().list(&own).await.unwrap().into_iter().find(|pod| has_argument(pod, argument));
@@ -83,7 +83,7 @@ impl World {
         found.unwrap()
     }
 
-    async fn set_state(&self, pod: &Pod, phase: &str, state: Value) {
+    pub async fn set_state(&self, pod: &Pod, phase: &str, state: Value) {
         let container =
             json!({"name": "dynamo", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state});
         let patch = Patch::Merge(json!({"status": {"phase": phase, "containerStatuses": [container]}}));

@@ -1,9 +1,10 @@
-//! Tests DynamoTables and DynamoAccessKeys. One real node has the tables and loads the keys.
+//! Tests DynamoTables, DynamoAccessKeys and DynamoTriggers. One real node has the tables and loads the keys.
 //!
 //! That node installs the process's recorder of metrics. So tests of the operator's metrics use one for their thread.
 
 mod keys;
 mod tables;
+mod triggers;
 
 use std::{fs, net::SocketAddr, process::Command};
 
@@ -36,7 +37,7 @@ impl Engine {
         fs::create_dir(dir.path().join("keys")).unwrap();
         fs::write(
             dir.path().join("keys/first"),
-            "aws_access_key_id = first\naws_secret_access_key = only-for-this-test",
+            "aws_access_key_id = first\naws_secret_access_key = only-for-this-test\nwrite = Orders.triggers",
         )
         .unwrap();
         let sockets = [(); 4].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
@@ -70,11 +71,20 @@ impl Engine {
 
     /// Whether a client's call at the API's port succeeds.
     pub async fn serves_clients(&self) -> bool {
+        self.client_calls("ListTables", &json!({})).await
+    }
+
+    async fn client_calls(&self, operation: &str, parameters: &Value) -> bool {
         let url = format!("http://{}/", self.api);
         let mut curl = Command::new(tools::find("curl", &tools::search_path(), "kubernetes"));
         curl.args(["-sf", "--max-time", "60", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:dynamodb"]);
-        curl.args(["--user", "first:only-for-this-test", "-H", "X-Amz-Target: DynamoDB_20120810.ListTables"]);
-        curl.args(["-H", "Content-Type: application/x-amz-json-1.0", "-d", "{}", &url]);
+        curl.args([
+            "--user",
+            "first:only-for-this-test",
+            "-H",
+            &format!("X-Amz-Target: DynamoDB_20120810.{operation}"),
+        ]);
+        curl.args(["-H", "Content-Type: application/x-amz-json-1.0", "-d", &parameters.to_string(), &url]);
         spawn_blocking(move || curl.output().unwrap().status.success()).await.unwrap()
     }
 

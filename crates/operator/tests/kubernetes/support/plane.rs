@@ -94,9 +94,7 @@ pub async fn without_controllers() -> ControlPlane {
 /// Adds the custom resource definitions, a storage class and the operators' rights to a control plane.
 pub async fn prepare(admin: Client) {
     let put = PostParams::default();
-    for definition in
-        [backup_definitions(), declared_definitions()].into_iter().flatten().map(from).chain([definition()])
-    {
+    for definition in backup_definitions().into_iter().chain(declared_definitions()).map(from).chain([definition()]) {
         Api::<CustomResourceDefinition>::all(admin.clone()).create(&put, &definition).await.unwrap();
     }
     let namespace: Namespace = from(json!({"metadata": {"name": "dynamo-system"}}));

@@ -1,5 +1,5 @@
-//! The known-bad variants of the catalog, of expiry, of global indexes, of streams, of the archive, of transactions and of
-//! regions. Each falsifies requests or their results.
+//! The known-bad variants of the catalog, of expiry, of global indexes, of streams, of the archive, of transactions and
+//! of regions. Each falsifies requests or their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,0 +1,206 @@
+//! Reconciles a DynamoTrigger. It owns a DynamoAccessKey that reaches only its table, and a Deployment that runs
+//! `dynamo trigger` with that key. The status comes from the item in which that command keeps its position.
+
+use dynamo_crd::{
+    DynamoAccessKey, DynamoCluster, DynamoTrigger,
+    backup::JobSettings,
+    declared::{DELIVERING, DynamoTriggerStatus, READY},
+    names,
+};
+use dynamo_wire::TRIGGERS_SUFFIX;
+use kube::{Resource, ResourceExt, api::PostParams};
+use metrics::gauge;
+use serde_json::{Value, json};
+
+use super::{condition_of, gauge_of, pause_s, serving, unready, warnings};
+use crate::{
+    authority::wall_s,
+    backups::{
+        delete,
+        deployment::{self, Health},
+    },
+    context::{Context, id_of},
+    dependent::{
+        self, Conditions, api, cluster_of, find, is_owned_by, name_is_taken, patiently, trouble, unless_stale,
+    },
+    render::job::{CLIENT_DIR, Task},
+    ring::CallError,
+    status::{Trouble, time},
+};
+
+/// The longest pause between two looks.
+const LOOK_S: u64 = 10;
+/// The command reports every two seconds while it runs.
+const SILENT_S: u64 = 10;
+/// A record that has waited for less would change the status at each look.
+const SHOWN_S: u64 = 10;
+/// The pod's annotation with the id of its key. So a new key replaces the pod.
+const ANNOTATION_KEY: &str = "dynamo-k8s.io/access-key";
+
+/// What the command has stored.
+#[derive(Default)]
+struct Stored {
+    is_running: bool,
+    complete_s: u64,
+    waiting_s: u64,
+    dead_letters: u64,
+    problem: String,
+    gap: String,
+}
+
+/// Returns the seconds until the next look.
+pub(super) async fn tend(context: &Context, trigger: &DynamoTrigger) -> u64 {
+    let mut stored = None;
+    let outcome = patiently(advance(context, trigger, &mut stored)).await;
+    patiently(report(context, trigger, outcome, stored)).await.unwrap_or_else(|why| {
+        tracing::warn!(namespace = trigger.namespace(), trigger = trigger.name_any(), "{}", why.message);
+        LOOK_S
+    })
+}
+
+async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<Stored>) -> Result<(), Trouble> {
+    let (spec, name) = (&trigger.spec, names::trigger(&trigger.name_any()));
+    let cluster = cluster_of(context, trigger, &spec.cluster)?;
+    if cluster.spec.maintenance.hibernate {
+        deployment::remove(context, trigger, &name).await?;
+    }
+    serving(&cluster)?;
+    let found = read(context, trigger, &cluster).await;
+    let is_running = found.map(|found| stored.insert(found.unwrap_or_default()).is_running);
+    let key_id = keep_key(context, trigger, &name).await?;
+    let mut annotations = spec.pod_annotations.clone();
+    annotations.insert(ANNOTATION_KEY.to_owned(), key_id);
+    let (resources, labels) = (spec.resources.clone(), spec.pod_labels.clone());
+    let settings = JobSettings { resources, labels, annotations, ..JobSettings::default() };
+    let image = cluster.status.as_ref().and_then(|status| status.image.as_deref()).unwrap_or_default();
+    let task = Task::trigger(trigger, &settings, &cluster, image);
+    crate::backups::check_release(&task)?;
+    let is_running = is_running?;
+    if !is_running {
+        check_stream(context, &cluster, &spec.table).await?;
+    }
+    match deployment::keep(context, &task, trigger).await? {
+        Health::Running if is_running => Ok(()),
+        Health::Failed(why) => Err(trouble("TriggerFailed", format!("its pod has failed, and records wait: {why}"))),
+        _ => Err(trouble("Starting", format!("waiting for the pod of Deployment {name}"))),
+    }
+}
+
+/// Returns the id of the key, once the nodes accept it.
+async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, Trouble> {
+    let (spec, state) = (&trigger.spec, format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table));
+    let rights = json!({
+        "cluster": spec.cluster, "read": [spec.table, state], "write": [state], "manage": [state],
+        "mountPath": CLIENT_DIR,
+    });
+    let mut wanted = DynamoAccessKey::new(name, serde_json::from_value(rights).expect("that is the spec of a key"));
+    wanted.owner_references_mut().extend(trigger.controller_owner_ref(&()));
+    let (keys, loading) = (api::<DynamoAccessKey>(context, trigger), format!("waiting for DynamoAccessKey {name}"));
+    let Some(found) = context.caches.keys.get(&trigger.namespace().unwrap_or_default(), name) else {
+        unless_stale(keys.create(&PostParams::default(), &wanted).await)?;
+        return Err(trouble("Loading", loading));
+    };
+    // Tools that restore objects remove their owners.
+    let is_orphan = found.owner_references().is_empty() && found.spec.mount_path == CLIENT_DIR;
+    if !is_owned_by(&*found, trigger) && !is_orphan {
+        return Err(name_is_taken::<DynamoAccessKey>(name));
+    }
+    if is_orphan || found.spec.read != wanted.spec.read {
+        delete(context, &*found).await?;
+        return Err(trouble("Loading", loading));
+    }
+    match (found.status.as_ref().and_then(|status| status.access_key_id.clone()), find(found.conditions(), READY)) {
+        (Some(id), Some(ready)) if ready.status == "True" => Ok(id),
+        (_, Some(ready)) if ready.status == "False" => {
+            Err(trouble(&ready.reason, format!("{loading}: {}", ready.message)))
+        }
+        _ => Err(trouble("Loading", loading)),
+    }
+}
+
+/// `None` if the table does not exist.
+async fn call(
+    context: &Context,
+    cluster: &DynamoCluster,
+    operation: &str,
+    call: Value,
+) -> Result<Option<Value>, Trouble> {
+    match context.rings.last_seen(id_of(cluster)).call(operation, &call).await {
+        Err(CallError::Api(error)) if error.name == "ResourceNotFoundException" => Ok(None),
+        answer => Ok(Some(answer?)),
+    }
+}
+
+/// Without this, the pod would fail, and Kubernetes would start it again only minutes later.
+async fn check_stream(context: &Context, cluster: &DynamoCluster, table: &str) -> Result<(), Trouble> {
+    match call(context, cluster, "DescribeTable", json!({"TableName": table})).await? {
+        Some(found) if found["Table"]["StreamSpecification"]["StreamEnabled"] == true => Ok(()),
+        Some(_) => Err(trouble("NoStream", format!("the table {table} has no stream: switch one on"))),
+        None => Err(trouble("TableNotFound", format!("waiting for the table {table}, which does not exist"))),
+    }
+}
+
+async fn read(context: &Context, trigger: &DynamoTrigger, cluster: &DynamoCluster) -> Result<Option<Stored>, Trouble> {
+    let get = json!({
+        "TableName": format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table), "ConsistentRead": true,
+        "Key": {"kind": {"S": "triggers"}, "name": {"S": trigger.name_any()}},
+    });
+    let item = call(context, cluster, "GetItem", get).await?.map(|mut answer| answer["Item"].take());
+    let Some(item) = item.filter(|item| item.get("position").is_some()) else { return Ok(None) };
+    let text = |name: &str| item[name]["S"].as_str().unwrap_or_default().to_owned();
+    let number =
+        |name: &str| item[name]["N"].as_str().and_then(|number| number.parse::<u64>().ok()).unwrap_or_default();
+    let (seen_s, complete_s) = (number("seen_ms") / 1000, number("complete_ms") / 1000);
+    let is_running = !text("holder").is_empty() && wall_s() <= seen_s + SILENT_S;
+    let waiting_s = if is_running { seen_s } else { wall_s() }.saturating_sub(complete_s);
+    let (dead_letters, problem, gap) = (number("dead_letters"), text("problem"), text("gap"));
+    Ok(Some(Stored { is_running, complete_s, waiting_s, dead_letters, problem, gap }))
+}
+
+async fn report(
+    context: &Context,
+    trigger: &DynamoTrigger,
+    outcome: Result<(), Trouble>,
+    stored: Option<Stored>,
+) -> Result<u64, Trouble> {
+    let (generation, now_s, name) = (trigger.metadata.generation, context.clock.now_s(), trigger.name_any());
+    let conditions = Conditions { before: trigger.conditions(), generation, now_s };
+    let mut status =
+        DynamoTriggerStatus { observed_generation: generation, ..trigger.status.clone().unwrap_or_default() };
+    let delivering = match &stored {
+        Some(Stored { gap, .. }) if !gap.is_empty() => {
+            let accept =
+                format!("deploy/{} -- dynamo trigger {name} --table {}", names::trigger(&name), trigger.spec.table);
+            let advice = format!("make up for them from the table, and run `kubectl exec {accept} --accept-gap`");
+            Err(trouble("RecordsMissed", format!("the handler has missed records, because {gap}: {advice}")))
+        }
+        Some(Stored { problem, .. }) if outcome.is_ok() && !problem.is_empty() => Err(trouble("Retrying", problem)),
+        _ => outcome.clone(),
+    };
+    let condition = |kind, holds: &Result<(), Trouble>, reason, message| match holds {
+        Ok(()) => conditions.make(kind, Some(true), reason, message),
+        Err(why) => condition_of(&conditions, kind, why),
+    };
+    status.conditions = vec![
+        condition(READY, &outcome, "Running", "its pod follows the stream"),
+        condition(DELIVERING, &delivering, "Flowing", "nothing holds records up"),
+    ];
+    status.conditions.extend(unready(&conditions, &status.conditions[0]));
+    gauge_of(trigger, &trigger.spec.cluster, &status.conditions[..1]);
+    if let Some(stored) = stored {
+        status.oldest_waiting = (stored.waiting_s > SHOWN_S).then(|| time(stored.complete_s));
+        status.dead_letters = Some(stored.dead_letters);
+        let namespace = trigger.namespace().unwrap_or_default();
+        let labels = [("namespace", namespace), ("cluster", trigger.spec.cluster.clone()), ("name", name)];
+        gauge!("dynamo_trigger_oldest_record_age_seconds", &labels).set(stored.waiting_s as f64);
+        gauge!("dynamo_trigger_dead_letters", &labels).set(stored.dead_letters as f64);
+        gauge!("dynamo_trigger_missed_records", &labels).set(u8::from(!stored.gap.is_empty()));
+    }
+    if trigger.status.as_ref() != Some(&status) && dependent::write(context, trigger, &status).await? {
+        let mut told = warnings(&conditions, &status.conditions);
+        told.dedup();
+        context.recorder.send(trigger, told).await;
+    }
+    // A table or a stream that is declared with the trigger comes within seconds.
+    Ok(pause_s(&status.conditions).min(LOOK_S))
+}

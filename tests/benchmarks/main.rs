@@ -161,6 +161,12 @@ fn overload_probes_the_time_after_a_flood() {
 }
 
 #[test]
+fn moves_copies_two_tables_and_calls_a_handler() {
+    let rows = like_published("moves", &mut bench("moves --items 100 --seconds 1"));
+    assert!(positive(&rows[2]["cut_s"]), "{rows:?}");
+}
+
+#[test]
 fn regions_measures_the_cost_the_lag_and_a_backlog() {
     let rows = like_published("regions", &mut bench("regions --rounds 1 --seconds 1"));
     assert!(positive(&rows[5]["drained_s"]), "{rows:?}");

@@ -177,7 +177,12 @@ impl Cluster {
 
     /// A new client of the DynamoDB API. The nodes serve it only with [`Interface::Api`].
     pub fn api(&self) -> Api {
-        Api::new((0..self.count()).map(|node| self.api_address(node)))
+        Api::new(self.api_addresses())
+    }
+
+    /// Where the nodes serve the DynamoDB API.
+    pub fn api_addresses(&self) -> Vec<String> {
+        (0..self.count()).map(|node| self.api_address(node)).collect()
     }
 
     /// For each node, the sum of a metric over all its labels.

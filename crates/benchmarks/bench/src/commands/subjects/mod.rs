@@ -7,6 +7,7 @@ mod features;
 mod hot;
 mod instructions;
 mod items;
+mod moves;
 mod neighbours;
 mod overload;
 mod queue;
@@ -57,6 +58,8 @@ pub enum Command {
     Overload(Subject<overload::Flags>),
     /// What a Query costs behind many deleted items
     Queue(Subject<queue::Flags>),
+    /// A copy beside an import, its memory and its cut, and the lag of a trigger
+    Moves(Subject<moves::Flags>),
     /// CPU and lag of a global table, and how fast its backlog drains
     Regions(Subject<regions::Flags>),
     /// How soon the disk space of removed data is free
@@ -116,6 +119,7 @@ impl Command {
             Self::LargeKey(subject) => subject.run("large-key", failover::large_key).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
             Self::Overload(subject) => subject.run("overload", overload::measure).await,
+            Self::Moves(subject) => subject.run("moves", moves::measure).await,
             Self::Queue(subject) => subject.run("queue", queue::measure).await,
             Self::Regions(subject) => subject.run("regions", regions::measure).await,
             Self::Space(subject) => subject.run("space", space::freeing).await,

@@ -11,6 +11,7 @@ use tokio::{process::Command, time::Instant};
 
 use super::Lab;
 use crate::commands::session::PATIENCE;
+use crate::drivers::dynamodb::http::{KEY_ID, SECRET};
 use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api, ours::Bucket, ours::Contexts, ours::Ours};
 use crate::stores::{check::insist, ours::Cluster, ours::Settings};
 use crate::usage::Stopwatch;
@@ -106,7 +107,7 @@ impl Testbed {
     pub fn dynamo(&self, words: &str) -> Command {
         let (mut command, home) = (tool(&self.dynamo, words), self.cluster.file(""));
         command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &home);
-        command.current_dir(home);
+        command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET).current_dir(home);
         command
     }
 }

@@ -13,8 +13,10 @@ use tokio::{
     time::timeout,
 };
 
-const KEY_ID: &str = "bench";
-const SECRET: &str = "only-for-nodes-on-loopback";
+/// The access key of all nodes.
+pub const KEY_ID: &str = "bench";
+/// Its secret.
+pub const SECRET: &str = "only-for-nodes-on-loopback";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 /// A node closes a connection after two idle minutes.
 const REUSE_WITHIN: Duration = Duration::from_secs(60);

@@ -21,7 +21,7 @@ author = socket.gethostname()
 written, errors = set(), []
 for number in itertools.count():
     try:
-        table.put_item(Item={"PK": f"USER#{author}", "SK": f"TWEET#{number}", "author": author})
+        table.put_item(Item={"PK": f"USER#{author}", "SK": f"TWEET#{number}", "author": author, "text": "hi"})
         written.add(f"TWEET#{number}")
     except (exceptions.ClientError, exceptions.BotoCoreError) as error:
         errors.append(repr(error))

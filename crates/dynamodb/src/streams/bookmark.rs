@@ -51,7 +51,7 @@ impl Place {
         matches!(self, Self::Before(_) | Self::After(_))
     }
 
-    /// The start of a shard of which no record may be missed. Our shards begin with a number that no record has.
+    /// The start of a shard, for a reader that needs all its records. Our shards begin with an unused number.
     /// Another server's first number is that of a record.
     fn start_of(shard: &Json) -> Self {
         let number = shard["SequenceNumberRange"]["StartingSequenceNumber"].as_str().unwrap_or_default();
@@ -116,43 +116,5 @@ impl Bookmark {
             self.shards.insert(id, place);
         }
         (parents, has_missed)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn shard(id: &str, parent: Option<&str>, first: &str) -> Json {
-        json!({ "ShardId": id, "ParentShardId": parent, "SequenceNumberRange": { "StartingSequenceNumber": first } })
-    }
-
-    #[test]
-    fn a_child_of_another_server_begins_with_its_first_record_and_after_its_parent() {
-        let (mut bookmark, first) = (Bookmark::new("t"), "1100000000017454423009");
-        bookmark.on_shards(&[shard("b", None, first)], Start::Oldest);
-        let listed = [shard("a", Some("c"), first), shard("b", None, first), shard("c", Some("b"), first)];
-        let (parents, has_missed) = bookmark.on_shards(&listed, Start::Now);
-        assert!(!has_missed);
-        for next in ["b", "c", "a"] {
-            assert_eq!(Vec::from_iter(bookmark.ready(&parents)), [(&next.to_owned(), &Place::At(Start::Oldest))]);
-            bookmark.advance(next, Place::Done);
-        }
-        assert!(bookmark.on_shards(&[shard("e", Some("d"), first)], Start::Oldest).1, "d was never seen");
-    }
-
-    #[test]
-    fn a_shard_that_goes_while_it_waits_behind_its_parent_is_missed() {
-        let start = |shard| Sequence { shard, position: 0 }.to_string();
-        let listed = [shard("a", None, &start(1)), shard("b", Some("a"), &start(2)), shard("c", Some("b"), &start(3))];
-        let mut bookmark = Bookmark::new("t");
-        bookmark.on_shards(&listed, Start::Oldest);
-        assert!(!bookmark.clone().on_shards(&listed[2..], Start::Oldest).1, "it has not begun");
-        bookmark.advance("a", Place::Before("1".to_owned()));
-        bookmark.on_shards(&listed, Start::Oldest);
-        bookmark.advance("a", Place::Done);
-        assert!(bookmark.on_shards(&listed[2..], Start::Oldest).1);
     }
 }

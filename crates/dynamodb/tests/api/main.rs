@@ -2,6 +2,7 @@
 
 mod absent_features;
 mod batches;
+mod bookmarks;
 mod expressions;
 mod formats;
 mod global_indexes;

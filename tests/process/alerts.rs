@@ -14,8 +14,15 @@ const FILES: [&str; 3] = [
 /// All metrics of nodes that these files name. `dynamo_k8s_io_*` are labels.
 fn named() -> BTreeSet<&'static str> {
     let words = FILES.into_iter().flat_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
-    let others =
-        ["dynamo_operator_", "dynamo_cluster_", "dynamo_node_", "dynamo_backup_", "dynamo_resource_", "dynamo_k8s_io_"];
+    let others = [
+        "dynamo_operator_",
+        "dynamo_cluster_",
+        "dynamo_node_",
+        "dynamo_backup_",
+        "dynamo_resource_",
+        "dynamo_trigger_",
+        "dynamo_k8s_io_",
+    ];
     words.filter(|word| word.starts_with("dynamo_") && !others.iter().any(|other| word.starts_with(other))).collect()
 }
 

@@ -170,7 +170,10 @@ mod tests {
 
     /// Whether this is a part of ours, rather than a type of Kubernetes' own.
     fn is_ours(path: &str) -> bool {
-        const THEIRS: [&str; 15] = [
+        const THEIRS: [&str; 18] = [
+            ".spec.region.replicator.env[]",
+            ".spec.region.replicator.envFrom[]",
+            ".spec.region.replicator.resources.",
             ".spec.bootstrap.restoreFrom.job.env[]",
             ".spec.bootstrap.restoreFrom.job.envFrom[]",
             ".spec.bootstrap.restoreFrom.job.resources.",
@@ -199,7 +202,7 @@ mod tests {
         }
         let count = there.matches("\"messageExpression\"").count() + there.matches("\"rule\":").count();
         // Some rules are used in several places.
-        assert_eq!(count, rules::ALL.len() + 4, "a rule stands in the definition and not in rules::ALL");
+        assert_eq!(count, rules::ALL.len() + 5, "a rule stands in the definition and not in rules::ALL");
     }
 
     #[test]
@@ -261,7 +264,9 @@ mod tests {
                 continue;
             }
             // These lists are ordered and have a single writer, or are Kubernetes' own.
-            if path == ".status.plan.steps" || path.starts_with(".spec.podTemplate.") || path.contains(".job.env") {
+            let is_theirs =
+                [".spec.podTemplate.", ".job.env", ".replicator.env"].iter().any(|part| path.contains(part));
+            if path == ".status.plan.steps" || is_theirs {
                 continue;
             }
             assert_eq!(schema["x-kubernetes-list-type"], "map", "{path}");

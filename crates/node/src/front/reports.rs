@@ -68,6 +68,8 @@ async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
         let view = Arc::clone(&node.cluster.view());
         let up = view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.standing() != Standing::Down);
         let up = Vec::from_iter(up.map(|peer| peer.id));
+        // Peers that are down count too. In a large cluster, few quorums have both a silent and a slow node.
+        front.queue.turns.lock().on_asked((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
         first = (first + PEERS_IN_A_ROUND) % up.len().max(1);
         for peer in up.iter().cycle().skip(first).take(up.len().min(PEERS_IN_A_ROUND)).filter(|id| busy.insert(**id)) {
             calls.spawn(exchange(node.clone(), peers.clone(), *peer, report.clone()));

@@ -345,6 +345,11 @@ impl<W> Turns<W> {
         Pressure { delay_us: self.window.delay_us, flows }
     }
 
+    /// The node has asked so many peers for their reports.
+    pub fn on_asked(&mut self, peers: usize) {
+        self.window.asked = peers;
+    }
+
     /// What a peer has told.
     pub fn on_report(&mut self, now_us: u64, from: u128, report: Pressure) {
         self.window.on_report(now_us, from, report);

@@ -46,11 +46,13 @@ pub(crate) struct Window {
     /// It does not shrink again before the last step can have had an effect.
     held_until_us: u64,
     peers: BTreeMap<u128, (u64, Pressure)>,
+    /// How many peers were asked for a report.
+    pub asked: usize,
 }
 
 impl Window {
     pub fn new() -> Self {
-        Self { size: OPEN, delay_us: 0, held_until_us: 0, peers: BTreeMap::new() }
+        Self { size: OPEN, delay_us: 0, held_until_us: 0, peers: BTreeMap::new(), asked: 0 }
     }
 
     /// A load begins. Beside other flows it has to earn its window.
@@ -68,11 +70,11 @@ impl Window {
     }
 
     /// This node's delay, or the second longest of all nodes. One slow peer has a fault that quorums hide, and must not
-    /// slow down the whole cluster.
+    /// slow down the whole cluster. A silent peer is that one, so quorums then need all the others.
     fn felt_us(&self, now_us: u64) -> u64 {
         let longest_two = |[first, second]: [u64; 2], us: u64| [first.max(us), second.max(first.min(us))];
-        let [_, second] = self.reports(now_us).map(|report| report.delay_us).fold([0, 0], longest_two);
-        self.delay_us.max(second)
+        let [first, second] = self.reports(now_us).map(|report| report.delay_us).fold([0, 0], longest_two);
+        self.delay_us.max(if self.reports(now_us).count() < self.asked { first } else { second })
     }
 
     /// Since the last step, at most `used` has run at once, and `done` has ended.

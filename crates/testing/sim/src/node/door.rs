@@ -188,6 +188,7 @@ impl Node {
             self.turn_away(late, kernel);
         }
         if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.door.turns.is_pressed(now_us) {
+            self.door.turns.on_asked(usize::from(self.shape.nodes()) - 1);
             for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
                 self.report_to(peer, true, kernel);
             }

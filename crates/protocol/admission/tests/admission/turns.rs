@@ -52,6 +52,8 @@ struct World {
     has_stalls: bool,
     /// What peers report.
     peers: Vec<Pressure>,
+    /// Further peers, which are asked and report nothing.
+    silent_peers: usize,
 }
 
 enum Event {
@@ -87,6 +89,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 later.push((now_us + apps[app].pause_us, Event::Arrives(app)));
             }
             Event::Tick => {
+                turns.on_asked(world.peers.len() + world.silent_peers);
                 (0..).zip(&world.peers).for_each(|(peer, report)| turns.on_report(now_us, peer, report.clone()));
                 for (app, arrived_us) in turns.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
                     assert!((PATIENCE_US / 4..=PATIENCE_US + TICK_US).contains(&(now_us - arrived_us)));
@@ -157,18 +160,19 @@ fn calls_that_wait_for_a_silent_node_or_travel_far_hold_up_no_others() {
 }
 
 #[test]
-fn two_slow_peers_shrink_the_window_for_a_light_flow_elsewhere_and_one_does_not() {
+fn one_slow_peer_shrinks_the_window_for_a_light_flow_elsewhere_only_if_another_is_slow_or_silent() {
     let light_of = |app: App| {
         let mut turns = Turns::<()>::new(PATIENCE_US, 1);
         turns.try_begin(0, &mut claim_of(app.caller, app.table, Kind::Read, 0)).unwrap();
         turns.report().flows
     };
     let busy = App { clients: 400, cost: 1, ..BUSY };
-    let percent = |slow_peers, light: App| {
+    let percent = |slow_peers, silent_peers, light: App| {
         let peers = vec![Pressure { delay_us: 5000, flows: light_of(light) }; slow_peers];
-        run(&[busy], &World { trip_us: 10_000, peers, ..World::default() })[0].percent()
+        run(&[busy], &World { trip_us: 10_000, peers, silent_peers, ..World::default() })[0].percent()
     };
-    assert!(percent(2, QUIET) <= 20 && percent(1, QUIET) >= 80 && percent(2, busy) >= 97);
+    assert!(percent(2, 0, QUIET) <= 20 && percent(1, 0, QUIET) >= 80 && percent(2, 0, busy) >= 97);
+    assert!(percent(1, 1, QUIET) <= 20 && percent(0, 1, QUIET) >= 97);
 }
 
 #[test]

@@ -5,14 +5,13 @@
 
 use std::cell::Cell;
 
-use fjall::{Database, Keyspace};
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     end::{End, Pages},
-    state::open_database,
+    keys::Keys,
     table::TableCopy,
 };
 use crate::{
@@ -35,8 +34,7 @@ const STREAM_DELAY_MS: u64 = 2000;
 
 /// What one comparison has seen of each key.
 pub struct Digests {
-    keys: Keyspace,
-    _database: Database,
+    keys: Keys,
     /// How many items it has read at the source.
     items: Cell<u64>,
 }
@@ -47,7 +45,7 @@ impl Digests {
     }
 
     pub fn note_refresh(&self, key: &[u8]) -> fjall::Result<()> {
-        self.keys.insert([key, &[REFRESHED]].concat(), [])
+        self.keys.set([key, &[REFRESHED]].concat(), Some(&[]))
     }
 }
 
@@ -88,8 +86,8 @@ pub async fn until_equal(table: &TableCopy<'_>) -> Result<(), Failure> {
 /// Returns how many items differ without a cause, and some of their keys. All of these wait to be refreshed.
 async fn compare(table: &TableCopy<'_>) -> Result<(u64, Vec<String>), Failure> {
     let (run, target) = (table.run, table.state.borrow().target.clone());
-    let (_database, keys) = open_database(&run.folder.scratch(), true).map_err(|why| run.folder.failure(why))?;
-    table.digests.replace(Some(Digests { keys: keys.clone(), _database, items: Cell::new(0) }));
+    let keys = Keys::open(&run.folder.scratch(), true).map_err(|why| run.folder.failure(why))?;
+    table.digests.replace(Some(Digests { keys: keys.clone(), items: Cell::new(0) }));
     let ttl = run.target.ttl(&target).await?;
     let sides = [(&run.source, &table.name, SOURCE), (&run.target, &target, TARGET)];
     let segments = sides.iter().flat_map(|side| (0..SEGMENTS).map(move |segment| (side, segment)));
@@ -125,7 +123,7 @@ async fn compare(table: &TableCopy<'_>) -> Result<(u64, Vec<String>), Failure> {
 
 async fn digest(
     table: &TableCopy<'_>,
-    keys: &Keyspace,
+    keys: &Keys,
     (end, side): (&End, u8),
     mut pages: Pages,
     ttl: Option<&str>,
@@ -137,7 +135,7 @@ async fn digest(
             let expiry_s = ttl.and_then(|name| text(&item[name]["N"]).parse::<f64>().ok()).unwrap_or(f64::INFINITY);
             let json = table.key_of(item).to_string();
             let value = [&xxh3_128(&content).to_be_bytes()[..], &expiry_s.to_be_bytes(), json.as_bytes()].concat();
-            keys.insert([&key[..], &[side]].concat(), value).map_err(|why| table.run.folder.failure(why))?;
+            keys.set([&key[..], &[side]].concat(), Some(&value)).map_err(|why| table.run.folder.failure(why))?;
         }
         if let Some(digests) = table.digests.borrow().as_ref().filter(|_| side == SOURCE) {
             digests.items.set(digests.items() + items.len() as u64);
@@ -151,7 +149,7 @@ async fn digest(
 /// Calls `each` for the keys that differ and were not refreshed: in canonical form, as JSON, and with the difference.
 async fn for_differences(
     table: &TableCopy<'_>,
-    keys: &Keyspace,
+    keys: &Keys,
     mut each: impl FnMut(&[u8], &[u8], &str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let now_s = now_ms() as f64 / 1000.0;
@@ -165,7 +163,7 @@ async fn for_differences(
         [_, None, Some(target)] => each(key, &target[HEAD_BYTES..], "is only in the target"),
     };
     let (mut key, mut seen) = (Vec::new(), Default::default());
-    for (number, entry) in keys.iter().enumerate() {
+    for (number, entry) in keys.space.iter().enumerate() {
         let (stored, value) = entry.into_inner().map_err(|why| table.run.folder.failure(why))?;
         let (side, next) = stored.split_last().expect("a key ends with its side");
         if next != key {

@@ -4,6 +4,7 @@
 //! scan, each of them is read again, and put or deleted in the target. So repeated or reordered records do no harm.
 //!
 //! - `end`: the calls to the source or the target, within a budget
+//! - `keys`: sorted keys on disk
 //! - `state`: the folder from which a copy resumes
 //! - `plan`: what is refused, asked and created before the first item
 //! - `table`: the scan, the stream and the refreshing of one table
@@ -13,6 +14,7 @@
 mod check;
 mod cut_over;
 mod end;
+mod keys;
 mod plan;
 mod state;
 mod table;

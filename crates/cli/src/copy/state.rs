@@ -11,10 +11,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, config::FilterPolicy};
+use fjall::PersistMode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::keys::Keys;
 use crate::{failure::Failure, tables::reading::Position};
 
 const DATABASE: &str = "keys-1";
@@ -23,7 +24,6 @@ const LOCK: &str = "lock";
 /// With this file, `--finish` asks a running copy to end.
 const HANDOVER: &str = "handover";
 const HANDOVER_PATIENCE: Duration = Duration::from_secs(10);
-const MEMORY_BYTES: u64 = 4 << 20;
 
 /// How far the copy of one table is.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -54,18 +54,8 @@ pub struct TableState {
 /// The open folder. Only one process has it.
 pub struct Folder {
     path: PathBuf,
-    database: Database,
-    keys: Keyspace,
+    keys: Keys,
     _lock: File,
-}
-
-/// A keyspace with little memory. It has no filters, because it is only read in order.
-pub fn open_database(path: &Path, is_temporary: bool) -> fjall::Result<(Database, Keyspace)> {
-    let builder = Database::builder(path).cache_size(MEMORY_BYTES).worker_threads(1).manual_journal_persist(true);
-    let database = builder.max_journaling_size(64 << 20).temporary(is_temporary).open()?;
-    let options = KeyspaceCreateOptions::default().filter_policy(FilterPolicy::disabled());
-    let keys = database.keyspace("keys", || options.max_memtable_size(MEMORY_BYTES).manual_journal_persist(true))?;
-    Ok((database, keys))
 }
 
 impl Folder {
@@ -91,12 +81,12 @@ impl Folder {
         let _ = (fs::remove_file(path.join(HANDOVER)), fs::remove_dir_all(path.join(SCRATCH)));
         // A kill must not leave half a database.
         if !path.join(DATABASE).exists() {
-            drop(open_database(&path.join(SCRATCH), false).map_err(|why| cannot(&why))?);
+            drop(Keys::open(&path.join(SCRATCH), false).map_err(|why| cannot(&why))?);
             fs::rename(path.join(SCRATCH), path.join(DATABASE)).map_err(|why| cannot(&why))?;
         }
         let damaged = |why| cannot(&why).and("To go on without it, name a new folder, and add --since 0");
-        let (database, keys) = open_database(&path.join(DATABASE), false).map_err(damaged)?;
-        Ok(Self { path: path.to_owned(), database, keys, _lock: lock })
+        let keys = Keys::open(&path.join(DATABASE), false).map_err(damaged)?;
+        Ok(Self { path: path.to_owned(), keys, _lock: lock })
     }
 
     /// Whether another process waits to finish the copy.
@@ -114,32 +104,33 @@ impl Folder {
     }
 
     pub fn load(&self, table: &str) -> Result<Option<TableState>, Failure> {
-        let stored = self.keys.get([&[0], table.as_bytes()].concat()).map_err(|why| self.failure(why))?;
+        let stored = self.keys.space.get([&[0], table.as_bytes()].concat()).map_err(|why| self.failure(why))?;
         stored.map(|json| serde_json::from_slice(&json)).transpose().map_err(|why| self.failure(why))
     }
 
     /// Stores all or none, and returns when the disk has them and all keys so far.
     pub fn save<'a>(&self, tables: impl IntoIterator<Item = (&'a str, TableState)>) -> Result<(), Failure> {
-        let mut batch = self.database.batch().durability(Some(PersistMode::SyncData));
+        let mut batch = self.keys.database.batch().durability(Some(PersistMode::SyncData));
         for (table, state) in tables {
             let json = serde_json::to_vec(&state).expect("plain data can be written");
-            batch.insert(&self.keys, [&[0], table.as_bytes()].concat(), json);
+            batch.insert(&self.keys.space, [&[0], table.as_bytes()].concat(), json);
         }
-        batch.commit().map_err(|why| self.failure(why))
+        batch.commit().and_then(|()| self.keys.seal_if_full()).map_err(|why| self.failure(why))
     }
 
     /// Lets a key wait. `key` is its canonical form. Within a round, it waits only once.
     pub fn add(&self, table: &str, round: u64, key: &[u8], json: &[u8]) -> Result<(), Failure> {
-        self.keys.insert([&prefix(table, round), key].concat(), json).map_err(|why| self.failure(why))
+        self.keys.set([&prefix(table, round), key].concat(), Some(json)).map_err(|why| self.failure(why))
     }
 
     pub fn remove(&self, table: &str, round: u64, key: &[u8]) -> Result<(), Failure> {
-        self.keys.remove([&prefix(table, round), key].concat()).map_err(|why| self.failure(why))
+        self.keys.set([&prefix(table, round), key].concat(), None).map_err(|why| self.failure(why))
     }
 
     /// The first and the last round from this one on that have keys.
     pub fn rounds(&self, table: &str, from: u64) -> Result<Option<(u64, u64)>, Failure> {
-        let (start, all) = (prefix(table, from), || self.keys.range(prefix(table, from)..prefix(table, u64::MAX)));
+        let (start, all) =
+            (prefix(table, from), || self.keys.space.range(prefix(table, from)..prefix(table, u64::MAX)));
         let round = |entry: Option<fjall::Guard>| {
             let key = entry.map(fjall::Guard::key).transpose().map_err(|why| self.failure(why))?;
             Ok::<_, Failure>(key.and_then(|key| Some(u64::from_be_bytes(*key[..start.len()].last_chunk()?))))
@@ -161,7 +152,7 @@ impl Folder {
             let (key, json) = entry.into_inner().map_err(|why| self.failure(why))?;
             Ok((key[start.len()..].to_vec(), serde_json::from_slice(&json).map_err(|why| self.failure(why))?))
         };
-        self.keys.range(range).take(most).map(read).collect()
+        self.keys.space.range(range).take(most).map(read).collect()
     }
 }
 

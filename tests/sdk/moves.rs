@@ -41,6 +41,11 @@ fn a_copy_finds_and_mends_differences_and_stops_at_another_source() {
 }
 
 #[test]
+fn a_restored_table_stops_its_copy_and_its_trigger_reports_a_gap() {
+    check("moving.restored", 1, &[], no_files);
+}
+
+#[test]
 fn a_copy_goes_on_through_throttling_expired_keys_and_a_gap() {
     check("moving.troubles", 1, &[], no_files);
 }

@@ -9,9 +9,10 @@ from collections import Counter
 from unittest.mock import patch
 
 import boto3
+import triggers
 from bank import TABLES, Bank
 from boto3.dynamodb.types import TypeDeserializer
-from servers import background, moto, proxy
+from servers import background, moto, proxy, serving
 from support import CLUSTER, FILES, NODES, PATIENCE_S, client, create, dynamo, key, local, until
 
 HERE = NODES[0]["dynamodb"]
@@ -190,6 +191,38 @@ def differences():
     create(db, **STREAM)
     dynamo(*words_for("second"), code=2, says="not the one that this copy began with")
     assert len(items(db, "second")) == 59
+
+
+def restored():
+    """The source, the target and the trigger's state come back from one backup, which lacks the last item."""
+    db, words, taken = client(), words_for("copy"), []
+    create(db, **STREAM)
+    triggers.put(db, [0])
+
+    def answer(_, event):
+        taken.extend(triggers.values(event))
+        return 200, b""
+
+    with serving(answer) as url:
+        with triggers.trigger("mail", url):
+            until("its position is stored", lambda: triggers.status("mail")["delivered"])
+            dynamo(*words)
+            dynamo("backup", "create", "--to", FILES / "backups")
+            triggers.put(db, [1])
+            until("it delivers", lambda: 1 in taken)
+        for table in ["things", "things.triggers", "copy"]:
+            db.delete_table(TableName=table)
+        until("the tables are gone", lambda: not db.list_tables()["TableNames"])
+        dynamo("backup", "restore", "--from", FILES / "backups", "--yes")
+        with triggers.trigger("mail", url):
+            db.update_table(**THINGS, **STREAM)
+            triggers.put(db, [2])
+            until("it goes on, and reports the gap", lambda: 2 in taken and triggers.status("mail")["gap"])
+    dynamo(*words, code=2, says="not the one that this copy began with")
+    again = [FILES / "again" if word == FILES / "copy" else word for word in words]
+    dynamo(*again, code=2, says="--since 0")
+    dynamo(*again, "--since=0", "--finish", "--yes")
+    assert items(db, "copy") == items(db, "things") and len(items(db, "copy")) == 2
 
 
 def error(name, status=400):

@@ -1,6 +1,7 @@
 use dynamo_crd::{DynamoAccessKey, DynamoTrigger};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::{Patch, PatchParams};
+use metrics_exporter_prometheus::PrometheusBuilder;
 use serde_json::{Value, json};
 
 use super::Engine;
@@ -26,9 +27,13 @@ async fn report(engine: &Engine, more: &[(&str, &str)]) {
     assert!(engine.client_calls("PutItem", &json!({"TableName": "Orders.triggers", "Item": item})).await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_trigger_gets_a_key_for_its_table_alone_and_shows_what_its_command_stores() {
     let world = World::start().await;
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _of_this_thread = metrics::set_default_local_recorder(&recorder);
+    let labels = format!(r#"{{namespace="{}",cluster="c",name="mail"}}"#, world.namespace());
+    let shows = |name, value| recorder.handle().render().contains(&format!("dynamo_trigger_{name}{labels} {value}\n"));
     let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
     let is = async |kind, reason| world.reports::<DynamoTrigger>("mail", kind, reason).await;
     let filters = json!({"filters": [{"pattern": r#"{"a": ["$(AWS_SECRET_ACCESS_KEY)"]}"#}]});
@@ -62,8 +67,11 @@ async fn a_trigger_gets_a_key_for_its_table_alone_and_shows_what_its_command_sto
     assert_eq!(is("Delivering", "Retrying").await, "the handler has failed");
     let status = json!(world.api::<DynamoTrigger>().get("mail").await.unwrap().status);
     assert_eq!([&status["oldestWaiting"], &status["deadLetters"]], [&json!("2001-09-09T01:46:40Z"), &json!(2)]);
+    assert!(shows("oldest_record_age_seconds", 8_000_000_000_u64));
+    assert!(shows("dead_letters", 2) && shows("missed_records", 0));
     report(&engine, &[("gap", "of a test")]).await;
     assert!(is("Delivering", "RecordsMissed").await.contains("dynamo trigger mail --table Orders --accept-gap"));
+    assert!(shows("missed_records", 1));
 
     world.edit(json!({"maintenance": {"hibernate": true}})).await;
     patient("its pod goes", async || !world.has::<Deployment>("mail-trigger").await).await;

@@ -3732,8 +3732,8 @@ spec:
                       With clientAuth `Token`: the Secret in this namespace that holds the tokens, one a line. Its keys name the
                       rights, and each is optional: `read`, `client` (read and write), `list` (read and list keys), `backup` (also
                       export and back up), `restore` (also write and restore), `admin` (everything), `link` (another region) and
-                      `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can add and remove
-                      tokens without a restart.
+                      `metrics` (read metrics only). A key may also name the tokens' owner, as in `client.shop`. You can add and
+                      remove tokens without a restart.
                     maxLength: 253
                     minLength: 1
                     type: string

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | [`cli`], [`config`] | what a node starts from |
 //! | `lifecycle` | starts and stops a node ([`run`]) |
-//! | `local_node` | the state that all tasks share |
+//! | `local_node`, `service` | the state that all tasks and gRPC services share |
 //! | `front` | the four doors through which clients and administrators call, and their admission |
 //! | `peers` | what other nodes can call |
 //! | `dynamodb` | runs the DynamoDB API on the tables |
@@ -39,6 +39,7 @@ mod net;
 mod peers;
 mod records;
 mod requests;
+mod service;
 mod store;
 mod system;
 mod tables;

@@ -16,15 +16,10 @@ use super::{
     dynamodb::DynamoDbAdminService,
     frames::SessionService,
     grpc::{
-        admin::AdminService,
-        buckets::BucketsService,
         gate::gated,
-        kv::KvService,
         regions::{self, RegionsService},
         ring::RingService,
-        tables::TablesService,
         tasks::TasksService,
-        types::TypesService,
     },
     http::HttpApi,
 };
@@ -33,10 +28,10 @@ use crate::{
     config::LimitsConfig,
     insight::InsightService,
     local_node::LocalNode,
-    losses::LossesService,
     memory,
     net::{connections::incoming, graceful_close::GracefulClose, grpc::server, link::PEER_MESSAGE_BYTES},
     records::{self, NodeRecords},
+    service::NodeService,
     system::files_open::FilesOpen,
 };
 
@@ -93,13 +88,12 @@ pub async fn serve_clients(
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors were generated with the code");
-    let kv = KvServer::new(KvService::new(node.clone(), membership.clone()))
+    let service = NodeService { node: node.clone(), membership };
+    let kv = KvServer::new(service.clone())
         .max_decoding_message_size(limits.message_bytes)
         .max_encoding_message_size(PEER_MESSAGE_BYTES);
-    let tables = TablesServer::new(TablesService::new(node.clone(), membership.clone()))
-        .max_decoding_message_size(limits.message_bytes);
-    let types = TypesServer::new(TypesService { node: node.clone(), membership: membership.clone() })
-        .max_decoding_message_size(limits.message_bytes);
+    let tables = TablesServer::new(service.clone()).max_decoding_message_size(limits.message_bytes);
+    let types = TypesServer::new(service.clone()).max_decoding_message_size(limits.message_bytes);
     let regions =
         RegionsServer::new(RegionsService(dynamodb.api.clone())).max_decoding_message_size(regions::MESSAGE_BYTES);
     let routes = records::routes(records.clone())
@@ -110,9 +104,9 @@ pub async fn serve_clients(
         .add_service(types)
         .add_service(regions)
         .add_service(InsightServer::from_arc(insight).max_decoding_message_size(limits.message_bytes))
-        .add_service(BucketsServer::new(BucketsService::new(node.clone(), membership.clone())))
-        .add_service(AdminServer::new(AdminService::new(node.clone(), membership)))
-        .add_service(LossesServer::new(LossesService(node.clone())))
+        .add_service(BucketsServer::new(service.clone()))
+        .add_service(AdminServer::new(service.clone()))
+        .add_service(LossesServer::new(service))
         .add_service(TasksServer::new(tasks))
         .add_service(DynamoDbAdminServer::new(dynamodb))
         .add_service(RingAdminServer::new(ring));

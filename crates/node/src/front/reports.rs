@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status};
 use crate::{
     local_node::LocalNode,
     net::calls::{PeerCalls, identify_peer},
+    service::NodeService,
 };
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -31,16 +32,13 @@ const PEERS_IN_A_ROUND: usize = 12;
 /// The time for an answer, and the pause after a failure.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Serves `dynamo.v1.DoorPeer`.
-pub struct DoorService(pub Arc<LocalNode>);
-
 #[tonic::async_trait]
-impl DoorPeer for DoorService {
+impl DoorPeer for NodeService {
     async fn exchange(&self, request: Request<DoorReport>) -> Result<Response<DoorReport>, Status> {
-        let (from, report) = identify_peer(&self.0, request)?;
-        take(&self.0, from, report);
+        let (from, report) = identify_peer(&self.node, request)?;
+        take(&self.node, from, report);
         // A node with used units makes calls of its own, which reach all peers.
-        Ok(Response::new(own_report(&self.0, Vec::new())))
+        Ok(Response::new(own_report(&self.node, Vec::new())))
     }
 }
 

@@ -34,16 +34,17 @@ use tonic_health::{
 };
 
 use crate::{
-    front::grpc::{admin::AdminService, kv::KvService, ring::RingService},
+    front::grpc::ring::RingService,
     lifecycle::drain::{Drain, Ends, PATIENCE_MAX_S},
+    service::NodeService,
 };
 
 /// The services on the clients' port with a gRPC health status. The name "" stands for the whole node, and load
 /// balancers ask for that. All services have the status of the node.
 const SERVICES: [&str; 5] = [
     "",
-    KvServer::<KvService>::NAME,
-    AdminServer::<AdminService>::NAME,
+    KvServer::<NodeService>::NAME,
+    AdminServer::<NodeService>::NAME,
     RingAdminServer::<RingService>::NAME,
     tables_server::SERVICE_NAME,
 ];

@@ -24,9 +24,9 @@ use tonic::{Request, Response, Status};
 pub use self::given_up::save_given_up;
 use crate::{
     front::grpc::admitted,
-    local_node::LocalNode,
     maintenance::{self, Asked, MaintenanceEvent},
     requests::reply::status,
+    service::NodeService,
 };
 
 /// How long an acceptance waits until the other nodes have it.
@@ -137,16 +137,13 @@ fn shown(loss: &PossibleLoss, config: &RingConfig) -> v1::PossibleLoss {
     }
 }
 
-/// Serves `dynamo.v1.Losses`.
-pub struct LossesService(pub Arc<LocalNode>);
-
 #[tonic::async_trait]
-impl Losses for LossesService {
+impl Losses for NodeService {
     /// Waits a moment until the other nodes know. The user's next call may go to one of them.
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
         let ((ticket, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
         ticket.note_change(format!("loss {id}"));
-        self.0.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
+        self.node.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
         match done.await {
             Ok(Ok(_)) => {}
             Ok(Err(ChangeError::Refused(why))) => return Err(status(Refused::new(ErrorCode::InvalidArgument, why))),
@@ -156,7 +153,7 @@ impl Losses for LossesService {
             }
         }
         let until = Instant::now() + SPREAD;
-        while !self.0.losses.known.lock().spread && Instant::now() < until {
+        while !self.node.losses.known.lock().spread && Instant::now() < until {
             sleep(Duration::from_millis(20)).await;
         }
         Ok(Response::new(AcceptLossResponse {}))

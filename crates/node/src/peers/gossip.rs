@@ -1,8 +1,6 @@
 //! The gossip service for peers. It passes a message to the state machine and returns a receipt. The state machine
 //! answers with messages of its own.
 
-use std::sync::Arc;
-
 use dynamo_gossip::{Bucket, Message};
 use dynamo_ring::NodeId;
 use dynamo_wire::{
@@ -12,30 +10,16 @@ use dynamo_wire::{
 use tonic::{Extensions, Request, Response, Status};
 
 use crate::{
-    cluster::{
-        gossip_wire,
-        membership::{self, Membership},
-        protocol_version::Versions,
-    },
+    cluster::{gossip_wire, membership, protocol_version::Versions},
+    service::NodeService,
     tls::Speaker,
 };
 
-/// Serves `dynamo.v1.Gossip` and `dynamo.v1.BucketSync`.
-pub struct GossipService {
-    cluster: String,
-    membership: Arc<Membership>,
-}
-
-impl GossipService {
-    /// The service of a node of `cluster`.
-    pub fn new(cluster: String, membership: Arc<Membership>) -> Self {
-        Self { cluster, membership }
-    }
-
+impl NodeService {
     /// Checks the sender, and returns its id and its message.
     async fn open(&self, request: Request<GossipEnvelope>) -> Result<(NodeId, Option<Message>), Status> {
         let (_, extensions, envelope) = request.into_parts();
-        let from = sender(&self.cluster, &extensions, &envelope.cluster, &envelope.from)?;
+        let from = sender(&self.node.cluster.name, &extensions, &envelope.cluster, &envelope.from)?;
         Versions::said(envelope.protocol_lowest, envelope.protocol).common().map_err(Status::failed_precondition)?;
         self.membership.check_namesake(from, &envelope.from_address).await?;
         let message = membership::message_of(envelope.message);
@@ -60,7 +44,7 @@ pub fn sender(ours: &str, extensions: &Extensions, cluster: &str, id: &[u8]) -> 
 }
 
 #[tonic::async_trait]
-impl Gossip for GossipService {
+impl Gossip for NodeService {
     async fn tell(&self, request: Request<GossipEnvelope>) -> Result<Response<GossipReceipt>, Status> {
         if let (from, Some(message)) = self.open(request).await? {
             self.membership.on_message(from, message);
@@ -70,7 +54,7 @@ impl Gossip for GossipService {
 }
 
 #[tonic::async_trait]
-impl BucketSync for GossipService {
+impl BucketSync for NodeService {
     async fn sync_buckets(&self, request: Request<GossipEnvelope>) -> Result<Response<SyncBucketsResponse>, Status> {
         let (_, Some(Message::Buckets(entries))) = self.open(request).await? else {
             return Err(Status::invalid_argument("the envelope has no table of buckets"));

@@ -14,15 +14,15 @@ use dynamo_wire::v1::{
 use tokio::net::TcpListener;
 use tonic::service::Routes;
 
-use self::{compaction::CompactionService, gossip::GossipService, replica::ReplicaService};
+use self::replica::ReplicaService;
 use crate::{
     cluster::membership::Membership,
-    front::reports::DoorService,
     insight::InsightService,
     local_node::LocalNode,
     memory,
     net::{connections::incoming, graceful_close::GracefulClose, grpc::server, places::PEER_PORT},
     records::{self, NodeRecords},
+    service::NodeService,
     system::files_open::FilesOpen,
     tls::Acceptor,
 };
@@ -39,12 +39,13 @@ pub async fn serve_peers(
 ) -> Result<(), tonic::transport::Error> {
     let frames = ReplicaService::new(node.clone(), links);
     let scans = Routes::new(records::peer_service(records));
+    let service = NodeService { node: node.clone(), membership };
     server()
         .add_routes(memory::grpc::for_peers(scans, node.memory.clone(), records::ANSWER_TIME))
-        .add_service(BucketSyncServer::new(GossipService::new(node.cluster.name.clone(), membership.clone())))
-        .add_service(GossipServer::new(GossipService::new(node.cluster.name.clone(), membership)))
-        .add_service(CompactionTurnsServer::new(CompactionService(node.clone())))
-        .add_service(DoorPeerServer::new(DoorService(node)))
+        .add_service(BucketSyncServer::new(service.clone()))
+        .add_service(GossipServer::new(service.clone()))
+        .add_service(CompactionTurnsServer::new(service.clone()))
+        .add_service(DoorPeerServer::new(service))
         .add_service(InsightPeerServer::from_arc(insight))
         .serve_with_incoming(incoming(listener, PEER_PORT, FilesOpen::here().from_peers, tls, frames, None))
         .await

@@ -1,7 +1,5 @@
 //! Serves the status, the buckets and the description of the ring to users and to the operator.
 
-use std::sync::Arc;
-
 use dynamo_gossip::{Detector, Disk, NodeInfo, PeerState, Phase};
 use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_storage::CompactionPhase;
@@ -21,20 +19,10 @@ use crate::{
     },
     local_node::LocalNode,
     requests::reply::status,
+    service::NodeService,
 };
 
-/// Serves `dynamo.v1.Admin`.
-pub struct AdminService {
-    node: Arc<LocalNode>,
-    membership: Arc<Membership>,
-}
-
-impl AdminService {
-    /// The service of the node with this coordinator and membership.
-    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
-        Self { node, membership }
-    }
-
+impl NodeService {
     fn node_status(&self, info: &NodeInfo, detector: &Detector, own: &Compaction) -> NodeStatus {
         let me = info.id == self.node.cluster.me;
         let now = self.node.clock.now_us();
@@ -145,7 +133,7 @@ pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingR
 }
 
 #[tonic::async_trait]
-impl Admin for AdminService {
+impl Admin for NodeService {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         let me = self.node.cluster.me;
         let view = self.node.cluster.view();

@@ -16,20 +16,9 @@ use dynamo_wire::{
 use tonic::{Request, Response, Status};
 
 use super::admitted;
-use crate::{cluster::membership::Membership, local_node::LocalNode, requests::reply::status};
+use crate::{requests::reply::status, service::NodeService};
 
-/// Serves `dynamo.v1.Buckets`.
-pub struct BucketsService {
-    node: Arc<LocalNode>,
-    membership: Arc<Membership>,
-}
-
-impl BucketsService {
-    /// The service in front of `node`.
-    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
-        Self { node, membership }
-    }
-
+impl NodeService {
     /// Finds a bucket that can be deleted, or is being deleted.
     fn find(&self, name: &str) -> Result<Option<Arc<BucketSettings>>, Refused> {
         check_name(name)?;
@@ -95,7 +84,7 @@ fn unknown(name: &str) -> Refused {
 type Answer<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
-impl Buckets for BucketsService {
+impl Buckets for NodeService {
     async fn list_states(&self, _: Request<ListBucketsRequest>) -> Answer<ListBucketStatesResponse> {
         let buckets = self.node.buckets.all().iter().map(|bucket| state(bucket)).collect();
         Ok(Response::new(ListBucketStatesResponse { buckets }))

@@ -14,25 +14,13 @@ use tonic::{Request, Response, Status};
 
 use super::{admin::describe_ring, visit};
 use crate::{
-    cluster::membership::Membership,
     front::{self, Visitor},
-    local_node::LocalNode,
     requests,
     requests::reply::{failure, status},
+    service::NodeService,
 };
 
-/// Serves `dynamo.v1.Kv`.
-pub struct KvService {
-    node: Arc<LocalNode>,
-    membership: Arc<Membership>,
-}
-
-impl KvService {
-    /// The service in front of `node`.
-    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
-        Self { node, membership }
-    }
-
+impl NodeService {
     async fn call<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Answer {
         let (visitor, message) = visit(request);
         front::call(&self.node, &visitor, kind(message)).await
@@ -71,7 +59,7 @@ fn found(answer: Answer) -> Result<GetResponse, Refused> {
 }
 
 #[tonic::async_trait]
-impl Kv for KvService {
+impl Kv for NodeService {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
         found(self.call(request, ClientRequest::Get).await).map(Response::new).map_err(status)
     }

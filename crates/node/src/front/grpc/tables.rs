@@ -1,34 +1,19 @@
 //! Serves the calls that only buckets of the mode `table` have (`tables.proto`).
 
-use std::sync::Arc;
-
 use dynamo_request::buckets::BucketSettings;
 use dynamo_wire::v1::{CreateBucketResponse, CreateTableRequest, WriteRequest, WriteResponse, tables_server::Tables};
 use tonic::{Request, Response, Status};
 
 use super::{admitted, visit};
 use crate::{
-    cluster::{bucket_creation::create_bucket, membership::Membership},
+    cluster::bucket_creation::create_bucket,
     front,
-    local_node::LocalNode,
     requests::{self, reply::status},
+    service::NodeService,
 };
 
-/// Serves `dynamo.v1.Tables`.
-pub struct TablesService {
-    node: Arc<LocalNode>,
-    membership: Arc<Membership>,
-}
-
-impl TablesService {
-    /// The service in front of `node`.
-    pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>) -> Self {
-        Self { node, membership }
-    }
-}
-
 #[tonic::async_trait]
-impl Tables for TablesService {
+impl Tables for NodeService {
     async fn create(&self, request: Request<CreateTableRequest>) -> Result<Response<CreateBucketResponse>, Status> {
         let (ticket, CreateTableRequest { name }) = admitted(request);
         let settings = BucketSettings::table(&name).map_err(status)?;

@@ -1,7 +1,5 @@
 //! Serves the calls for sets, maps and counters (`types.proto`).
 
-use std::sync::Arc;
-
 use dynamo_request::{ClientRequest, ClientResponse, Refused, buckets::BucketSettings};
 use dynamo_wire::v1::{
     CreateBucketRequest, CreateBucketResponse, ErrorCode, FetchRequest, FetchResponse, UpdateRequest, UpdateResponse,
@@ -10,21 +8,10 @@ use dynamo_wire::v1::{
 use tonic::{Request, Response, Status};
 
 use super::{admitted, visit};
-use crate::{
-    cluster::{bucket_creation::create_bucket, membership::Membership},
-    front,
-    local_node::LocalNode,
-    requests::reply::status,
-};
-
-/// Serves `dynamo.v1.Types`.
-pub struct TypesService {
-    pub node: Arc<LocalNode>,
-    pub membership: Arc<Membership>,
-}
+use crate::{cluster::bucket_creation::create_bucket, front, requests::reply::status, service::NodeService};
 
 #[tonic::async_trait]
-impl Types for TypesService {
+impl Types for NodeService {
     async fn create(&self, request: Request<CreateBucketRequest>) -> Result<Response<CreateBucketResponse>, Status> {
         let (ticket, CreateBucketRequest { bucket }) = admitted(request);
         let Some(bucket) = bucket.filter(|bucket| bucket.data_type().is_some()) else {

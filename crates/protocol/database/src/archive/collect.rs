@@ -2,14 +2,13 @@
 
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Condition, Count, Error, Item, Key, Mutation, PageSize, Request, Response, TableId,
+    Action, Condition, Count, Error, Item, Key, Mutation, Request, Response, TableId,
     codec::Codec,
     log::{
         self, Entry,
         archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, SpanWish},
     },
     struct_codec,
-    transaction::{Lock, Pending},
 };
 use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 
@@ -18,11 +17,11 @@ use crate::{
     backend::{CONCURRENCY, Feature, ResponseExt, eventual, send_all},
     delivery::access::{LogAccess, Way},
     error::Result,
+    transactions::lock_times_us,
 };
 
 /// An answer begins no further page of entries once it has read this much.
 const ANSWER_BYTES: usize = 4 << 20;
-const LOCKS_PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 
 /// The archiver's request about one partition. It may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -189,24 +188,6 @@ pub fn collect(
         };
         Ok((Collected { clock_us, resolved_us, losses: backend.losses(), logs }, report))
     })
-}
-
-/// The times of a table's oldest lock that may change its item, and of its newest lock.
-async fn lock_times_us(backend: &dyn Backend, partition: u16, table: TableId) -> Result<(u64, u64)> {
-    let (mut oldest_us, mut newest_us, mut after) = (u64::MAX, 0, None);
-    loop {
-        let action = Action::Scan { after: after.take(), size: LOCKS_PAGE };
-        let request = Request { partition, table: table.locks(), consistent: true, action };
-        let (records, end) = backend.request(request).await.page()?;
-        for (key, record) in records {
-            let lock: Lock = log::decode(record)?;
-            oldest_us = if lock.pending == Pending::Keep { oldest_us } else { oldest_us.min(lock.time_us) };
-            (newest_us, after) = (newest_us.max(lock.time_us), Some(key));
-        }
-        if end {
-            return Ok((oldest_us, newest_us));
-        }
-    }
 }
 
 /// The first entries behind a position. `None` if one of them is missing.

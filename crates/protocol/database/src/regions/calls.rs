@@ -53,7 +53,7 @@ pub enum LocalCall {
     },
     /// Stores the answer of a relayed call.
     Answer(Json<Relay>),
-    /// Gets a [`Rounded`](dynamo_item::region::Rounded).
+    /// Gets a [`Rounded`](dynamo_item::region::Rounded), and the promise that was made. An old lock lowers that.
     Round {
         /// The table.
         table: TableId,

@@ -22,7 +22,7 @@ use crate::{
     error::Result,
     streams::about_now_ms,
     tasks::TaskBackend,
-    transactions::request_past_locks,
+    transactions::{lock_times_us, request_past_locks},
 };
 
 const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
@@ -40,14 +40,18 @@ fn reading(partition: u16, table: TableId, action: Action) -> Request {
     Request { partition, table, consistent: true, action }
 }
 
-/// Makes a round, and deletes the entries that all cursors have passed.
-pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<Rounded> {
+/// Makes a round, and deletes the entries that all cursors have passed. Also returns what the round has promised.
+pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<(Rounded, u64)> {
+    // A lock's write needs the lock's time as its origin. A lock that comes after this read is newer than the promise.
+    let (oldest_us, _) = lock_times_us(backend, partition, table).await?;
+    let promise_us = round.promise_us.min(oldest_us.saturating_sub(1));
+    let round = Round { promise_us, ..round };
     let Response::Rounded(rounded) = backend.request(step(partition, table, RegionStep::Round(round))).await? else {
         return Err(DatabaseError::StrangeResponse);
     };
     // A failure only leaves the entries for the next time.
     LogAccess { way: Way::Asking(backend), partition, table }.trim(rounded.state.clone()).await.ok();
-    Ok(*rounded)
+    Ok((*rounded, promise_us))
 }
 
 /// See [`LocalCall::Read`](super::calls::LocalCall::Read).

@@ -2,8 +2,8 @@
 //! the lock: it asks for an abort, and unlocks as the decision says.
 
 use dynamo_item::{
-    Action, Error, Read, Request, Response, Stamp,
-    transaction::{Decided, Locked, Verdict},
+    Action, Error, PageSize, Read, Request, Response, Stamp, TableId, log,
+    transaction::{Decided, Lock, Locked, Pending, Verdict},
 };
 use futures_util::future::try_join_all;
 
@@ -15,6 +15,7 @@ const RESOLVE_MS: u64 = 1000;
 const PAUSE_MAX_MS: u64 = 8;
 /// A request gives up after this time. Only a flood of other requests to its item gets it there.
 const WAIT_MAX_MS: u64 = 20_000;
+const LOCKS_PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 
 /// The pauses of one request.
 #[derive(Default)]
@@ -54,6 +55,24 @@ pub(crate) async fn resolve(backend: &dyn Backend, partition: u16, locks: &[Lock
         unlock(backend, partition, (attempt.id, *number), commit, &items).await?;
     }
     Ok(())
+}
+
+/// The times of a table's oldest lock that may change its item, and of its newest lock.
+pub(crate) async fn lock_times_us(backend: &dyn Backend, partition: u16, table: TableId) -> Result<(u64, u64)> {
+    let (mut oldest_us, mut newest_us, mut after) = (u64::MAX, 0, None);
+    loop {
+        let action = Action::Scan { after: after.take(), size: LOCKS_PAGE };
+        let request = Request { partition, table: table.locks(), consistent: true, action };
+        let (records, end) = backend.request(request).await.page()?;
+        for (key, record) in records {
+            let lock: Lock = log::decode(record)?;
+            oldest_us = if lock.pending == Pending::Keep { oldest_us } else { oldest_us.min(lock.time_us) };
+            (newest_us, after) = (newest_us.max(lock.time_us), Some(key));
+        }
+        if end {
+            return Ok((oldest_us, newest_us));
+        }
+    }
 }
 
 /// Makes a request, and never returns [`Response::Blocked`]. A write waits until its item is free. A consistent read

@@ -36,11 +36,14 @@ pub(crate) fn date<D: Draft>(
 ) -> Result<Origin, D::Failure> {
     let buried = if old.is_none() { tombstone(draft, table, key)? } else { None };
     let old_us = old.map(|item| item.origin_us).or(buried.map(|origin| origin.us)).unwrap_or(0).max(1);
-    let now_us = draft.clock().us.max(fence.promised_us.max(fence.forgotten_us).max(old_us).saturating_add(1));
+    let lowest_us = fence.promised_us.max(fence.forgotten_us).max(old_us).saturating_add(1);
+    let now_us = draft.clock().us.max(lowest_us);
     let origin = match cause {
         Cause::Received(origin) => origin,
         Cause::Expiry => Origin { us: old_us, kept_us: now_us },
-        Cause::Write | Cause::Commit { .. } => Origin::at(now_us),
+        Cause::Write => Origin::at(now_us),
+        // The unlock may come long after the acknowledgement. The locks' time may be ahead, after wrong clocks.
+        Cause::Commit { time_us, .. } => Origin::at(time_us.clamp(lowest_us, now_us)),
     };
     let Some(item) = new else { return store(draft, table.tombstones(), key, &origin).map(|()| origin) };
     item.origin_us = origin.us;

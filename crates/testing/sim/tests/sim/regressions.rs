@@ -25,13 +25,15 @@ fn every_kept_run_passes() {
 #[long]
 #[test]
 fn seeds_that_once_failed_pass() {
-    let seeds: [(&str, &[u64]); 8] = [
+    let seeds: [(&str, &[u64]); 10] = [
         ("archive-faults", &[7_000_198, 7_000_530]),
         ("long-life", &[1290, 1583]),
         ("loss-most-disks", &[1, 248, 790, 1478, 1650, 2504, 3758, 3880, 4906, 7971, 9606]),
         ("loss-old-copy", &[10, 110, 260, 310, 416, 524, 926, 1182, 1224, 1278]),
         ("one-fsync", &[703_369_716_672_614]),
         ("operator-scale", &[1_033_347_001_502_568]),
+        ("region-faults", &[7_000_239]),
+        ("region-losses", &[6_000_100]),
         ("stream-losses", &[128_773_558_439_028]),
         ("transaction-faults", &[541_281_154_112_880, 541_281_154_113_008]),
     ];

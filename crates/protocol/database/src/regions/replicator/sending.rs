@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dynamo_item::{
     Key, TableId,
-    region::{Rounded, Version},
+    region::{Round, Rounded, Version},
 };
 use futures_util::{
     FutureExt, StreamExt,
@@ -46,10 +46,12 @@ impl Replicator<'_> {
                     due.extend(rounds.into_iter().map(|(partition, round)| (*id, partition, round, seals)));
                 }
             }
-            let make = |(id, partition, round, seals): (FollowedId, u16, _, bool)| async move {
-                let call = LocalCall::Round { table: TableId(id.0), partition, round: Clone::clone(&round) };
+            let make = |(id, partition, round, seals): (FollowedId, u16, Round, bool)| async move {
+                let call = LocalCall::Round { table: TableId(id.0), partition, round: round.clone() };
                 // After a failure the partition's entries and reports wait for a later round.
-                if let Ok(rounded) = self.local::<Rounded>(Route::Partition(partition), call).await {
+                if let Ok((rounded, promise_us)) = self.local::<(Rounded, u64)>(Route::Partition(partition), call).await
+                {
+                    let round = Round { promise_us, ..round };
                     self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
                 }
             };

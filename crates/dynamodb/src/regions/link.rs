@@ -1,6 +1,6 @@
 //! Answers the replicators of other regions. Their calls reach only the tables that they share with this one.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_database::{
@@ -86,8 +86,10 @@ async fn listen(
     note: &(dyn Fn(String) + Sync),
 ) -> Result<Vec<Found>> {
     let Some(tables) = tables else { return Ok(Vec::new()) };
-    let before = desk::get::<Peer>(backend, from).await?.map(|(peer, _)| peer).unwrap_or_default();
-    let known = if tables.is_empty() { Vec::new() } else { catalog.read_all(backend).await? };
+    let (before, version) = desk::get::<Peer>(backend, from).await?.unzip();
+    let before = before.unwrap_or_default();
+    let is_idle = tables.is_empty() && before.tables.is_empty();
+    let known = if is_idle { Vec::new() } else { catalog.read_all(backend).await? };
     let (mut peer, mut found) = (Peer { region: from.clone(), links: links.clone(), ..before.clone() }, Vec::new());
     for shared in tables {
         let table = known.binary_search_by(|table| (*table.name).cmp(&shared.name)).ok().map(|at| known[at].clone());
@@ -111,10 +113,14 @@ async fn listen(
             },
         );
     }
-    peer.tables.retain(|id, _| tables.iter().any(|shared| shared.membership.id == *id));
+    // A late greeting must not undo a newer one: the sender would take this region's disks for older.
+    let own = known.iter().filter_map(|table| Some(&table.definition.global.as_ref()?.membership));
+    let own = own.filter(|membership| membership.stage_of(from) != Stage::Left);
+    let ids = BTreeSet::from_iter(own.chain(tables.iter().map(|shared| &shared.membership)).map(|its| its.id));
+    peer.tables.retain(|id, _| ids.contains(id));
     let lacks_tables = before.region.is_empty() && found.iter().any(|its| matches!(its, Found::Failure(_)));
     if peer != before && !lacks_tables {
-        desk::put(backend, &peer, Condition::Always).await?;
+        desk::put(backend, &peer, version.map_or(Condition::Absent, Condition::Version)).await?;
     }
     Ok(found)
 }

@@ -1,18 +1,21 @@
-//! Two regions with their replicators: streams, a region that stays away, and the API's refusals. The simulator has the
-//! faults.
+//! Regions with their replicators: streams, a region that stays away, and the API's refusals. The simulator has the
+//! random faults.
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering},
+    array,
     task::{Context, Waker},
 };
 
 use bytes::Bytes;
 use dynamo_database::regions::{
+    Event,
     calls::{LinkCall, LocalCall},
     replicator::{Route, Settings, Surroundings, replicate},
 };
 use dynamo_dynamodb::{Backend, BoxFuture, regions};
+use dynamo_item::{Action, Error, Request, transaction::Step};
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 
 use crate::{
     recovery::log_bytes,
@@ -20,10 +23,22 @@ use crate::{
     support::{Json, Node, json, key, with},
 };
 
+const NAMES: [&str; 3] = ["eu", "us", "ap"];
+const DAY_MS: u64 = 24 * 3600 * 1000;
+
+#[derive(Default)]
+struct Faults {
+    /// The links that fail.
+    cuts: Vec<(&'static str, &'static str)>,
+    /// The region whose replicator is about to restart.
+    restart: Option<&'static str>,
+}
+
 struct Side<'a> {
+    name: &'static str,
     own: &'a Node,
-    other: &'a Node,
-    is_cut: &'a AtomicBool,
+    all: &'a [Node],
+    faults: &'a Mutex<Faults>,
 }
 
 impl Surroundings for Side<'_> {
@@ -32,11 +47,12 @@ impl Surroundings for Side<'_> {
         answer.map(|answer| answer.map_err(|error| error.to_string())).boxed()
     }
 
-    fn remote(&self, _: &str, call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>> {
-        if self.is_cut.load(Ordering::Relaxed) {
+    fn remote(&self, region: &str, call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>> {
+        if self.faults.lock().cuts.contains(&(self.name, region)) {
             return async { Err("it is cut".to_owned()) }.boxed();
         }
-        let answer = regions::serve_link(&self.other.api, self.other.memory(), call, &drop);
+        let other = &self.all[NAMES.iter().position(|name| *name == region).unwrap()];
+        let answer = regions::serve_link(&other.api, other.memory(), call, &drop);
         answer.map(|answer| answer.map_err(|error| error.to_string())).boxed()
     }
 
@@ -63,33 +79,43 @@ fn update(verb: &str, region: &str) -> Json {
     json!({"ReplicaUpdates": [{verb: {"RegionName": region}}]})
 }
 
-/// Runs a test with the table in `eu` and `us`. It gets the switch of the cut, and a function that lets seconds pass.
-fn in_two_regions(test: impl FnOnce([&Node; 2], &AtomicBool, &mut dyn FnMut(u64))) {
-    let (eu, us, is_cut) = (streamed("NEW_IMAGE").0, Node::empty(), &AtomicBool::new(false));
-    let setting = |own: &str, other: &str| Settings::new(own.into(), [(other.into(), other.into())].into());
-    let (settings, nodes) = ([setting("eu", "us"), setting("us", "eu")], [&eu, &us]);
-    let sides = [0, 1].map(|at| Side { own: nodes[at], other: nodes[1 - at], is_cut });
-    let indexes = |at: usize| nodes[at].api.database.keep_indexes(nodes[at].memory());
-    let mut loops = [0, 1].map(|at| (replicate(&settings[at], &sides[at]).boxed(), indexes(at)));
+/// Runs a test with the table in the first regions. It gets the faults, and a function that lets seconds pass.
+fn in_regions<const N: usize>(test: impl FnOnce([&Node; N], &Mutex<Faults>, &mut dyn FnMut(u64))) {
+    let all: [Node; N] = array::from_fn(|at| if at == 0 { streamed("NEW_IMAGE").0 } else { Node::empty() });
+    let (eu, faults) = (&all[0], &Mutex::default());
+    let sides: [Side; N] = array::from_fn(|at| Side { name: NAMES[at], own: &all[at], all: &all, faults });
+    let links = |own| NAMES[..N].iter().filter(move |name| **name != own).map(|&name| (name.into(), name.into()));
+    let settings = sides.each_ref().map(|side| Settings::new(side.name.into(), links(side.name).collect()));
+    let start = |at: usize| replicate(&settings[at], &sides[at]).boxed();
+    let mut loops: [_; N] = array::from_fn(|at| (start(at), all[at].api.database.keep_indexes(all[at].memory())));
     let mut pass = |seconds: u64| {
         for _ in 0..seconds * 4 {
-            for (node, (replicator, indexes)) in nodes.iter().zip(&mut loops) {
-                assert!(replicator.poll_unpin(&mut Context::from_waker(Waker::noop())).is_pending());
-                node.go_on(indexes, 250);
+            for (at, (replicator, indexes)) in loops.iter_mut().enumerate() {
+                if faults.lock().restart.take_if(|name| *name == NAMES[at]).is_some() {
+                    *replicator = start(at);
+                }
+                // With two links it has so many loops that one poll reaches only two of them.
+                for _ in 0..if N > 2 { 25 } else { 1 } {
+                    assert!(replicator.poll_unpin(&mut Context::from_waker(Waker::noop())).is_pending());
+                }
+                all[at].go_on(indexes, 250);
             }
         }
     };
     eu.put(item("old", 0, 1));
     pass(4);
-    eu.ok("UpdateTable", update("Create", "us"));
-    pass(12);
-    assert_eq!(eu.ok("DescribeTable", json!({}))["Table"]["Replicas"][0]["ReplicaStatus"], "ACTIVE");
-    test(nodes, is_cut, &mut pass);
+    for (at, name) in NAMES[1..N].iter().enumerate() {
+        eu.ok("UpdateTable", update("Create", name));
+        pass(12);
+        let replicas = eu.ok("DescribeTable", json!({}))["Table"]["Replicas"].take();
+        assert!((0..=at).all(|other| replicas[other]["ReplicaStatus"] == "ACTIVE"), "{replicas}");
+    }
+    test(all.each_ref(), faults, &mut pass);
 }
 
 #[test]
 fn a_stream_has_the_writes_of_all_regions_and_none_that_changed_nothing() {
-    in_two_regions(|[eu, us], _, pass| {
+    in_regions(|[eu, us], _, pass| {
         for (node, value) in [(eu, 2), (us, 3), (eu, 3)] {
             node.put(item("old", 0, value));
             node.ok("DeleteItem", json!({"Key": key("missing", 0)}));
@@ -103,8 +129,8 @@ fn a_stream_has_the_writes_of_all_regions_and_none_that_changed_nothing() {
 
 #[test]
 fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches_up() {
-    in_two_regions(|[eu, us], is_cut, pass| {
-        is_cut.store(true, Ordering::Relaxed);
+    in_regions(|[eu, us], faults, pass| {
+        faults.lock().cuts = vec![("eu", "us"), ("us", "eu")];
         eu.state().log_bytes_max = Some(1 << 20);
         eu.ok("DeleteItem", json!({"Key": key("old", 0)}));
         let large = |sort| with(key("large", sort), json!({"fill": {"S": "x".repeat(300_000)}}));
@@ -115,10 +141,10 @@ fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches
         assert!(log_bytes(eu) < 1 << 20);
         // Longer than a tombstone stays when all regions have it.
         for node in [eu, us] {
-            node.state().now_ms += 7 * 24 * 3600 * 1000;
+            node.state().now_ms += 7 * DAY_MS;
         }
         pass(15);
-        is_cut.store(false, Ordering::Relaxed);
+        faults.lock().cuts.clear();
         pass(15);
         for node in [eu, us] {
             assert_eq!((node.get(key("old", 0)), node.get(key("large", 7))), (Json::Null, large(7)));
@@ -127,8 +153,66 @@ fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches
 }
 
 #[test]
+fn a_transaction_whose_lock_ends_days_later_loses_to_a_write_in_between() {
+    in_regions(|[eu, us], _, pass| {
+        let unlocks =
+            |its: &Request| matches!(&its.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
+        eu.state().sabotage = Some((unlocks, Error::NoMajority, false));
+        let puts = ["old", "new"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 2)}}));
+        eu.ok("TransactWriteItems", json!({"TransactItems": puts}));
+        pass(1);
+        us.put(item("old", 0, 3));
+        // The rounds would promise more than both times.
+        for node in [eu, us] {
+            node.state().now_ms += 2 * DAY_MS;
+        }
+        pass(15);
+        eu.state().sabotage = None;
+        pass(15);
+        for node in [eu, us] {
+            assert_eq!([node.get(key("old", 0)), node.get(key("new", 0))], [item("old", 0, 3), item("new", 0, 2)]);
+        }
+    });
+}
+
+#[test]
+fn a_sender_notices_older_disks_in_a_region_that_cannot_notice_them_itself() {
+    in_regions(|[eu, us], faults, pass| {
+        faults.lock().cuts = vec![("us", "eu")];
+        pass(2);
+        let snapshot = us.state().items.clone();
+        eu.put(item("old", 0, 2));
+        pass(15);
+        assert_eq!(us.get(key("old", 0)), item("old", 0, 2));
+        us.state().items = snapshot;
+        faults.lock().restart = Some("us");
+        pass(15);
+        assert_eq!(us.get(key("old", 0)), item("old", 0, 2));
+    });
+}
+
+#[test]
+fn a_comparison_waits_for_the_writes_of_a_third_region() {
+    in_regions(|[eu, _, ap], faults, pass| {
+        let differences = || {
+            let status = eu.run(|database, backend| regions::status(database, backend).boxed()).unwrap();
+            status.site.unwrap().link("us").unwrap().tables[0].check.as_ref().map(|check| check.differences)
+        };
+        faults.lock().cuts = vec![("ap", "us")];
+        ap.put(item("old", 0, 2));
+        pass(2);
+        eu.run(|database, backend| regions::order(database, backend, "things", &Event::Check).boxed()).unwrap();
+        pass(50);
+        assert_eq!(differences(), None);
+        faults.lock().cuts.clear();
+        pass(40);
+        assert_eq!(differences(), Some(0));
+    });
+}
+
+#[test]
 fn wrong_updates_are_refused_and_a_region_that_disassociates_keeps_its_table() {
-    in_two_regions(|[eu, us], _, pass| {
+    in_regions(|[eu, us], _, pass| {
         for (parameters, words) in [
             (update("Create", "ap"), "no link to ap"),
             (update("Create", "us"), "already exists"),

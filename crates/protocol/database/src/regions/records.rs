@@ -126,6 +126,9 @@ pub struct Progress {
     pub promised_us: u64,
     /// For each other region: it has the copy, and all writes up to this time.
     pub delivered_us: BTreeMap<String, u64>,
+    /// The receiver counts the greetings that name its present count. A lower count shows that its disks are older.
+    #[serde(default)]
+    pub greetings: u64,
 }
 
 /// A call of the API that is meant for another region. It waits here for the replicator, and then for its caller.
@@ -174,6 +177,8 @@ impl Progress {
             *self = Progress { generation: newer.generation, ..Progress::default() };
         }
         self.promised_us = self.promised_us.max(newer.promised_us);
+        // So a count that has gone back stays low until the sender has seen it, even if replies are lost.
+        self.greetings += u64::from(self.greetings == newer.greetings);
         for (region, us) in &newer.delivered_us {
             let known = self.delivered_us.entry(region.clone()).or_default();
             *known = (*known).max(*us);

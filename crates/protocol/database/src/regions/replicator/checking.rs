@@ -1,7 +1,8 @@
 //! Compares a table in two regions, while clients write to both.
 //!
 //! Each side lists its items, and the other one looks them up. An item that differs is a *suspect*. It counts only if
-//! it stays as it is on both sides until both links have reported all writes from before.
+//! it stays as it is on both sides until all links have reported all writes from before. A third region's write may
+//! have reached only one side.
 
 use std::collections::BTreeSet;
 
@@ -138,13 +139,13 @@ impl Comparison<'_> {
         if before.is_empty() {
             return Ok(());
         }
-        let mut seen = [BTreeSet::new(), BTreeSet::new()];
+        let mut seen = vec![BTreeSet::new()];
         while seen.iter().any(|reports| reports.len() <= REPORTS) {
             {
                 let state = state.lock();
-                let table = state.tables.get(&self.id).ok_or("it is outdated")?;
-                seen[0].extend(table.flows.get(self.region).map(|flow| flow.delivered_us));
-                seen[1].insert(table.reported_us(&state.peers, self.region, &settings.region));
+                let reports_us = state.tables.get(&self.id).ok_or("it is outdated")?.reports_us(&state.peers);
+                seen.resize_with(reports_us.len(), BTreeSet::new);
+                seen.iter_mut().zip(reports_us).for_each(|(reports, us)| _ = reports.insert(us));
             }
             around.sleep(settings.tick_ms).await;
         }

@@ -60,6 +60,8 @@ pub(super) struct Flow {
     pub checking: Option<u64>,
     /// The promise that the other region held before this replicator made any.
     held_us: Option<u64>,
+    /// The highest [`Progress::greetings`] that the other region has shown.
+    greetings: u64,
     /// The next report: its time, the positions that it needs, and whether all of them are sealed.
     pending: Option<(u64, Vec<u64>, bool)>,
     pub delivered_us: u64,
@@ -140,13 +142,13 @@ impl Followed {
         peers.iter().find(|peer| peer.region == from).map_or(0, |peer| peer.delivered_us(under, to))
     }
 
-    /// The lowest report of all links between all regions (rule 3).
-    fn floor_us(&self, peers: &[Peer]) -> u64 {
+    /// The reports of all links between all regions. The lowest one is the floor (rule 3).
+    pub fn reports_us(&self, peers: &[Peer]) -> Vec<u64> {
         let regions = || self.table.global.membership.present().map(|(region, _)| region);
         let from_other =
             |from| regions().filter(move |to| *to != from).map(move |to| self.reported_us(peers, from, to));
         let others = self.flows.keys().map(String::as_str).flat_map(from_other);
-        self.flows.values().map(|flow| flow.delivered_us).chain(others).min().unwrap_or(0)
+        self.flows.values().map(|flow| flow.delivered_us).chain(others).collect()
     }
 
     /// The rounds that are due. All partitions get one every `every_ms`, and those with news every `confirm_ms`.
@@ -163,7 +165,8 @@ impl Followed {
         }
         let take = |at_ms: &mut u64, pause_ms| (now_ms >= *at_ms + pause_ms).then(|| *at_ms = now_ms).is_some();
         let (is_full, confirms) = (take(&mut self.round_ms, every_ms), take(&mut self.confirmed_ms, confirm_ms));
-        let (floor_us, closes, mut rounds) = (self.floor_us(peers), self.table.global.is_deleting(), Vec::new());
+        let floor_us = self.reports_us(peers).into_iter().min().unwrap_or(0);
+        let (closes, mut rounds) = (self.table.global.is_deleting(), Vec::new());
         for (at, part) in self.parts.iter().enumerate() {
             let wish = |flow: &Flow| (flow.parts[at].position, flow.parts[at].copy == CopyState::Done);
             let has_news =
@@ -265,10 +268,12 @@ impl Followed {
     /// What a greeting says about the table. `None` if the region is no member.
     pub fn shared_with(&self, region: &str) -> Option<Shared> {
         let Surveyed { name, global, template, view, .. } = &self.table;
+        let flow = self.flows.get(region)?;
         let progress = Progress {
             generation: self.generation.hash,
-            promised_us: self.flows.get(region)?.held_us.map_or(0, |_| self.promised_us()),
+            promised_us: flow.held_us.map_or(0, |_| self.promised_us()),
             delivered_us: self.flows.iter().map(|(to, flow)| (to.clone(), flow.delivered_us)).collect(),
+            greetings: flow.greetings,
         };
         let (membership, settings) = (global.membership.clone(), (global.settings_us, template.clone()));
         Some(Shared { name: name.clone(), membership, is_filled: global.is_filled, settings, view: *view, progress })
@@ -290,11 +295,12 @@ impl Followed {
                 flow.is_agreed = theirs.generation() == self.generation;
                 flow.is_released = theirs.members.get(&global.region) >= global.membership.members.get(&global.region);
                 if flow.is_agreed {
-                    flow.held_us.get_or_insert(if held.generation == self.generation.hash {
-                        held.promised_us
-                    } else {
-                        0
-                    });
+                    let held = if held.generation == self.generation.hash { held } else { Progress::default() };
+                    flow.held_us.get_or_insert(held.promised_us);
+                    if held.greetings < flow.greetings {
+                        self.restart = Some("another region has forgotten what this one has sent");
+                    }
+                    flow.greetings = flow.greetings.max(held.greetings);
                 }
                 let (event, mut heard) = (Event::Hear(region.to_owned(), theirs), global.clone());
                 heard.apply(&event, 0);

@@ -5,8 +5,9 @@
 //! operator writes its name (its *signature*) into `status.operator`, and the signature decides:
 //!
 //! - An operator that finds another signature replaces it with its own, and does nothing else. If its signature stays
-//!   for `CLAIM_S`, the other operator is gone, and this one takes over. Otherwise it backs off, reports that, and
-//!   tries again after `RESTS_S`.
+//!   for `CLAIM_S`, the other operator is gone, and this one takes over. Otherwise it signs once more, because the
+//!   other operator may have overwritten the signature without seeing it. Then it backs off, reports that, and tries
+//!   again after `RESTS_S`.
 //! - The managing operator restores its signature, and reports the other operator.
 //! - An older release that writes no signature never backs off. So this operator does, once its writes have been undone
 //!   `UNDONE_MAX` times within `FIGHT_S`.
@@ -71,6 +72,7 @@ enum State {
     Comes,
     Claims {
         since: u64,
+        is_repeated: bool,
     },
     Tends,
     Rests {
@@ -86,14 +88,18 @@ impl Rivals {
             State::Comes | State::Rests { .. } => {
                 self.has_signed = false;
                 if let Signed::By(_) = signed {
-                    self.state = State::Claims { since: now_s };
+                    self.state = State::Claims { since: now_s, is_repeated: false };
                     return Verdict::Claims(STALE_S);
                 }
                 self.state = State::Tends;
             }
-            State::Claims { since } => match signed {
+            State::Claims { since, is_repeated } => match signed {
                 Signed::By(_) if now_s < since + STALE_S => return Verdict::Waits(1),
-                Signed::By(other) => return self.step_back(Some(other), now_s),
+                Signed::By(other) if is_repeated => return self.step_back(Some(other), now_s),
+                Signed::By(_) => {
+                    self.state = State::Claims { since: now_s, is_repeated: true };
+                    return Verdict::Claims(STALE_S);
+                }
                 Signed::Mine | Signed::Not if now_s < since + CLAIM_S => {
                     return Verdict::Waits((since + CLAIM_S - now_s).min(STALE_S));
                 }
@@ -188,7 +194,18 @@ mod tests {
             changes += usize::from(cluster.signed != before);
             assert_eq!(cluster.look("a/x", &mut first), Verdict::Tends(Some("b/x".to_owned())));
         }
-        assert!((5..=7).contains(&stepped_back) && changes == stepped_back, "{stepped_back} {changes}");
+        assert!((5..=7).contains(&stepped_back) && changes == 2 * stepped_back, "{stepped_back} {changes}");
+    }
+
+    #[test]
+    fn the_first_reports_another_whose_claim_it_has_overwritten_unseen() {
+        let mut cluster = Cluster { signed: None, now_s: 1 };
+        let (mut first, mut second) = (Rivals::default(), Rivals::default());
+        cluster.look("a/x", &mut first);
+        cluster.look("b/x", &mut second);
+        (cluster.signed, cluster.now_s) = (Some("a/x".to_owned()), 1 + STALE_S);
+        cluster.look("b/x", &mut second);
+        assert_eq!(cluster.look("a/x", &mut first), Verdict::Tends(Some("b/x".to_owned())));
     }
 
     #[test]

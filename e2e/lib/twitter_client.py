@@ -244,7 +244,7 @@ def play(table: str) -> str:
     )
 
 
-def judge(twitter: example.Twitter) -> None:
+def judge(twitter: example.Twitter, _fill_timelines: object) -> None:
     try:
         print("verdict: good,", play(twitter.table.name))
     except Exception as error:  # noqa: BLE001  # each error is a verdict

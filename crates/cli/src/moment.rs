@@ -25,6 +25,11 @@ pub fn parse(text: &str) -> Result<Moment, String> {
     }
 }
 
+/// Shows milliseconds since 1970, to the second.
+pub fn time(ms: u64) -> String {
+    format!("{:.0}", Timestamp::from_millisecond(ms as i64).unwrap_or_default())
+}
+
 /// Ten digits are seconds, and thirteen are milliseconds. Any other number may be a date.
 fn since_1970(text: &str) -> Option<Timestamp> {
     let number = text.trim_start_matches('@');

@@ -15,7 +15,8 @@ use crate::{
     copy::{Budget, End, Folder, Goal, Plan, QUIET, Run, TableCopy, TableState, Wishes, cut_over},
     exchange::checkpoint::Pace,
     failure::Failure,
-    moment, output,
+    moment::{self, time},
+    output,
     patience::Patience,
     progress::{Progress, counted},
     tables::{
@@ -132,10 +133,6 @@ fn table(text: &str) -> Result<(String, String), &'static str> {
 fn since_ms(text: &str) -> Result<u64, String> {
     let time = if text == "0" { Some(Timestamp::UNIX_EPOCH) } else { moment::parse(text)?.0 };
     Ok(time.unwrap_or_else(Timestamp::now).as_millisecond().max(0) as u64)
-}
-
-fn time(ms: u64) -> String {
-    format!("{:.0}", Timestamp::from_millisecond(ms as i64).unwrap_or_default())
 }
 
 impl Side<'_> {

@@ -6,7 +6,6 @@ use clap::{ArgGroup, Args, ValueEnum};
 use dynamo_dynamodb::{Operation, streams::Start};
 use dynamo_process::signals::Stop;
 use indicatif::HumanCount;
-use jiff::Timestamp;
 use reqwest::Url;
 use serde_json::{Value, json};
 
@@ -14,6 +13,7 @@ use super::region::status::span;
 use crate::{
     args, confirm,
     failure::Failure,
+    moment::time,
     output, patience,
     progress::{Progress, counted},
     tables::{
@@ -150,10 +150,6 @@ fn age(text: &str) -> Result<i32, &'static str> {
 
 fn no_windows(text: &str) -> Result<u8, &'static str> {
     if text == "0" { Ok(0) } else { Err("tumbling windows are not supported: keep their state in a table") }
-}
-
-fn time(ms: u64) -> String {
-    format!("{:.0}", Timestamp::from_millisecond(ms as i64).unwrap_or_default())
 }
 
 impl Command {

@@ -12,7 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Lets something happen at once, and then at most once in [`INTERVAL`].
+/// Lets something happen at once, and then at most once a second.
 #[derive(Default)]
 pub struct Pace(Option<Instant>);
 

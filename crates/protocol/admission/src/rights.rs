@@ -1,7 +1,7 @@
 //! What a caller may do. A token or a certificate gives a [`Right`] to the whole cluster. An access key gives
 //! [`Access`] to single DynamoDB tables.
 
-/// What a call on the clients' port needs. A right [includes](Right::includes) others.
+/// What a call on the clients' port needs. A right may include others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Right {
     /// Read the node's metrics.

@@ -11,6 +11,7 @@ use std::{
 };
 
 use dynamo_test_cluster::{
+    backups::until,
     cluster::{PATIENCE, dynamo},
     http,
 };
@@ -49,12 +50,12 @@ impl Alone {
 
     /// Waits until the node serves. Returns false if it ends before that.
     fn is_ready(&self, node: &mut Child) -> bool {
-        let until = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + PATIENCE;
         while node.try_wait().unwrap().is_none() {
             if http::get(&self.address(2000), "/readyz").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200")) {
                 return true;
             }
-            assert!(Instant::now() < until, "{}", self.log());
+            assert!(Instant::now() < deadline, "{}", self.log());
             std::thread::sleep(Duration::from_millis(5));
         }
         false
@@ -64,6 +65,8 @@ impl Alone {
     fn run(&self, command: &[&str]) -> String {
         let mut node = self.node().spawn().unwrap();
         assert!(self.is_ready(&mut node), "the node does not start: {}", self.log());
+        // A new store opens itself again to compress its files. On a busy machine that can outlast a request.
+        until("the store is compressed", || http::gauge(&self.address(2000), "dynamo_store_compressed") == 1);
         let output = run_to_end(Command::new(dynamo()).args(command).args(["--endpoint", &self.address(0)]));
         node.kill().unwrap();
         node.wait().unwrap();

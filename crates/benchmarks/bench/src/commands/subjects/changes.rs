@@ -30,7 +30,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     let bed = lab.start(3).await?;
     let stream = json!({ "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" } });
     bed.api.create("plain", false, json!({})).await?;
-    let arn = &bed.api.create("streamed", false, stream).await?["TableDescription"]["LatestStreamArn"];
+    bed.api.create("streamed", false, stream).await?;
+    let arn = &bed.api.call(0, "DescribeTable", &json!({ "TableName": "streamed" })).await?["Table"]["LatestStreamArn"];
     let mut rates = Vec::new();
     for table in ["plain", "streamed"].repeat(flags.rounds as usize) {
         let (watch, items) = (bed.stopwatch(), count(writers(&bed.api, table, 1), flags.seconds).await?);

@@ -55,7 +55,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
                 pause(OPENING_S as f64).await;
                 flood.done()
             });
-            let overload = offer(3.0 * peak, offer_s, Duration::ZERO);
+            // The peak is 0 if no call has ended within its time.
+            let overload = offer(3.0 * peak.max(1.0), offer_s, Duration::ZERO);
             let (flooded, at_first) = tokio::join!(open::run(flood.clone(), &overload), opened);
             let (flooded, served) = (flooded?, (flood.done() - at_first) as f64 / flags.seconds as f64);
             drop(flood);

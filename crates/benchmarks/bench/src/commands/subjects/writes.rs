@@ -95,7 +95,7 @@ async fn create(bed: &Testbed) -> Result<()> {
     });
     bed.api.create("plain", false, json!({})).await?;
     bed.api.create("sorted", true, json!({})).await?;
-    bed.api.create("derived", false, derived).await.map(drop)
+    bed.api.create("derived", false, derived).await
 }
 
 fn load(api: &Api, kind: Write, clients: usize) -> Arc<impl Counted + use<>> {

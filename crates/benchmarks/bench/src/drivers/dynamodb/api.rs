@@ -34,7 +34,8 @@ impl Api {
     }
 
     /// Creates a table with the string `p` as its partition key, and if it is sorted, the number `s` as its sort key.
-    pub async fn create(&self, table: &str, sorted: bool, more: Value) -> Result<Value> {
+    /// A table that exists stays as it is.
+    pub async fn create(&self, table: &str, sorted: bool, more: Value) -> Result<()> {
         let keys = &[("p", "HASH", "S"), ("s", "RANGE", "N")][..=usize::from(sorted)];
         let schema = keys.iter().map(|(name, role, _)| json!({ "AttributeName": name, "KeyType": role }));
         let types = keys.iter().map(|(name, _, kind)| json!({ "AttributeName": name, "AttributeType": kind }));
@@ -43,11 +44,13 @@ impl Api {
             "KeySchema": Value::from_iter(schema), "AttributeDefinitions": Value::from_iter(types),
         });
         let table = merged(table, more);
-        // Nodes that are ready may not all have reached each other yet. Other errors are final.
+        let is = |error: &anyhow::Error, kind: &str| format!("{error:#}").contains(kind);
+        // Nodes that are ready may not all have reached each other yet, or may change a leader. Other errors are final.
         let create = || async {
             match self.call(0, "CreateTable", &table).await {
-                Err(error) if format!("{error:#}").contains("ServiceUnavailable") => Err(error),
-                ended => Ok(ended),
+                Err(error) if is(&error, "ServiceUnavailable") || is(&error, "InternalServerError") => Err(error),
+                Err(error) if !is(&error, "ResourceInUseException") => Ok(Err(error)),
+                _ => Ok(Ok(())),
             }
         };
         insist(create).await?

@@ -79,10 +79,7 @@ impl DynamoDb {
     /// # Errors
     /// The call failed. The same holds for the other methods.
     pub async fn create(&self) -> Result<()> {
-        match self.api.create("bench", true, json!({})).await {
-            Err(error) if !format!("{error:#}").contains("ResourceInUseException") => Err(error),
-            _ => Ok(()),
-        }
+        self.api.create("bench", true, json!({})).await
     }
 
     /// The item's value, if it exists.

@@ -1,6 +1,6 @@
 //! The state that all tasks and threads of a node share.
 
-use std::sync::Arc;
+use std::{borrow::Borrow, ops::Deref, sync::Arc};
 
 use dynamo_maintenance::compaction::CompactionTurn;
 use dynamo_version::ContextCodec;
@@ -24,7 +24,13 @@ use crate::{
 };
 
 /// This node. Services, links, background tasks and the engine's threads each hold it in an [`Arc`].
-pub struct LocalNode {
+///
+/// The trait object keeps the build short. The parts hold calls and operations, which hold the node again. rustc does
+/// not remember its proofs of `Send` and `Sync` within such a cycle, and would spend half of this crate's time on them.
+pub struct LocalNode(Box<dyn Borrow<Parts> + Send + Sync>);
+
+/// The fields of a [`LocalNode`].
+pub struct Parts {
     /// The ring, and the state of its members.
     pub cluster: Arc<Cluster>,
     /// The buckets.
@@ -63,7 +69,19 @@ pub struct LocalNode {
     pub runtime: tokio::runtime::Handle,
 }
 
+impl Deref for LocalNode {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        (*self.0).borrow()
+    }
+}
+
 impl LocalNode {
+    pub fn new(parts: Parts) -> Arc<Self> {
+        Arc::new(Self(Box::new(parts)))
+    }
+
     /// The number of unfinished requests of clients, to buckets and to tables, and of calls that wait for a turn.
     pub fn in_flight(&self) -> usize {
         self.front.waiting() + self.requests.in_flight() + self.tables.in_flight()

@@ -44,7 +44,7 @@ use crate::{
         probes::{self, Readiness},
         startup_peers::{FIRST_VERSION, StartupPeers},
     },
-    local_node::LocalNode,
+    local_node::{LocalNode, Parts},
     losses::{self, NodeLosses},
     maintenance::{self, MaintenanceTask},
     memory::NodeMemory,
@@ -238,7 +238,7 @@ impl Assembly {
         let cluster = Cluster::new(name, id, View::new(first.clone(), peers, id), mark);
         let (handoff_events, handoff) = handoff::channel();
         let (maintenance_events, maintenance_inbox) = maintenance::channel();
-        let node = Arc::new(LocalNode {
+        let node = LocalNode::new(Parts {
             cluster: Arc::new(cluster),
             buckets: Buckets::default(),
             contexts: ContextCodec::new(&secret(config), &config.cluster.name),

@@ -3,13 +3,16 @@
 //!
 //! They belong to the package of `dynamo`, so that `cargo test --workspace --test benchmarks` builds both programs.
 
-use std::{collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command, sync::RwLock};
 
 use dynamo_test_support::{files::repository, ports::ten_ports, processes::run_to_end, tools};
 use serde_json::Value;
 
 /// Small nodes that a busy machine does not make fail.
 const NODES: &str = "--set cluster.partitions=8 --set timeouts.request_ms=25000 --set storage.memtable_mib=1";
+
+/// The tests share the cores, but nodes under valgrind are too slow beside a flood, and get them alone.
+static CORES: RwLock<()> = RwLock::new(());
 
 fn bench(words: &str) -> Command {
     let folder = Path::new(env!("CARGO_BIN_EXE_dynamo")).with_file_name("");
@@ -24,6 +27,11 @@ fn read(file: &Path) -> Vec<Value> {
 }
 
 fn rows(command: &mut Command) -> Vec<Value> {
+    let _shared = CORES.read();
+    measure(command)
+}
+
+fn measure(command: &mut Command) -> Vec<Value> {
     let out = tempfile::tempdir().unwrap();
     let output = run_to_end(command.arg("--out").arg(out.path()));
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -106,7 +114,8 @@ fn idle_counts_traffic_and_sees_a_repair() {
 #[test]
 fn instructions_reads_the_counts_of_callgrind() {
     tools::find("valgrind", &tools::search_path(), "benchmarks");
-    assert!(rows(&mut bench("instructions --writes 20"))[0]["instructions_per_write"].is_number());
+    let _alone = CORES.write();
+    assert!(measure(&mut bench("instructions --writes 20"))[0]["instructions_per_write"].is_number());
 }
 
 #[test]

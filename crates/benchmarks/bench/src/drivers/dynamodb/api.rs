@@ -45,10 +45,10 @@ impl Api {
         });
         let table = merged(table, more);
         let is = |error: &anyhow::Error, kind: &str| format!("{error:#}").contains(kind);
-        // Nodes that are ready may not all have reached each other yet, or may change a leader. Other errors are final.
+        // Nodes that are ready may not all have reached each other yet, or may be slow. Only a refusal is final.
         let create = || async {
             match self.call(0, "CreateTable", &table).await {
-                Err(error) if is(&error, "ServiceUnavailable") || is(&error, "InternalServerError") => Err(error),
+                Err(error) if !is(&error, "status 4") => Err(error),
                 Err(error) if !is(&error, "ResourceInUseException") => Ok(Err(error)),
                 _ => Ok(Ok(())),
             }
@@ -106,4 +106,38 @@ pub fn put(attributes: Value, text: &str) -> Value {
 pub fn query(table: &str, attribute: &str, text: &str, more: Value) -> Value {
     let (test, values) = (format!("{attribute} = :k"), json!({ ":k": { "S": text } }));
     merged(json!({ "TableName": table, "KeyConditionExpression": test, "ExpressionAttributeValues": values }), more)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncWriteExt, copy, sink},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// Creates a table at a node that gives these answers, one for each connection.
+    async fn create(answers: &'static [Option<(u16, &str)>]) -> Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let api = Api::new([listener.local_addr()?.to_string()]);
+        tokio::spawn(async move {
+            for answer in answers {
+                let mut stream = listener.accept().await.unwrap().0;
+                if let Some((status, body)) = answer {
+                    let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}", body.len());
+                    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+                    copy(&mut stream, &mut sink()).await.unwrap();
+                }
+            }
+        });
+        api.create("table", false, json!({})).await
+    }
+
+    #[tokio::test]
+    async fn a_table_is_asked_for_again_until_a_node_has_it_or_refuses() {
+        create(&[None, Some((500, "InternalServerError")), Some((400, "ResourceInUseException"))]).await.unwrap();
+        let refused = create(&[Some((400, "ValidationException")), Some((200, "{}"))]).await.unwrap_err();
+        assert!(format!("{refused:#}").contains("ValidationException"), "{refused:#}");
+    }
 }

@@ -1,4 +1,4 @@
-//! Generates etcd's client from proto/ with protox, as `wire` does for our own messages. This needs no protoc binary.
+//! Generates etcd's client from proto/ with protox, as `xtask` does for our own messages. This needs no protoc binary.
 
 use std::error::Error;
 

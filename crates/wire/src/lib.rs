@@ -68,8 +68,8 @@ pub const TRIGGERS_SUFFIX: &str = ".triggers";
 /// Package `dynamo.v1`.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod v1 {
-    tonic::include_proto!("dynamo.v1");
+    include!("../generated/v1.rs");
 }
 
 /// The compiled descriptors, for gRPC reflection.
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dynamo_descriptor.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/descriptors.bin");

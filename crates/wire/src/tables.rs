@@ -7,7 +7,7 @@ pub const CONTEXT_OF_ITEM: u8 = b'T';
 /// The first byte of a context that says that a table has no item with the key.
 pub const CONTEXT_OF_NO_ITEM: u8 = b'U';
 
-/// `BUCKET_MODE_TABLE`. The Rust enum has no variant for it: see `build.rs`.
+/// `BUCKET_MODE_TABLE`. The Rust enum has no variant for it: see `wire.rs` in `xtask`.
 const MODE_TABLE: i32 = 3;
 
 /// Whether a context comes from a table. A write with it fails if the item has changed since.

@@ -13,17 +13,22 @@ pub struct Made {
     /// Its path, relative to the repository.
     pub path: &'static str,
     /// Its content.
-    pub text: String,
+    pub content: Vec<u8>,
 }
 
 impl Made {
+    /// Of text or bytes.
+    pub fn new(path: &'static str, content: impl Into<Vec<u8>>) -> Self {
+        Self { path, content: content.into() }
+    }
+
     /// Whether the file exists with this content.
     pub fn is_as_made(&self, root: &Path) -> bool {
-        fs::read_to_string(root.join(self.path)).is_ok_and(|found| found == self.text)
+        fs::read(root.join(self.path)).is_ok_and(|found| found == self.content)
     }
 }
 
-/// All generated files, except for the manifests, which need helm.
+/// The files that come from crates/crd, except for the manifests, which need helm.
 pub fn all() -> Vec<Made> {
     let definition = dynamo_crd::definition_yaml_value();
     let [backup, schedule] = dynamo_crd::backup_definitions();
@@ -31,18 +36,18 @@ pub fn all() -> Vec<Made> {
     let all = [&definition, &backup, &schedule, &table, &key, &trigger];
     let files = all.map(|definition| format!("{}.yaml", definition["metadata"]["name"].as_str().expect("a name")));
     vec![
-        Made { path: "crds/dynamoclusters.dynamo-k8s.io.yaml", text: yaml(&definition) },
-        Made { path: "crds/dynamobackups.dynamo-k8s.io.yaml", text: yaml(&backup) },
-        Made { path: "crds/dynamobackupschedules.dynamo-k8s.io.yaml", text: yaml(&schedule) },
-        Made { path: "crds/dynamotables.dynamo-k8s.io.yaml", text: yaml(&table) },
-        Made { path: "crds/dynamoaccesskeys.dynamo-k8s.io.yaml", text: yaml(&key) },
-        Made { path: "crds/dynamotriggers.dynamo-k8s.io.yaml", text: yaml(&trigger) },
-        Made { path: "crds/kustomization.yaml", text: kustomization(&files) },
-        Made { path: "docs/reference/DYNAMOCLUSTER.md", text: reference::page(&definition) },
-        Made { path: "docs/reference/DYNAMOBACKUP.md", text: reference::backup_page(&[&backup, &schedule]) },
-        Made { path: "docs/reference/DYNAMOTABLE.md", text: reference::declared_page(&[&table, &key, &trigger]) },
-        Made { path: "charts/dynamo-operator/templates/crds.yaml", text: charts::definition_template(&all) },
-        Made { path: "charts/dynamo-cluster/values.schema.json", text: charts::cluster_values(&definition) },
+        Made::new("crds/dynamoclusters.dynamo-k8s.io.yaml", yaml(&definition)),
+        Made::new("crds/dynamobackups.dynamo-k8s.io.yaml", yaml(&backup)),
+        Made::new("crds/dynamobackupschedules.dynamo-k8s.io.yaml", yaml(&schedule)),
+        Made::new("crds/dynamotables.dynamo-k8s.io.yaml", yaml(&table)),
+        Made::new("crds/dynamoaccesskeys.dynamo-k8s.io.yaml", yaml(&key)),
+        Made::new("crds/dynamotriggers.dynamo-k8s.io.yaml", yaml(&trigger)),
+        Made::new("crds/kustomization.yaml", kustomization(&files)),
+        Made::new("docs/reference/DYNAMOCLUSTER.md", reference::page(&definition)),
+        Made::new("docs/reference/DYNAMOBACKUP.md", reference::backup_page(&[&backup, &schedule])),
+        Made::new("docs/reference/DYNAMOTABLE.md", reference::declared_page(&[&table, &key, &trigger])),
+        Made::new("charts/dynamo-operator/templates/crds.yaml", charts::definition_template(&all)),
+        Made::new("charts/dynamo-cluster/values.schema.json", charts::cluster_values(&definition)),
     ]
 }
 
@@ -66,7 +71,7 @@ mod tests {
 
     #[test]
     fn what_is_made_is_made_the_same_again() {
-        let texts = || all().into_iter().map(|made| made.text).collect::<Vec<_>>();
+        let texts = || all().into_iter().map(|made| made.content).collect::<Vec<_>>();
         assert_eq!(texts(), texts());
     }
 

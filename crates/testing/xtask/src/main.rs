@@ -7,6 +7,7 @@ mod charts;
 mod made;
 mod manifests;
 mod reference;
+mod wire;
 
 use std::{
     fs,
@@ -42,6 +43,7 @@ enum Command {
 fn main() -> Result<ExitCode> {
     let cli = Cli::parse();
     let mut made = made::all();
+    made.extend(wire::made().context("compiling crates/wire/proto")?);
     match cli.command {
         Command::Generate => {
             write_all(&cli.root, &made)?;
@@ -75,7 +77,7 @@ fn write(root: &Path, file: &Made) -> Result<()> {
     }
     let folder = path.parent().context("a file stands in a folder")?;
     fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
-    fs::write(&path, &file.text).with_context(|| format!("writing {}", path.display()))?;
+    fs::write(&path, &file.content).with_context(|| format!("writing {}", path.display()))?;
     dynamo_output::outln!("{}", file.path);
     Ok(())
 }

@@ -29,9 +29,9 @@ pub fn made(root: &Path) -> Result<Vec<Made>> {
     ensure!(output.status.success(), "helm template failed: {}", String::from_utf8_lossy(&output.stderr));
     let rendered = String::from_utf8(output.stdout).context("helm prints text")?;
     Ok(vec![
-        Made { path: "manifests/operator/operator.yaml", text: format!("{HEAD}{}", plain(&rendered)) },
-        Made { path: "manifests/operator/namespace.yaml", text: namespace() },
-        Made { path: "manifests/operator/kustomization.yaml", text: kustomization() },
+        Made::new("manifests/operator/operator.yaml", format!("{HEAD}{}", plain(&rendered))),
+        Made::new("manifests/operator/namespace.yaml", namespace()),
+        Made::new("manifests/operator/kustomization.yaml", kustomization()),
     ])
 }
 

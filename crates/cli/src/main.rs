@@ -1,36 +1,9 @@
-//! `dynamo`: runs a cluster on a laptop, and has the commands to use and manage one. Each command has a file in
-//! `commands`.
-
-mod args;
-mod bench;
-mod bulk;
-mod change;
-mod commands;
-mod confirm;
-mod console;
-mod copy;
-mod local;
-mod moment;
-mod output;
-mod patience;
-mod records;
-mod replicator;
-mod tables;
-mod trigger;
-mod typed;
-
-use std::process::ExitCode;
-
-use dynamo_exchange as exchange;
-use dynamo_terminal::{called, failure, progress};
+//! The program `dynamo`. Its code is a library, because cargo starts on one before its dependencies are complete.
 
 /// The nodes of `dynamo local` run in this binary, too, and most of the memory is theirs.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> ExitCode {
-    match commands::storage_node(std::env::args_os().skip(1)) {
-        Some(args) => dynamo_node::cli::main_with(args),
-        None => dynamo_output::finish(commands::Cli::read().run()),
-    }
+fn main() -> std::process::ExitCode {
+    dynamo_cli::main()
 }

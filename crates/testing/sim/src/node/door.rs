@@ -59,12 +59,20 @@ pub struct Door {
     seats: BTreeMap<Guest, Seat>,
     /// Counts the ticks while there are any.
     ticks: Option<u64>,
+    /// When the next tick comes, unless the node is paused.
+    tick_due: u64,
     asked_until_us: u64,
 }
 
 impl Door {
     pub fn new() -> Self {
-        Self { turns: Turns::new(PATIENCE_US, WAITING_MAX), seats: BTreeMap::new(), ticks: None, asked_until_us: 0 }
+        Self {
+            turns: Turns::new(PATIENCE_US, WAITING_MAX),
+            seats: BTreeMap::new(),
+            ticks: None,
+            tick_due: 0,
+            asked_until_us: 0,
+        }
     }
 }
 
@@ -123,8 +131,8 @@ impl Node {
         }
     }
 
-    fn turn_away(&mut self, (visit, floods): (Visit, bool), kernel: &mut Kernel) {
-        if !floods {
+    fn turn_away(&mut self, (visit, is_fair): (Visit, bool), kernel: &mut Kernel) {
+        if !is_fair {
             kernel.broken("overload", format!("node-{} refuses {:?}, which floods nothing", self.me, visit.guest()));
         }
         match visit {
@@ -177,15 +185,17 @@ impl Node {
 
     fn keep_ticking(&mut self, kernel: &mut Kernel) {
         if self.door.ticks.is_none() && self.needs_ticks(kernel.clock_us()) {
-            self.door.ticks = Some(0);
+            (self.door.ticks, self.door.tick_due) = (Some(0), kernel.now + TICK_US);
             self.at_door(TICK_US, DoorEvent::Tick, kernel);
         }
     }
 
     fn door_tick(&mut self, kernel: &mut Kernel) {
         let (now_us, ticks) = (kernel.clock_us(), self.door.ticks.take().expect("it ticks"));
-        for late in self.door.turns.tick(now_us, kernel.backlog_us(self.me)) {
-            self.turn_away(late, kernel);
+        // A call's time also runs out while its node is paused.
+        let was_paused = kernel.now > std::mem::replace(&mut self.door.tick_due, kernel.now + TICK_US);
+        for (visit, floods) in self.door.turns.tick(now_us, kernel.backlog_us(self.me)) {
+            self.turn_away((visit, floods || was_paused), kernel);
         }
         if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.door.turns.is_pressed(now_us) {
             self.door.turns.on_asked(usize::from(self.shape.nodes()) - 1);

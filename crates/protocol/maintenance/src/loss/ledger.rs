@@ -9,7 +9,7 @@ use bytes::Bytes;
 use dynamo_item::{codec::Codec, struct_codec};
 use dynamo_ring::NodeId;
 
-/// A node, and an incarnation of its disk.
+/// A node, and an incarnation of its disk. A further loss on the same disk has its time in place of the incarnation.
 pub(super) type DiskId = (NodeId, u64);
 
 /// What may be lost with one disk.
@@ -80,6 +80,12 @@ impl Ledger {
     /// Takes everything from another ledger. Returns whether that was news.
     pub(super) fn merge(&mut self, other: &Ledger) -> bool {
         other.0.iter().fold(false, |changed, (disk, entry)| self.add(*disk, entry) | changed)
+    }
+
+    /// A disk's partitions, accepted or not.
+    pub(super) fn partitions(&self, disk: DiskId) -> impl Iterator<Item = u16> {
+        let entry = self.0.get(&disk).into_iter();
+        entry.flat_map(|entry| entry.partitions.iter().chain(entry.accepted.iter().flatten())).copied()
     }
 
     pub(super) fn is_accepted(&self, disk: DiskId) -> bool {

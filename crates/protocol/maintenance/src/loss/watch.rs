@@ -10,11 +10,11 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_item::{codec::Codec, struct_codec};
-use dynamo_ring::{NodeId, ring_config::RingConfig};
+use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 
 use super::{
     census::{Census, DiskReport, Provenance},
-    ledger::{Entry, Ledger, PossibleLoss},
+    ledger::{DiskId, Entry, Ledger, PossibleLoss},
 };
 use crate::{
     cluster::{NodeView, Peers},
@@ -85,6 +85,8 @@ pub(crate) struct LossWatch {
     has_items: bool,
     /// Whether a round has found this node's ring configuration recent enough.
     was_current: bool,
+    /// The lost partitions that have other homes in the ring that this node is adopting.
+    moved: Vec<u16>,
     /// Whether the last round has found that the register has no majority.
     lacks_majority: bool,
     /// One ring configuration of each epoch in which this disk may have served tables without being intact. It may have
@@ -168,7 +170,38 @@ impl LossWatch {
         self.has_items = has_items;
     }
 
-    pub(crate) fn on_new_ring(&mut self, node: &NodeView) {
+    /// This node is about to adopt a ring for which it has not sealed. If its disk has no vote yet, that ring may be
+    /// older than the disk. Lost homes have then served partitions that had moved, and the new homes lack those writes.
+    ///
+    /// The loss is stored before the ring, so that a crash can't hide it.
+    pub(crate) fn on_missed_ring(&mut self, node: &NodeView, next: &Ring, now: u64, out: &mut Outbox) {
+        let config = &node.ring_config;
+        let replaced = matches!(self.stored.provenance, Provenance::Refilling | Provenance::Refilled);
+        let admitted = config.voter(node.me).is_some_and(|voter| voter.incarnation == node.incarnation);
+        if !replaced || admitted || !config.has_tables() {
+            return;
+        }
+        let has_moved = |partition: &u16| {
+            let [old, new] = [config.ring(), next].map(|ring| ring.preference_list(Partition(*partition)));
+            old.contains(&node.me) && BTreeSet::from_iter(old) != BTreeSet::from_iter(new)
+        };
+        let moved = Vec::from_iter(self.stored.ledger.partitions((node.me, node.incarnation)).filter(has_moved));
+        if moved != self.moved {
+            self.moved = moved;
+            self.record_moved(node, now, out);
+        }
+    }
+
+    /// Makes a new entry, because the disk's first one has an earlier time, and may be accepted.
+    fn record_moved(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
+        let entry = Entry { noticed_ms: self.wall_ms(now), partitions: self.moved.clone(), ..Entry::default() };
+        self.record((node.me, entry.noticed_ms), &entry, out);
+    }
+
+    pub(crate) fn on_new_ring(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
+        // The tables have gone by the old ring until now.
+        self.record_moved(node, now, out);
+        self.moved.clear();
         (self.has_items, self.lacks_majority) = (false, false);
         self.note_served(node);
     }
@@ -242,7 +275,11 @@ impl LossWatch {
         let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, node.me));
         let partitions: Vec<u16> = homes.map(|partition| partition.0).collect();
         let entry = Entry { noticed_ms: self.wall_ms(now), partitions, ..Entry::default() };
-        if !entry.partitions.is_empty() && self.stored.ledger.add((node.me, node.incarnation), &entry) {
+        self.record((node.me, node.incarnation), &entry, out);
+    }
+
+    fn record(&mut self, disk: DiskId, entry: &Entry, out: &mut Outbox) {
+        if !entry.partitions.is_empty() && self.stored.ledger.add(disk, entry) {
             self.ledger_changed(true);
             self.store(None, out);
         }

@@ -178,7 +178,12 @@ impl Maintenance {
                 if let Some(earlier) = report.as_ref().and_then(|report| report.other_disk) {
                     self.registry.on_earlier_disk(earlier, &mut out);
                 }
+                let is_behind = report.as_ref().is_some_and(|report| report.version < self.version());
                 self.losses.on_answer(from, report);
+                // Only lost disks may have known that this node has joined. Then no member asks it for its ring.
+                if is_behind && self.losses.open().is_some() {
+                    spread::tell_to(from, self.registry.known(), &mut self.outbox);
+                }
                 self.watch_for_losses(at);
             }
             _ => {}

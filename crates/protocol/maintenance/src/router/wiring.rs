@@ -110,6 +110,9 @@ impl Maintenance {
     pub(super) fn learn(&mut self, value: Value, at: &Situation<'_>) {
         let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), at.now) else { return };
         if self.quarantine.may_adopt(&self.view(), &value, &ring_config) {
+            if !self.handover.is_sealing() {
+                self.losses.on_missed_ring(&self.view(), ring_config.ring(), at.now, &mut self.outbox);
+            }
             self.adoption.begin(&self.view(), value, &ring_config, &mut self.outbox);
         } else {
             self.update_vote();
@@ -141,7 +144,7 @@ impl Maintenance {
             self.job_effects(out, at);
         }
         self.surrendered.on_new_ring();
-        self.losses.on_new_ring(&self.view());
+        self.losses.on_new_ring(&self.view(), at.now, &mut self.outbox);
         self.begin_step();
         if switched {
             self.anti_entropy.schedule_ring(&self.view(), at.now);

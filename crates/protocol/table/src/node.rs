@@ -177,6 +177,8 @@ pub(crate) struct Node {
     pub loss: Option<Arc<PossibleLoss>>,
     /// Whether a loss was ever accepted. This node may catch up with it only afterwards.
     pub had_loss: bool,
+    /// A number that grows with each possible loss.
+    pub extent_of_losses: u64,
     /// Whether the disk has not finished an operation for a long time.
     stalled: bool,
     pub peers: Peers,
@@ -206,6 +208,7 @@ impl Node {
             disconnected: BTreeSet::new(),
             loss: None,
             had_loss: false,
+            extent_of_losses: 0,
             stalled,
             peers,
             copies,

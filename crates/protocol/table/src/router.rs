@@ -103,6 +103,7 @@ impl Tables {
         (node.doubted, node.loss) = (maintenance.doubted().collect(), maintenance.possible_loss().cloned());
         node.has_logs = config.has_logs();
         node.had_loss = maintenance.accepted_losses() > 0;
+        node.extent_of_losses = maintenance.extent_of_losses();
         node.copies.pace(maintenance, node.now);
         self.scrubber.pace(maintenance, node.now);
         if self.adopt(&config) || changed {

@@ -27,6 +27,8 @@ const POLL_US: u64 = 1_000_000;
 const PHASE_US: u64 = 3_000_000;
 /// How long a home leaves the partition to a candidate.
 pub(super) const CANDIDATE_US: u64 = 1_000_000;
+/// The rounds that ballots skip for each partition of each lost disk.
+const ROUNDS_PER_LOSS: u64 = 1024;
 
 #[derive(Default)]
 pub(super) struct Campaign {
@@ -179,8 +181,10 @@ impl Replica {
     /// The ballot is durable before any peer hears of it, so that it is not used again after a restart.
     fn promise_own_ballot(&mut self, successor: bool, node: &mut Node) {
         let (epoch, highest) = (self.homes.epoch, self.promised.max(self.campaign.highest));
+        // Lost homes have forgotten their promises. Writes from before the loss must not outrank later ones.
+        let skipped = node.extent_of_losses.saturating_mul(ROUNDS_PER_LOSS).min(1 << 30);
+        let round = skipped.max(if highest.epoch == epoch { highest.number >> 32 } else { 0 }) + 1;
         // The low bits tell the homes apart, and the disks that one home had.
-        let round = if highest.epoch == epoch { highest.number >> 32 } else { 0 } + 1;
         let home = self.homes.all.iter().filter(|home| **home < node.me()).count() as u64;
         let ballot = Ballot { epoch, number: round << 32 | node.settings.nonce & 0xffff_fff0 | home };
         self.promise(ballot, node);

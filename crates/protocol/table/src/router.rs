@@ -113,7 +113,8 @@ impl Tables {
         if config.change().is_some() {
             let mut report = TableReport::default();
             self.replicas.values().for_each(|replica| replica.report(&mut report, &self.node));
-            maintenance.on_tables(report);
+            let filled = self.replicas.iter().filter(|(_, replica)| replica.is_voter(&self.node));
+            maintenance.on_tables(report, filled.map(|(partition, _)| *partition).collect());
         }
     }
 

@@ -340,9 +340,10 @@ impl Maintenance {
         self.slices.on_distance(round_trip_us);
     }
 
-    /// Says how far the items of tables have moved under the present ring configuration.
-    pub fn on_tables(&mut self, report: TableReport) {
-        self.handover.on_tables(report);
+    /// Says how far the items of tables have moved under the present ring configuration, and for which partitions a
+    /// leader has filled this disk.
+    pub fn on_tables(&mut self, report: TableReport, with_items: BTreeSet<u16>) {
+        self.handover.on_tables(report, with_items);
     }
 
     /// This many bytes of items were copied since the last call, and there are more to copy. Returns how many bytes may

@@ -35,6 +35,8 @@ pub(crate) struct Handover {
     /// Bytes received for the step.
     fetched: u64,
     tables: TableReport,
+    /// The partitions whose items this disk has got.
+    with_items: BTreeSet<u16>,
 }
 
 impl Handover {
@@ -74,7 +76,7 @@ impl Handover {
     pub(crate) fn begin_step(&mut self, node: &NodeView) {
         let ring_config = &node.ring_config;
         self.step = Step::of(node.version, ring_config);
-        (self.sealing, self.fetched, self.tables) = Default::default();
+        (self.sealing, self.fetched, self.tables, self.with_items) = Default::default();
         let me = node.me;
         let fill = |affected: &Affected| {
             // Each gained partition begins with another source, so that one source does not serve all of them.
@@ -86,8 +88,8 @@ impl Handover {
         self.fills = self.step.iter().flat_map(|step| step.gained_by(me)).map(fill).collect();
     }
 
-    pub(crate) fn on_tables(&mut self, report: TableReport) {
-        self.tables = report;
+    pub(crate) fn on_tables(&mut self, report: TableReport, with_items: BTreeSet<u16>) {
+        (self.tables, self.with_items) = (report, with_items);
     }
 
     /// The epoch switched, which ends all seals.
@@ -161,10 +163,12 @@ impl Handover {
         surrendered: &SurrenderedPartitions,
         completeness: &Completeness,
     ) -> Report {
+        // The leader may have handed the items to an earlier disk of this node. The step then has to be tried again.
+        let has_items = |partition| !node.ring_config.has_tables() || self.with_items.contains(&partition);
         let fill = |fill: &Fill| FillReport {
             partition: fill.partition,
             caught_up: fill.caught_up(),
-            drained: fill.drained(),
+            drained: if has_items(fill.partition) { fill.drained() } else { Vec::new() },
         };
         let homes = || self.step.iter().flat_map(|step| step.of_home(node.me));
         let mut mine = homes().peekable();

@@ -122,7 +122,7 @@ impl Replica {
     }
 
     /// Whether the disk remembers all promises and writes that it has confirmed.
-    fn is_voter(&self, node: &Node) -> bool {
+    pub fn is_voter(&self, node: &Node) -> bool {
         self.durable.0.incarnation == Some(node.settings.incarnation)
     }
 

@@ -46,7 +46,8 @@ impl Tamper {
         if self.variant == Some(BadTable::NoHandover) {
             self.changing = maintenance.ring_config().change().is_some();
             let all: Vec<u16> = maintenance.ring_config().ring().partitions().iter().map(|its| its.0).collect();
-            maintenance.on_tables(TableReport { caught_up: all.clone(), handed_over: all, sealed: false });
+            let report = TableReport { caught_up: all.clone(), handed_over: all.clone(), sealed: false };
+            maintenance.on_tables(report, all.into_iter().collect());
         }
     }
 

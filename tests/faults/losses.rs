@@ -138,6 +138,40 @@ fn nodes_that_know_when_their_cluster_was_founded_report_the_loss_of_all_disks()
     assert!(nodes.ok(&["accept-loss"]).contains("reports no possible loss"));
 }
 
+#[test]
+fn a_node_whose_join_is_forgotten_reports_its_writes_and_keeps_its_store_and_joins_again() {
+    let (nodes, four) = (start(), ["node-1", "node-2", "node-3", "node-4"]);
+    nodes.add("node-4", &zone(3));
+    nodes.kill("node-3");
+    nodes.until("node-4 joins", || nodes.run(&["node", "join", "node-4", "--yes"]).status.success());
+    nodes.until("node-4 votes", || http::gauge(&nodes.http_address("node-4"), "dynamo_ring_votes") == 1);
+    write(&nodes, 1..61);
+    let life = nodes.life("node-4");
+    let places = Vec::from_iter((0..12).map(|key| nodes.json(&["ring", "--key", &format!("k{key}")]).unwrap()));
+    nodes.kill("node-4");
+    replace_disks(&nodes, &["node-1", "node-2"], &[]);
+    nodes.restart("node-3");
+    until_all_serve(&nodes);
+    until_reported(&nodes, &["node-1", "node-2"]);
+    nodes.ok(&["accept-loss", "--yes"]);
+    until_all_vote(&nodes);
+
+    nodes.launch_with("node-4", &[]);
+    let lost = until_reported(&nodes, &["node-4"])["partitions"].take();
+    for place in places {
+        let was_home = place["preference_list"].as_array().unwrap().iter().any(|home| home["id"] == "node-4");
+        assert_eq!(lost.as_array().unwrap().contains(&place["partition"]), was_home, "{place} {lost}");
+    }
+    nodes.until("node-4 starts empty", || nodes.life("node-4") > life && nodes.is_ready("node-4"));
+    let kept = nodes.data_dir("node-4").join(format!("store.forgotten-{life}"));
+    assert!(kept.is_dir() && nodes.log("node-4").contains(kept.to_str().unwrap()));
+    nodes.ok(&["accept-loss", "--yes"]);
+    nodes.change_to(&four);
+    write(&nodes, 1..3);
+    assert_eq!(counts(&nodes), [3, 3]);
+    assert_nothing_is_reported(&nodes);
+}
+
 /// Only node-1 has 100 acknowledged items of each table, and it is down. The others serve, node-2 on an old copy.
 fn roll_back() -> Nodes {
     let nodes = start();

@@ -120,11 +120,25 @@ impl Home {
     /// It can't be removed.
     pub fn discard_store(&self) -> io::Result<()> {
         self.remove_discarded()?;
-        match fs::rename(self.store(), self.dir.join(DISCARDED)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => File::open(&self.dir)?.sync_all()?,
-        }
+        self.move_store(&self.dir.join(DISCARDED))?;
         self.remove_discarded()
+    }
+
+    /// Renames the store, which must be closed, and returns its new folder. It may hold the only copy of some writes.
+    ///
+    /// # Errors
+    /// It can't be renamed.
+    pub fn set_store_aside(&self) -> io::Result<PathBuf> {
+        let kept = self.dir.join(format!("{STORE}.forgotten-{}", self.identity.incarnation));
+        self.move_store(&kept)?;
+        Ok(kept)
+    }
+
+    fn move_store(&self, to: &Path) -> io::Result<()> {
+        match fs::rename(self.store(), to) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => File::open(&self.dir)?.sync_all(),
+        }
     }
 
     /// Deletes the rest of a store whose deletion was interrupted by a crash.

@@ -70,8 +70,8 @@ use crate::{
 pub enum Ended {
     /// It was told to stop.
     Stopped,
-    /// Its disk was an old copy, or older than the last collection of tombstones. The disk has a new incarnation now,
-    /// and the node has to be run again.
+    /// Its disk was an old copy, older than the last collection of tombstones, or forgotten. The disk has a new
+    /// incarnation now, and the node has to be run again.
     AsAnOldCopy,
 }
 
@@ -143,6 +143,20 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
                 "tombstones were collected since this disk was written, so it could bring back deleted keys: it was \
                  emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched \
                  from the replicas, and strict reads are refused here until then"
+            );
+            Ok(Ended::AsAnOldCopy)
+        }
+        Verdict::Forgotten => {
+            let kept = home.set_store_aside().context("setting aside the store of a forgotten ring change")?;
+            home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+            tracing::error!(
+                target: "dynamo_node::server",
+                node = me.name,
+                life = home.identity.incarnation,
+                "the members have lost most of their disks, and went on without this node: it starts empty, and can \
+                 join again; `dynamo status` shows whether writes may be lost; its old store stays in {} until you \
+                 delete it",
+                kept.display()
             );
             Ok(Ended::AsAnOldCopy)
         }
@@ -428,9 +442,7 @@ impl Assembly {
 
         let outcome = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => Ok(Verdict::Verified),
-            Ok(verdict) = verdict.wait_for(|verdict| matches!(verdict, Verdict::Superseded(_) | Verdict::Outlived)) => {
-                Ok(*verdict)
-            }
+            Ok(verdict) = verdict.wait_for(Verdict::ends_incarnation) => Ok(*verdict),
             Some(ended) = servers.join_next() => match ended {
                 Ok(Ok(())) => Err(anyhow!("a server ended by itself")),
                 Ok(Err(error)) => Err(anyhow::Error::new(error).context("a server failed")),

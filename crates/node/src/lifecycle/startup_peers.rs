@@ -75,7 +75,7 @@ impl StartupPeers<'_> {
             if !is_behind && (version > FIRST_VERSION || self.has_heard_member() || gives_up) {
                 break;
             }
-            if matches!(*verdict.borrow(), Verdict::Superseded(_) | Verdict::Outlived) {
+            if verdict.borrow().ends_incarnation() {
                 return;
             }
             if Instant::now() >= remind_at {

@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status};
 
 pub use self::given_up::save_given_up;
 use crate::{
+    cluster::membership::Membership,
     front::grpc::admitted,
     maintenance::{self, Asked, MaintenanceEvent},
     requests::reply::status,
@@ -85,16 +86,18 @@ impl NodeLosses {
     }
 
     /// Takes over what maintenance knows now.
-    pub fn update(&self, maintenance: &Maintenance) {
-        let (mut known, open) = (self.known.lock(), maintenance.possible_loss());
+    pub fn update(&self, maintenance: &Maintenance, membership: &Membership) {
+        let (open, config) = (maintenance.possible_loss(), maintenance.ring_config());
+        let nodes = open.map_or_else(Vec::new, |loss| names(loss, config, membership));
+        let mut known = self.known.lock();
         (known.spread, known.trusts_all) = (maintenance.losses_are_spread(), maintenance.doubted().next().is_none());
         (known.accepted, known.extent) = (maintenance.accepted_losses(), maintenance.extent_of_losses());
-        if known.open.as_ref().map(|(loss, _)| loss) == open {
+        if known.open.as_ref().map(|(loss, shown)| (loss, &shown.nodes)) == open.zip(Some(&nodes)) {
             return;
         }
         self.reported.set(u8::from(open.is_some()));
         self.partitions.set(open.map_or(0, |loss| loss.partitions.len() as u32));
-        let now = open.map(|loss| (loss.clone(), shown(loss, maintenance.ring_config())));
+        let now = open.map(|loss| (loss.clone(), shown(loss, nodes, config)));
         let before = std::mem::replace(&mut known.open, now).map(|(_, shown)| shown);
         match (before, known.open.as_ref().map(|(_, shown)| shown)) {
             (Some(before), Some(now)) if before.id == now.id => {}
@@ -112,9 +115,18 @@ impl NodeLosses {
     }
 }
 
-fn shown(loss: &PossibleLoss, config: &RingConfig) -> v1::PossibleLoss {
-    let mut nodes: Vec<String> = loss.nodes.iter().map(|id| maintenance::name(config, *id)).collect();
-    nodes.sort_unstable();
+/// Only gossip knows the name of a node whose join is forgotten.
+fn names(loss: &PossibleLoss, config: &RingConfig, membership: &Membership) -> Vec<String> {
+    let name = |id| {
+        let heard = membership.with(|gossip| gossip.info(id).map(|info| info.name.clone()));
+        heard.filter(|name| !name.is_empty()).unwrap_or_else(|| maintenance::name(config, id))
+    };
+    let mut names: Vec<String> = loss.nodes.iter().copied().map(name).collect();
+    names.sort_unstable();
+    names
+}
+
+fn shown(loss: &PossibleLoss, nodes: Vec<String>, config: &RingConfig) -> v1::PossibleLoss {
     let noticed = Timestamp::from_second(loss.noticed_ms.div_ceil(1000) as i64).unwrap_or_default();
     let disks = match &nodes[..] {
         [node] => format!("the disk of {node} was"),

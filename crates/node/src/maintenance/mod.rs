@@ -153,7 +153,7 @@ impl MaintenanceTask {
         let status = Arc::new(ArcSwap::from_pointee(MaintenanceStatus::of(&maintenance)));
         node.cluster.set_complete(Arc::new(maintenance.complete().to_vec()));
         node.cluster.set_quarantined(maintenance.is_quarantined());
-        node.losses.update(&maintenance);
+        node.losses.update(&maintenance, &membership);
         publish_upkeep(&node, &membership, &mut maintenance);
         Self {
             maintenance,
@@ -354,7 +354,7 @@ impl MaintenanceTask {
                 }
                 Effect::Done { request, result } => {
                     if let Some(waiting) = self.changes.remove(&request) {
-                        self.node.losses.update(&self.maintenance);
+                        self.node.losses.update(&self.maintenance, &self.membership);
                         let _ = waiting.send(result);
                     }
                 }
@@ -395,7 +395,7 @@ impl MaintenanceTask {
 
     /// Updates the status for administrators.
     fn publish(&mut self) -> Arc<MaintenanceStatus> {
-        self.node.losses.update(&self.maintenance);
+        self.node.losses.update(&self.maintenance, &self.membership);
         let status = Arc::new(MaintenanceStatus::of(&self.maintenance));
         self.status.store(status.clone());
         status

@@ -178,6 +178,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("transaction.forgotten", "a leader deletes old decisions"),
     ("loss.reported", "a node reports a possible loss"),
     ("loss.write_lost", "an acknowledged write is lost, and a report covers it"),
+    ("loss.join_forgotten", "a recovery has forgotten a join, and the new node starts empty"),
     ("loss.old_copy", "an old copy of a disk has served, and is reported"),
     ("loss.set_aside", "a lost write of a table is among the items that a home has set aside"),
     ("loss.accepted", "an administrator accepts a loss"),

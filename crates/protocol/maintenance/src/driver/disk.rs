@@ -105,6 +105,8 @@ pub enum Verdict {
     Superseded(Superseded),
     /// The disk is older than the last barrier, and has to be emptied.
     Outlived,
+    /// A recovery has forgotten the ring by which the disk went. Its store has to be set aside.
+    Forgotten,
 }
 
 impl Verdict {
@@ -112,10 +114,15 @@ impl Verdict {
     pub fn of(maintenance: &Maintenance) -> Verdict {
         match maintenance.superseded() {
             Some(superseded) => Verdict::Superseded(*superseded),
-            None if maintenance.is_to_be_emptied() => Verdict::Outlived,
+            None if maintenance.is_to_be_emptied() => maintenance.verdict_if_forgotten().unwrap_or(Verdict::Outlived),
             None if maintenance.is_verified() => Verdict::Verified,
             None => Verdict::Pending,
         }
+    }
+
+    /// Whether the node has to stop, and to begin another incarnation.
+    pub fn ends_incarnation(&self) -> bool {
+        !matches!(self, Verdict::Pending | Verdict::Verified)
     }
 }
 

@@ -9,11 +9,13 @@
 //! | --- | --- |
 //! | `ledger` | the record of the lost disks, which all nodes merge |
 //! | `census` | what the members say about their disks, and what follows from it |
+//! | `forgotten` | whether a recovery has forgotten this node's join, and what is lost with that |
 //! | `watch` | asks the members, keeps the ledger, and gives lost votes back once the loss is accepted |
 //!
-//! This module recovers no data, and stops no request.
+//! This module recovers no data. It stops requests only at a forgotten node.
 
 mod census;
+mod forgotten;
 mod ledger;
 mod watch;
 

@@ -14,6 +14,7 @@ use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 
 use super::{
     census::{Census, DiskReport, Provenance},
+    forgotten::Forgotten,
     ledger::{DiskId, Entry, Ledger, PossibleLoss},
 };
 use crate::{
@@ -87,6 +88,7 @@ pub(crate) struct LossWatch {
     was_current: bool,
     /// The lost partitions that have other homes in the ring that this node is adopting.
     moved: Vec<u16>,
+    forgotten: Option<Forgotten>,
     /// Whether the last round has found that the register has no majority.
     lacks_majority: bool,
     /// One ring configuration of each epoch in which this disk may have served tables without being intact. It may have
@@ -166,15 +168,18 @@ impl LossWatch {
         self.trusted.remove(&peer);
     }
 
+    /// The tables report. They have taken the verdict on the disk just before.
     pub(crate) fn on_items(&mut self, has_items: bool) {
+        self.forgotten.iter_mut().for_each(|forgotten| forgotten.serves_tables = false);
         self.has_items = has_items;
     }
 
-    /// This node is about to adopt a ring for which it has not sealed. If its disk has no vote yet, that ring may be
-    /// older than the disk. Lost homes have then served partitions that had moved, and the new homes lack those writes.
+    /// This node is about to adopt a ring. If its disk has no vote yet, that ring may be older than the disk, even if
+    /// the node has just sealed for it. Lost homes have then served partitions that had moved, and the new homes lack
+    /// those writes.
     ///
     /// The loss is stored before the ring, so that a crash can't hide it.
-    pub(crate) fn on_missed_ring(&mut self, node: &NodeView, next: &Ring, now: u64, out: &mut Outbox) {
+    pub(crate) fn on_next_ring(&mut self, node: &NodeView, next: &Ring, now: u64, out: &mut Outbox) {
         let config = &node.ring_config;
         let replaced = matches!(self.stored.provenance, Provenance::Refilling | Provenance::Refilled);
         let admitted = config.voter(node.me).is_some_and(|voter| voter.incarnation == node.incarnation);
@@ -190,6 +195,28 @@ impl LossWatch {
             self.moved = moved;
             self.record_moved(node, now, out);
         }
+    }
+
+    /// This node has heard of a ring from after a recovery. If that has forgotten its disk, it takes no more writes,
+    /// and records the loss of those that it took. After a crash it finds the same again, because it adopts nothing.
+    pub(crate) fn on_recovered_ring(&mut self, node: &NodeView, recovered: &RingConfig, out: &mut Outbox) {
+        if self.forgotten.is_none()
+            && let Some(forgotten) = Forgotten::by(recovered, node)
+        {
+            self.forgotten = Some(forgotten);
+            let epoch = node.ring_config.ring().epoch() + 1;
+            out.store(Ticket::Fenced, StoreAsk::Fence { partitions: Vec::new(), epoch, floor: epoch });
+        }
+    }
+
+    pub(crate) fn is_forgotten(&self) -> bool {
+        self.forgotten.is_some()
+    }
+
+    /// Whether the ledger would outlast this disk. `None` unless the disk is forgotten.
+    pub(crate) fn has_told_members(&self, peers: &Peers) -> Option<bool> {
+        let Forgotten { members, unrecorded, .. } = self.forgotten.as_ref()?;
+        Some(unrecorded.is_empty() && self.is_spread(peers) && !self.told.is_disjoint(members))
     }
 
     /// Makes a new entry, because the disk's first one has an earlier time, and may be accepted.
@@ -347,6 +374,10 @@ impl LossWatch {
         now: u64,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
+        if let Some(forgotten) = self.forgotten.as_mut().filter(|forgotten| !forgotten.serves_tables) {
+            self.moved = std::mem::take(&mut forgotten.unrecorded);
+            self.record_moved(node, now, out);
+        }
         let ended = self.round.take_if(|round| round.waits_for.is_empty() || now >= round.until);
         let recovery = ended.and_then(|round| self.judge(node, peers, witnesses, round, now));
         self.review(node, witnesses, false, out);

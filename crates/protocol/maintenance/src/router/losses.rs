@@ -6,6 +6,7 @@ use dynamo_ring::NodeId;
 
 use super::{Maintenance, wiring::OWN_REQUEST};
 use crate::{
+    driver::Verdict,
     effect::{Effect, Effects},
     input::Situation,
     loss::{DiskReport, PossibleLoss, Provenance, Witnesses},
@@ -31,6 +32,12 @@ impl Maintenance {
     /// Whether each peer that answers knows the same about losses as this node.
     pub fn losses_are_spread(&self) -> bool {
         self.losses.is_spread(&self.peers)
+    }
+
+    /// The verdict on a disk that a recovery has forgotten. It waits until the members know what is lost with it.
+    pub(crate) fn verdict_if_forgotten(&self) -> Option<Verdict> {
+        let is_told = self.losses.has_told_members(&self.peers)?;
+        Some(if is_told { Verdict::Forgotten } else { Verdict::Pending })
     }
 
     /// Where the data of this node's disk comes from.

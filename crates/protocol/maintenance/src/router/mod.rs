@@ -275,9 +275,9 @@ impl Maintenance {
         !self.rollback.is_verified() || self.quarantine.is_suspect()
     }
 
-    /// Whether something was collected since this disk was written. Then it has to be emptied, and to begin a new
-    /// incarnation.
+    /// Whether something was collected since this disk was written, or a recovery has forgotten it. Then it has to be
+    /// emptied, and to begin a new incarnation.
     pub fn is_to_be_emptied(&self) -> bool {
-        self.quarantine.is_to_be_emptied()
+        self.quarantine.is_to_be_emptied() || self.losses.is_forgotten()
     }
 }

@@ -109,10 +109,11 @@ impl Maintenance {
     /// A value is chosen. Its adoption begins if the quarantine allows it.
     pub(super) fn learn(&mut self, value: Value, at: &Situation<'_>) {
         let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), at.now) else { return };
-        if self.quarantine.may_adopt(&self.view(), &value, &ring_config) {
-            if !self.handover.is_sealing() {
-                self.losses.on_missed_ring(&self.view(), ring_config.ring(), at.now, &mut self.outbox);
-            }
+        if value.is_recovered_since(self.version()) {
+            self.losses.on_recovered_ring(&self.view(), &ring_config, &mut self.outbox);
+        }
+        if !self.losses.is_forgotten() && self.quarantine.may_adopt(&self.view(), &value, &ring_config) {
+            self.losses.on_next_ring(&self.view(), ring_config.ring(), at.now, &mut self.outbox);
             self.adoption.begin(&self.view(), value, &ring_config, &mut self.outbox);
         } else {
             self.update_vote();
@@ -333,6 +334,6 @@ impl Maintenance {
 
     /// Only a verified disk that may keep its records votes.
     pub(super) fn update_vote(&mut self) {
-        self.registry.hold(!self.rollback.is_verified() || self.quarantine.is_to_be_emptied());
+        self.registry.hold(!self.rollback.is_verified() || self.is_to_be_emptied());
     }
 }

@@ -112,6 +112,11 @@ impl Value {
         self.version() > than.version()
     }
 
+    /// Whether the register was recovered between that version and this value. Changes may be forgotten then.
+    pub fn is_recovered_since(&self, version: u64) -> bool {
+        self.version() / RECOVERY_STEP > version / RECOVERY_STEP
+    }
+
     /// The two groups of voters, each of which has to agree by majority. (Version 1 has only one.)
     pub(super) fn groups(&self) -> [&[Voter]; 2] {
         [self.previous_voters(), self.voters()]

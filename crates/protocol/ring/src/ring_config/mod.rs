@@ -244,6 +244,14 @@ impl RingConfig {
         self.ring.member(id).map(|_| Voter { id, incarnation: self.incarnations.get(&id).copied().unwrap_or(0) })
     }
 
+    /// Whether a node is or was a member, on this disk or a later one.
+    pub fn remembers(&self, Voter { id, incarnation }: Voter) -> bool {
+        let returning = self.change.iter().filter(|change| change.cancelled).flat_map(|change| &change.members);
+        let former = self.change.iter().flat_map(|change| &change.origin).chain(returning);
+        self.ring.members().iter().chain(former).any(|member| member.id == id)
+            || self.gone.iter().any(|gone| gone.id == id && gone.incarnation >= incarnation)
+    }
+
     /// The voters on the next version: the members of the settled ring.
     pub fn voters(&self) -> Vec<Voter> {
         self.ring.members().iter().filter_map(|member| self.voter(member.id)).collect()

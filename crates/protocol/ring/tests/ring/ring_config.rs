@@ -81,6 +81,17 @@ fn a_leave_ends_with_the_incarnation_of_the_node_among_those_gone_and_it_may_not
     assert_eq!(gone.begin(4, back).unwrap().switch_epoch().unwrap().voter(leaves).unwrap().incarnation, 45);
 }
 
+#[test]
+fn a_node_is_remembered_from_its_first_token_on_and_also_when_its_join_is_taken_back() {
+    let disk = Voter { id: NodeId(99), incarnation: 70 };
+    let begun = first(4).begin(2, join(&first(4), &[3, 9], 1)).unwrap();
+    assert!(!first(4).remembers(disk) && !begun.remembers(disk) && !begun.cancel().unwrap().remembers(disk));
+    let member = begun.switch_epoch().unwrap();
+    let out = member.cancel().unwrap().switch_epoch().unwrap();
+    assert!(member.remembers(disk) && out.voter(disk.id).is_none() && out.remembers(disk));
+    assert!(!out.remembers(Voter { incarnation: 71, ..disk }), "a later disk has never joined");
+}
+
 /// A leaving node owns nothing after one step of two, and is no member then. Its disk still votes under the incarnation
 /// that it had. Another incarnation would take its vote away for good.
 #[test]
@@ -102,6 +113,8 @@ fn a_node_that_owned_nothing_for_a_while_votes_under_its_old_incarnation_when_it
             .unwrap();
         let between = kept(&begun.switch_epoch().unwrap());
         assert!(between.change().is_some() && between.voter(leaves).is_none());
+        let disk = Voter { id: leaves, incarnation };
+        assert!(between.remembers(disk) && between.cancel().unwrap().remembers(disk));
         let back = kept(&between.cancel().unwrap().switch_epoch().unwrap());
         assert_eq!((back.change(), back.voters()), (None, ring_config.voters()), "incarnation {incarnation}");
         assert_eq!(back.gone(), ring_config.gone());

@@ -1,12 +1,15 @@
 //! Checks the reports of possible losses against what has happened to the disks.
 //!
 //! - A node reports a partition only if a majority of its homes had lost their disks at the same time, or if an old
-//!   copy of a disk has served.
+//!   copy of a disk has served. The disk of a node whose join is forgotten counts as lost.
 //! - The other checkers excuse a write only if it began before a loss that covers it, and an administrator has seen
 //!   that loss. So they notice each lost write that no report covers.
 //! - If an old copy has cost an item its last write, a home has set that write aside.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use dynamo_history::tables::{Command, Operation, Outcome};
 use dynamo_maintenance::loss::PossibleLoss;
@@ -16,7 +19,7 @@ use crate::{
     coverage::cover,
     history::{Ending, Evidence, Promise, WriteOutcome, lost},
     table_client::partition_of,
-    world::{EPOCH_MS, Kernel},
+    world::{EPOCH_MS, Kernel, View},
 };
 
 /// What has happened to the disks, and what administrators have accepted.
@@ -34,6 +37,8 @@ pub struct Losses {
     old_copies: BTreeSet<(u8, u64)>,
     old_copy_served: bool,
     votes_lost: bool,
+    /// The versions that no member knew at a recovery, each with the recovered one.
+    forgotten: Vec<(Rc<View>, Rc<View>)>,
     faults: u32,
     /// For each accepted partition, the time before which its writes may be missing, microseconds.
     excused: BTreeMap<u16, u64>,
@@ -93,8 +98,23 @@ impl Losses {
         self.votes_lost
     }
 
-    pub fn votes_recovered(&mut self) {
+    pub fn votes_recovered<'a>(&mut self, recovered: &Rc<View>, forgotten: impl Iterator<Item = &'a Rc<View>>) {
         self.votes_lost = false;
+        self.forgotten.extend(forgotten.map(|view| (view.clone(), recovered.clone())));
+    }
+
+    pub fn forgotten(&self, version: u64) -> Option<&Rc<View>> {
+        self.forgotten.iter().map(|(view, _)| view).find(|view| view.version == version)
+    }
+
+    /// Whether most of a partition's homes in a forgotten ring have lost their disks, or were forgotten with it.
+    fn forgot_most_of(&self, partition: Partition) -> bool {
+        self.forgotten.iter().any(|(view, recovered)| {
+            let homes = view.homes(partition);
+            let (members, new): (Vec<u8>, Vec<u8>) =
+                homes.iter().partition(|id| recovered.walk(partition).contains(id));
+            self.took(&members, (homes.len() / 2 + 1).saturating_sub(new.len()))
+        })
     }
 
     pub fn accepted(&mut self, loss: &PossibleLoss) {
@@ -112,7 +132,8 @@ pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
     cover!("loss.reported");
     let losses = &kernel.losses;
     let is_lost = |partition: &u16| kernel.views().any(|view| losses.took_most_of(view.homes(Partition(*partition))));
-    let safe = loss.partitions.iter().find(|partition| !is_lost(partition));
+    let safe =
+        loss.partitions.iter().find(|partition| !is_lost(partition) && !losses.forgot_most_of(Partition(**partition)));
     let has_lost_half = |members: &[u8]| losses.took(members, members.len().div_ceil(2));
     let has_votes = loss.ring && !kernel.views().any(|view| has_lost_half(view.walk(Partition(0))));
     match safe {

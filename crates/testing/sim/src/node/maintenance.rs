@@ -219,6 +219,7 @@ impl Node {
         let outlived = match Verdict::of(maintenance) {
             Verdict::Superseded(superseded) => Outlived::Copy(superseded),
             Verdict::Outlived => Outlived::Collected,
+            Verdict::Forgotten => Outlived::Forgotten,
             Verdict::Pending | Verdict::Verified => return,
         };
         if self.maintenance.outlived.replace(outlived).is_none() {

@@ -102,6 +102,8 @@ pub enum Outlived {
     Copy(Superseded),
     /// It is older than what was collected since. The disk is emptied.
     Collected,
+    /// A recovery has forgotten its ring. The disk is emptied.
+    Forgotten,
 }
 
 impl Identity {

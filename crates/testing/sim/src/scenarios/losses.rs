@@ -54,6 +54,31 @@ pub fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// A minority misses a join, or its end. The other members lose their disks, while the new node is away.
+pub fn after_join(seed: u64, shape: &mut Chance) -> Plan {
+    let members = *shape.pick(&[3, 5, 5]);
+    let (plan, chance) = (cluster(seed, shape, &[1, 1, 2, 3, 3], members, 1), &mut faults(seed));
+    let (mut plan, joins, at) = (with_buckets(plan, shape), 7_000, chance.between(9_000, 12_000));
+    let spare = plan.cluster.nodes - 1;
+    let roles = chance.some_of(spare, spare.into());
+    let (survivors, lost) = roles.split_at(1 + chance.below(u64::from(spare - 1) / 2) as usize);
+    edit(&mut plan, joins, lost[0], Edit::Join { node: spare });
+    for node in survivors.iter().copied() {
+        let from = joins - 500 + chance.below(2_000);
+        add(&mut plan, from, at + 100 - from, Fault::Crash { node, power: false });
+    }
+    for node in lost.iter().copied() {
+        add(&mut plan, at, chance.between(20, 2_000), Fault::Wipe { node });
+    }
+    let away = [Fault::Crash { node: spare, power: false }, cut(vec![spare], others(&plan, &[spare]), true)];
+    add(&mut plan, at, chance.between(3_000, 12_000), chance.pick(&away).clone());
+    edit(&mut plan, at + chance.between(3_000, 6_000), survivors[0], Edit::AcceptLoss);
+    if chance.permille(500) {
+        edit(&mut plan, 25_000, survivors[0], Edit::Join { node: spare });
+    }
+    plan
+}
+
 /// One home misses writes. An old copy of a second one starts and reaches only the first. The third comes back last.
 pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
     let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));

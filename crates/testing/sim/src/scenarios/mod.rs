@@ -332,6 +332,11 @@ pub const ALL: &[Scenario] = &[
         plan: losses::most_disks,
     },
     Scenario {
+        name: "loss-after-join",
+        about: "all members that know of a join lose their disks, and the new node is away",
+        plan: losses::after_join,
+    },
+    Scenario {
         name: "loss-old-copy",
         about: "an old copy of a disk serves, while the only other home with the last writes is away",
         plan: losses::old_copy,

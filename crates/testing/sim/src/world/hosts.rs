@@ -296,7 +296,7 @@ impl World {
             Outlived::Copy(superseded) => {
                 cover!("incarnation.superseded");
                 say!(self.kernel, "node-{node}: {superseded}");
-                identity.begin_incarnation(now, (superseded.newest_incarnation, superseded.mark.boot));
+                return identity.begin_incarnation(now, (superseded.newest_incarnation, superseded.mark.boot));
             }
             Outlived::Collected => {
                 cover!("quarantine.emptied");
@@ -304,11 +304,15 @@ impl World {
                     self.kernel,
                     "node-{node}: something was collected since this disk was written, and it is emptied"
                 );
-                identity.begin_incarnation(now, (0, 0));
-                host.disk.wipe();
-                host.beside.high_water = None;
+            }
+            Outlived::Forgotten => {
+                cover!("loss.join_forgotten");
+                say!(self.kernel, "node-{node}: a recovery has forgotten this disk, and it is emptied");
             }
         }
+        identity.begin_incarnation(now, (0, 0));
+        host.disk.wipe();
+        host.beside.high_water = None;
     }
 
     pub(super) fn tell_lost(&mut self, client: u8, server: u8, class: Class, lost: Lost) {

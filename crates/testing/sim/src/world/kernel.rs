@@ -249,7 +249,7 @@ impl Kernel {
 
     /// The ring configuration of a version, as nodes use it. Each version has one value, and each epoch has one ring.
     pub fn view_of(&mut self, version: u64, ring_config: &Arc<RingConfig>) -> Rc<View> {
-        if let Some(known) = self.views.get(&version) {
+        if let Some(known) = self.views.get(&version).or_else(|| self.losses.forgotten(version)) {
             let known = known.clone();
             if *known.ring_config != **ring_config {
                 // A register that has lost most of its voters may forget a value.
@@ -263,9 +263,9 @@ impl Kernel {
         let view = Rc::new(View::new(version, ring_config.clone()));
         if version > self.newest().version + RECOVERY_LEAP {
             cover!("loss.votes_recovered");
-            // Only lost disks knew these.
-            self.views.retain(|_, other| other.epoch() < view.epoch() || other.ring() == view.ring());
-            self.losses.votes_recovered();
+            let is_kept = |other: &View| other.epoch() < view.epoch() || other.ring() == view.ring();
+            self.losses.votes_recovered(&view, self.views.values().filter(|other| !is_kept(other)));
+            self.views.retain(|_, other| is_kept(other));
         }
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
         if let Some(other) = other {

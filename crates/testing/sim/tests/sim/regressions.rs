@@ -25,10 +25,11 @@ fn every_kept_run_passes() {
 #[long]
 #[test]
 fn seeds_that_once_failed_pass() {
-    let seeds: [(&str, &[u64]); 11] = [
+    let seeds: [(&str, &[u64]); 12] = [
         ("archive-faults", &[7_000_198, 7_000_530]),
         ("index-losses", &[15, 82_043_827_530_607]),
         ("long-life", &[1290, 1583]),
+        ("loss-after-join", &[32, 84, 136, 263, 275, 442]),
         ("loss-most-disks", &[1, 41, 248, 790, 1478, 1650, 2504, 3758, 3880, 4906, 7971, 9606]),
         ("loss-old-copy", &[10, 110, 260, 310, 416, 524, 926, 1182, 1224, 1278]),
         ("one-fsync", &[703_369_716_672_614]),

@@ -1,0 +1,54 @@
+//! What a recovery of the register means for a node that took no part in it.
+//!
+//! A recovery goes on from the members' ring, so it forgets a join that none of them knows. The new node's disk then
+//! has fences and ballots of epochs that will come again, and records that no collection waits for. It can't be used.
+
+use std::collections::BTreeSet;
+
+use dynamo_ring::{NodeId, Partition, register::Voter, ring_config::RingConfig};
+
+use crate::cluster::NodeView;
+
+/// What is left to do before this node gives its disk up.
+pub(super) struct Forgotten {
+    /// Whether the tables may still take writes. The loss's time has to be later than all of them.
+    pub serves_tables: bool,
+    /// The lost partitions, until the ledger has them.
+    pub unrecorded: Vec<u16>,
+    /// The members of the recovered ring. One of them has to get the ledger.
+    pub members: BTreeSet<NodeId>,
+}
+
+impl Forgotten {
+    /// `None` if the node may adopt the recovered ring.
+    pub fn by(recovered: &RingConfig, node: &NodeView) -> Option<Self> {
+        is_forgotten(node, recovered).then(|| Self {
+            serves_tables: node.ring_config.has_tables(),
+            unrecorded: lost_partitions(node, recovered),
+            members: recovered.ring().members().iter().map(|member| member.id).collect(),
+        })
+    }
+}
+
+/// Whether this node's disk may hold something of a ring that the `recovered` one does not follow from.
+fn is_forgotten(node: &NodeView, recovered: &RingConfig) -> bool {
+    let config = &node.ring_config;
+    let voter = config.voter(node.me);
+    let dropped = config.change().filter(|change| recovered.change().is_none_or(|kept| kept.id != change.id));
+    let joins = dropped.is_some_and(|change| change.members.iter().any(|member| member.id == node.me));
+    let is_ahead = config.ring().epoch() > recovered.ring().epoch();
+    let disk = voter.unwrap_or(Voter { id: node.me, incarnation: node.incarnation });
+    // Each ring follows from the first version, with which an empty disk begins.
+    node.version > 1 && (voter.is_some() || joins || is_ahead) && !recovered.remembers(disk)
+}
+
+/// This node's partitions of which a majority of the homes are forgotten, or have other disks now.
+fn lost_partitions(node: &NodeView, recovered: &RingConfig) -> Vec<u16> {
+    let (config, ring) = (&node.ring_config, node.ring_config.ring());
+    let is_lost = |partition: &Partition| {
+        let homes = ring.preference_list(*partition);
+        let lost = homes.iter().filter(|id| config.voter(**id) != recovered.voter(**id)).count();
+        homes.contains(&node.me) && 2 * lost > homes.len()
+    };
+    ring.partitions().iter().filter(is_lost).map(|partition| partition.0).collect()
+}

@@ -42,7 +42,7 @@ fn is_forgotten(node: &NodeView, recovered: &RingConfig) -> bool {
     node.version > 1 && (voter.is_some() || joins || is_ahead) && !recovered.remembers(disk)
 }
 
-/// This node's partitions of which a majority of the homes are forgotten, or have other disks now.
+/// This node's partitions that have lost most of their homes. A home is lost if it is forgotten or has a new disk.
 fn lost_partitions(node: &NodeView, recovered: &RingConfig) -> Vec<u16> {
     let (config, ring) = (&node.ring_config, node.ring_config.ring());
     let is_lost = |partition: &Partition| {

@@ -80,7 +80,7 @@ impl Mock {
         std::mem::take(&mut *self.heads.lock()).concat()
     }
 
-    /// A user without keys, who has all services here. A request for any other host would come here, too.
+    /// A user without keys. This mock is the endpoint of all services, and the proxy for any other host.
     pub fn user(&self) -> User {
         let variables = ["AWS_ENDPOINT_URL", "DYNAMO_DYNAMODB_ENDPOINT", "ALL_PROXY"];
         variables.into_iter().fold(User::new().with("NO_PROXY", "127.0.0.1"), |user, name| user.with(name, &self.url))

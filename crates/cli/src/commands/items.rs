@@ -41,7 +41,8 @@ impl Item {
     }
 
     pub async fn get(&self, is_consistent: bool, is_typed: bool) -> Result<(), Failure> {
-        let (name, key) = (self.table.name(), description::whole_key(&self.table, &self.values)?);
+        let name = self.table.name();
+        let key = description::whole_key(&self.table, &self.values)?;
         let get = json!({ "TableName": name, "Key": key, "ConsistentRead": is_consistent });
         match self.api.call(Operation::GetItem, &get).await?.get("Item") {
             Some(item) => output::line(cells::json(item, &self.table.key_names(), is_typed)),
@@ -85,7 +86,8 @@ impl Item {
     }
 
     pub async fn delete(&self) -> Result<(), Failure> {
-        let (name, key) = (self.table.name(), description::whole_key(&self.table, &self.values)?);
+        let name = self.table.name();
+        let key = description::whole_key(&self.table, &self.values)?;
         let delete = json!({ "TableName": name, "Key": key, "ReturnValues": "ALL_OLD" });
         match self.api.call(Operation::DeleteItem, &delete).await?.get("Attributes") {
             Some(_) => self.report("deleted", &key),

@@ -145,7 +145,7 @@ impl Running {
         self.until(words, || fs::read_to_string(&err).unwrap().contains(words));
     }
 
-    /// Waits until the process prints a further JSON document of which something is true, and returns that document.
+    /// Waits until the process prints a further JSON document for which `holds` is true, and returns it.
     #[track_caller]
     pub fn until_it_prints(&mut self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let out = self.out.path().to_owned();

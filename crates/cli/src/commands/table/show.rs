@@ -80,7 +80,8 @@ impl Describe {
 
 /// The JSON is that of `describe-table`, with the settings that need calls of their own.
 pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(), Failure> {
-    let (mut table, named) = (description::of(api, name).await?, json!({ "TableName": name }));
+    let mut table = description::of(api, name).await?;
+    let named = json!({ "TableName": name });
     let expiry = api.call(Operation::DescribeTimeToLive, &named).await?["TimeToLiveDescription"].take();
     let tags =
         api.call(Operation::ListTagsOfResource, &json!({ "ResourceArn": table.0["TableArn"] })).await?["Tags"].take();

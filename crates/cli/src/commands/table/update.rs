@@ -69,7 +69,8 @@ impl Command {
 
     /// One call for each change.
     async fn calls(&self, api: &Api) -> Result<Vec<(Operation, Value)>, Failure> {
-        let (table, mut calls) = (description::of(api, &self.name).await?, Vec::new());
+        let table = description::of(api, &self.name).await?;
+        let mut calls = Vec::new();
         for name in &self.no_indexes {
             calls.push((
                 Operation::UpdateTable,

@@ -19,11 +19,14 @@ use futures_util::{
     future::{BoxFuture, join_all},
 };
 
-use super::{change, find, global_of, relay, settings};
+use super::{
+    change, find, global_of, relay,
+    settings::{self, SharedSettings},
+};
 use crate::{
     Api, Backend,
     definition::{Catalog, Table},
-    error::{ApiError, Result, ensure},
+    error::{ApiError, Result},
     parameters::check_name,
     portable::ItemFormat,
     tables::template,
@@ -147,10 +150,11 @@ async fn meet(
             return Ok(None);
         }
         check_name(name, "tableName")?;
-        let mut global = Global { settings_us: settings.0, ..Global::empty(own, membership.clone(), backend.losses()) };
+        let mut global = Global::empty(own, membership.clone(), backend.losses());
         // This region may have had the table before, and have lost its disks.
         global.apply(&Event::Restart(None), backend.random());
-        let definition = Definition { global: Some(global), ..template::read(&settings.1)? };
+        let mut definition = Definition { global: Some(global), ..template::read(&settings.1)? };
+        SharedSettings::sent_in(shared).date(&mut definition);
         let (table, is_new) = catalog.find_or_create(backend, name, definition, shared.view).await?;
         if is_new {
             note(format!("create the table {name} for {from}"));
@@ -160,23 +164,25 @@ async fn meet(
     let Some(global) = global_of(&table, membership.id).filter(|its| its.listens_to(from, membership)) else {
         return Ok(Some(table));
     };
-    let (event, mut heard) = (Event::Hear(from.to_owned(), membership.clone()), global.clone());
+    let event = Event::Hear(from.to_owned(), membership.clone());
+    let mut heard = global.clone();
     heard.apply(&event, 0);
-    let wanted = settings::are_newer(settings, &table.definition).then(|| template::read(&settings.1)).transpose()?;
-    if heard == *global && wanted.is_none() {
+    let taken = settings::hear(&mut table.definition.clone(), shared, backend)?;
+    if heard == *global && taken.is_none() {
         return Ok(Some(table));
     }
-    let fits = wanted.as_ref().is_none_or(|wanted| settings::fit(wanted, &table.definition));
-    ensure!(fits, "the table {name} has other keys here: nothing was changed");
     let edit = |definition: &mut Definition| {
-        let is_heard = definition.global.as_ref().is_some_and(|global| global.listens_to(from, membership));
-        if let Some(wanted) = wanted.as_ref().filter(|_| is_heard && settings::are_newer(settings, definition)) {
-            settings::adopt(definition, wanted, settings.0, backend);
+        if definition.global.as_ref().is_some_and(|global| global.listens_to(from, membership)) {
+            settings::hear(definition, shared, backend)?;
         }
         definition.global.iter_mut().for_each(|global| global.apply(&event, 0));
+        Ok(())
     };
     let changed = change(catalog, backend, (name, membership.id), &edit).await?;
-    note(format!("take the {} of the table {name} from {from}", if wanted.is_some() { "settings" } else { "regions" }));
+    note(match taken {
+        Some(names) => format!("take the settings of the table {name} from {from}: {names:?}"),
+        None => format!("take the regions of the table {name} from {from}"),
+    });
     Ok(changed)
 }
 

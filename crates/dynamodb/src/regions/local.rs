@@ -21,7 +21,7 @@ use dynamo_item::{Condition, codec::Codec};
 use futures_util::{FutureExt, future::BoxFuture};
 use serde::{Deserialize, Serialize};
 
-use super::{change, link, relay, settings, site};
+use super::{change, link, relay, settings::SharedSettings, site};
 use crate::{
     Backend, Database,
     definition::{Catalog, Table},
@@ -89,7 +89,10 @@ async fn decide(
     table: (&str, u64),
     event: &Event,
 ) -> Result<Option<Arc<Table>>> {
-    let edit = |its: &mut Definition| its.global.iter_mut().for_each(|global| global.apply(event, backend.random()));
+    let edit = |its: &mut Definition| {
+        its.global.iter_mut().for_each(|global| global.apply(event, backend.random()));
+        Ok(())
+    };
     change(catalog, backend, table, &edit).await
 }
 
@@ -117,11 +120,13 @@ async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: 
     for table in shared {
         let Some(table) = upkeep(catalog, backend, table, &peers).await? else { continue };
         let Some(global) = global(&table).filter(|global| !global.is_alone()) else { continue };
+        let settings = SharedSettings::of(&table.definition);
         surveyed.push(Surveyed {
             name: table.name.to_string(),
             id: table.id.0,
             global: global.clone(),
-            template: settings::shared(&table.definition),
+            template: settings.template,
+            setting_times: Some(settings.times),
             view: table.definition.stream().map(|stream| stream.view),
             // This node may not have heard of the loss yet.
             awaits_acceptance: backend.awaits_acceptance() || backend.losses() < global.losses,
@@ -171,7 +176,11 @@ async fn upkeep(
     if after == *before {
         return Ok(Some(table));
     }
-    change(catalog, backend, (&table.name, before.membership.id), &|its| its.global.iter_mut().for_each(keep_up)).await
+    let edit = |its: &mut Definition| {
+        its.global.iter_mut().for_each(keep_up);
+        Ok(())
+    };
+    change(catalog, backend, (&table.name, before.membership.id), &edit).await
 }
 
 /// What the cluster knows about its regions.

@@ -18,7 +18,6 @@ pub(crate) mod settings;
 use std::sync::Arc;
 
 use dynamo_database::{
-    DatabaseError,
     definition::Definition,
     desk,
     regions::{Global, calls::GlobalName, records::Site},
@@ -68,18 +67,18 @@ async fn change(
     catalog: &Catalog,
     backend: &dyn Backend,
     (name, id): (&str, u64),
-    edit: &(dyn Fn(&mut Definition) + Sync),
+    edit: &(dyn Fn(&mut Definition) -> Result<()> + Sync),
 ) -> Result<Option<Arc<Table>>> {
     let settled = |definition: &mut Definition| {
         if definition.global.as_ref().is_some_and(|global| global.membership.id == id) {
-            edit(definition);
+            edit(definition)?;
             definition.settle_regions(backend.random());
         }
-        Ok(())
+        Ok::<_, ApiError>(())
     };
     match catalog.change(backend, name, &settled).await {
-        // A background task finishes the deletion.
-        Err(DatabaseError::BeingDeleted(_)) => Ok(None),
-        changed => Ok(changed?),
+        // The table is being deleted, and a background task finishes that.
+        Err(error) if error.kind == ErrorKind::InUse => Ok(None),
+        changed => changed,
     }
 }

@@ -137,6 +137,7 @@ impl Wishes {
                 (first.membership.members, first.membership.restarts) = (old.members, old.restarts);
             }
             definition.global = Some(first);
+            definition.billing.setting_times = None;
         }
         let Some(global) = &mut definition.global else { return Err(not_found()) };
         if !global.is_filled || global.stage() != Stage::Open {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::desk::Restore,
-    regions::Global,
+    regions::{Global, SettingTimes},
     streams::{Phase, Stream},
 };
 
@@ -193,6 +193,10 @@ pub struct Billing {
     /// `SSESpecification`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
+    /// Of a global table, for all its shared settings. They are here because release 0.4 refuses a new field anywhere
+    /// else, and has to drop them when it changes a setting. [`Global::settings_us`] then dates all settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub setting_times: Option<SettingTimes>,
 }
 
 /// An `SSESpecification` that is enabled.

@@ -12,7 +12,7 @@ use dynamo_item::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    Event, Global, Membership,
+    Event, Global, Membership, SettingTimes,
     records::{Peer, Progress, Relay, Site},
 };
 use crate::streams::View;
@@ -204,6 +204,8 @@ pub struct Surveyed {
     pub global: Global,
     /// The part of its definition that all regions share.
     pub template: String,
+    /// `None` from a node of release 0.4.
+    pub setting_times: Option<SettingTimes>,
     /// That of its stream.
     pub view: Option<View>,
     /// Whether the cluster reports a possible loss that is not accepted.
@@ -232,6 +234,8 @@ pub struct Shared {
     pub is_filled: bool,
     /// See [`Global::settings_us`] and [`Surveyed::template`].
     pub settings: (u64, String),
+    /// `None` from release 0.4, whose settings win or lose as a whole.
+    pub setting_times: Option<SettingTimes>,
     /// A new region begins with such a stream.
     pub view: Option<View>,
     /// How far the sender's links are.

@@ -76,7 +76,7 @@ pub struct Global {
     pub drained: Option<Stage>,
     /// [`Backend::losses`](crate::Backend::losses) at this region's last restart.
     pub losses: u64,
-    /// When the indexes, the TTL or the billing last changed, in any region. The last change wins.
+    /// When the indexes, the TTL or the billing last changed, in any region.
     pub settings_us: u64,
     /// `DisassociationProtectionEnabled`.
     pub is_protected: bool,

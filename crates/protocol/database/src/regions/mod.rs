@@ -4,6 +4,7 @@
 //! | module | who runs it | subject |
 //! | --- | --- | --- |
 //! | `global` | a node | the members of a table, and how they change |
+//! | `setting_times` | a node | when each shared setting has changed |
 //! | [`records`] | a node | what the replicator and the other regions have reported |
 //! | [`calls`] | both | what the replicator asks of its own cluster, and of the others |
 //! | [`partitions`] | a node | reads and writes items for these calls |
@@ -18,8 +19,10 @@ mod heads;
 pub mod partitions;
 pub mod records;
 pub mod replicator;
+mod setting_times;
 
 pub use self::{
     global::{Event, Global, Member, Membership, REGIONS_MAX, Stage, check_region_name},
     heads::Heads,
+    setting_times::SettingTimes,
 };

@@ -267,7 +267,7 @@ impl Followed {
 
     /// What a greeting says about the table. `None` if the region is no member.
     pub fn shared_with(&self, region: &str) -> Option<Shared> {
-        let Surveyed { name, global, template, view, .. } = &self.table;
+        let Surveyed { name, global, template, setting_times, view, .. } = &self.table;
         let flow = self.flows.get(region)?;
         let progress = Progress {
             generation: self.generation.hash,
@@ -275,8 +275,15 @@ impl Followed {
             delivered_us: self.flows.iter().map(|(to, flow)| (to.clone(), flow.delivered_us)).collect(),
             greetings: flow.greetings,
         };
-        let (membership, settings) = (global.membership.clone(), (global.settings_us, template.clone()));
-        Some(Shared { name: name.clone(), membership, is_filled: global.is_filled, settings, view: *view, progress })
+        Some(Shared {
+            name: name.clone(),
+            membership: global.membership.clone(),
+            is_filled: global.is_filled,
+            settings: (global.settings_us, template.clone()),
+            setting_times: setting_times.clone(),
+            view: *view,
+            progress,
+        })
     }
 
     /// Takes a region's reply. `None` says that the link has failed.

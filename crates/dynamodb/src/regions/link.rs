@@ -10,7 +10,8 @@ use dynamo_database::{
         Event, Global, Stage,
         calls::{Batch, Found, Greeting, Inspection, Json, LinkCall, Reply, Shared},
         partitions,
-        records::{Peer, Site},
+        receiving::{LinkAdmission, Receiver, Reception},
+        records::{Peer, SKEW_MAX_MS, Site},
     },
 };
 use dynamo_item::{Condition, codec::Codec, region::Version};
@@ -20,7 +21,9 @@ use futures_util::{
 };
 
 use super::{
-    change, find, global_of, relay,
+    change, find, global_of,
+    local::decide,
+    relay,
     settings::{self, SharedSettings},
 };
 use crate::{
@@ -37,6 +40,7 @@ pub fn serve_link<'a>(
     api: &'a Api,
     backend: &'a dyn Backend,
     call: LinkCall,
+    admission: &'a dyn LinkAdmission,
     note: &'a (dyn Fn(String) + Sync),
 ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
     Box::pin(async move {
@@ -44,7 +48,8 @@ pub fn serve_link<'a>(
         Ok(match call {
             LinkCall::Greet(Json(greeting)) => Json(greet(catalog, backend, greeting, note).boxed().await?).encode(),
             LinkCall::Receive(batches) => {
-                let results = join_all(batches.into_iter().map(|its| receive(catalog, backend, its).boxed())).await;
+                let results =
+                    join_all(batches.into_iter().map(|its| receive(catalog, backend, admission, its).boxed())).await;
                 Vec::from_iter(results.into_iter().map(|its| its.map(|()| true).map_err(|error| error.message)))
                     .encode()
             }
@@ -186,15 +191,36 @@ async fn meet(
     Ok(changed)
 }
 
-async fn receive(catalog: &Catalog, backend: &dyn Backend, Batch { table, generation, versions }: Batch) -> Result<()> {
-    let table = find(catalog, backend, &table).await?;
+async fn receive(catalog: &Catalog, backend: &dyn Backend, admission: &dyn LinkAdmission, batch: Batch) -> Result<()> {
+    let Batch { table: name, generation, versions } = batch;
+    let mut table = find(catalog, backend, &name).await?;
+    if versions.iter().any(|version| version.is_expiry() || version.is_revival()) {
+        // A client may just have switched TTL off, through another node.
+        table = catalog
+            .read(backend, &table.name)
+            .await?
+            .filter(|newest| newest.id == table.id)
+            .ok_or_else(ApiError::not_found)?;
+    }
+    let is_ahead = versions.iter().any(Version::is_revival) && is_ahead(backend, &table).await?;
     let format = ItemFormat::new(&table.definition)?;
     let placed = |version: Version| {
         let index_keys = version.value.as_ref().map(|value| format.check_stored(&version.key, value)).transpose()?;
         Ok((version, index_keys.unwrap_or_default()))
     };
     let versions = versions.into_iter().map(placed).collect::<Result<_>>()?;
-    Ok(partitions::receive(backend, (table.id, generation), versions).await?)
+    let receiver = Receiver { backend, admission, table: &*table, generation, is_ahead };
+    if receiver.receive(versions).await? == Reception::NeedsCopy {
+        decide(catalog, backend, (&name.0, name.1), &Event::Restart(Some(generation.hash))).await?;
+    }
+    Ok(())
+}
+
+/// Whether this region's clock is far ahead of that of another region of the table.
+async fn is_ahead(backend: &dyn Backend, table: &Table) -> Result<bool> {
+    let site = super::site(backend).await?.unwrap_or_default();
+    let others = table.definition.global.iter().flat_map(Global::others);
+    Ok(others.filter_map(|(region, _)| site.link(region)).any(|link| link.skew_ms < -SKEW_MAX_MS.cast_signed()))
 }
 
 pub(super) fn inspect<'a>(
@@ -203,9 +229,7 @@ pub(super) fn inspect<'a>(
     what: Inspection,
 ) -> BoxFuture<'a, Result<Bytes>> {
     Box::pin(async move {
-        let (Inspection::List { table, .. } | Inspection::Lookup { table, .. } | Inspection::Show { table, .. }) =
-            &what;
-        let table = find(catalog, backend, table).await?;
+        let table = find(catalog, backend, what.table()).await?;
         Ok(match what {
             Inspection::List { from, .. } => partitions::list(backend, table.id, from).await?.encode(),
             Inspection::Lookup { keys, .. } => partitions::lookup(backend, table.id, keys).await?.encode(),

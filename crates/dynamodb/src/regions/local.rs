@@ -83,7 +83,7 @@ pub fn serve_local<'a>(
     })
 }
 
-async fn decide(
+pub(super) async fn decide(
     catalog: &Catalog,
     backend: &dyn Backend,
     table: (&str, u64),

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use dynamo_database::regions::{
     Event,
     calls::{LinkCall, LocalCall},
+    receiving::AdmitAll,
     replicator::{Route, Settings, Surroundings, replicate},
 };
 use dynamo_dynamodb::{Backend, BoxFuture, regions};
@@ -52,7 +53,7 @@ impl Surroundings for Side<'_> {
             return async { Err("it is cut".to_owned()) }.boxed();
         }
         let other = &self.all[NAMES.iter().position(|name| *name == region).unwrap()];
-        let answer = regions::serve_link(&other.api, other.memory(), call, &drop);
+        let answer = regions::serve_link(&other.api, other.memory(), call, &AdmitAll, &drop);
         answer.map(|answer| answer.map_err(|error| error.to_string())).boxed()
     }
 

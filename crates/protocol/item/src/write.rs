@@ -123,6 +123,8 @@ fn mutate<D: Draft>(
 pub(crate) enum Cause {
     Write,
     Expiry,
+    /// The item stays as it is, and the links send it again with the origin of this expiry.
+    Revival(Origin),
     /// Another region has made the change.
     Received(Origin),
     /// An unlock. Its lock has had room in the log. Of a deleted table, only the log gets the change.

@@ -1,29 +1,60 @@
 //! Serves the replicators of this region and of others, and `dynamo region` (`regions.proto`).
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
+use backon::{ConstantBuilder, Retryable};
 use bytes::Bytes;
-use dynamo_admission::{Right, Rights};
+use dynamo_admission::{Cost, Intent, Kind, Right, Rights};
 use dynamo_database::regions::{
     Event,
     calls::{LinkCall, LocalCall},
+    receiving::LinkAdmission,
 };
 use dynamo_dynamodb::{
-    ApiError,
+    ApiError, BoxFuture,
     regions::{self, RegionStatus},
 };
-use dynamo_item::codec::Codec;
+use dynamo_item::{Error, codec::Codec};
 use dynamo_wire::v1::{RegionMessage, RegionOrder, region_order::Order, regions_server::Regions};
 use tonic::{Request, Response, Status};
 
 use super::admitted;
-use crate::{dynamodb::NodeApi, records::api_refusal, requests::reply::status};
+use crate::{
+    dynamodb::NodeApi,
+    front::{self, Refusal, Visitor},
+    local_node::LocalNode,
+    records::api_refusal,
+    requests::reply::status,
+};
 
 /// Room for a batch, or for the greeting of a region with the most tables.
 pub const MESSAGE_BYTES: usize = 16 << 20;
 
-/// Serves `dynamo.v1.Regions`. Entries of logs do not yield to clients, because their writes make that work.
+/// A write that gets no turn asks again. If it failed, the link would repeat its whole batch.
+const TURN_RETRIES: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_millis(250)).with_max_times(20);
+
+/// Serves `dynamo.v1.Regions`. Reading the logs does not yield to clients, because their writes make that work.
 pub struct RegionsService(pub Arc<NodeApi>);
+
+/// Gives another region's writes the fair share of one caller.
+struct LinkTurns<'a> {
+    node: &'a Arc<LocalNode>,
+    visitor: &'a Arc<Visitor>,
+}
+
+impl LinkAdmission for LinkTurns<'_> {
+    fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
+        Box::pin(async move {
+            let intent = Intent { cost: Cost::of(items, 0, bytes), ..Intent::new("receive", Kind::Bulk, table) };
+            let admit = || front::admit(self.node, self.visitor, intent);
+            match admit.retry(TURN_RETRIES).when(|refusal| matches!(refusal, Refusal::Overloaded)).await {
+                Ok(ticket) => Ok(Box::new(ticket) as Box<dyn Send>),
+                Err(Refusal::Overloaded) => Err(Error::Overloaded),
+                Err(Refusal::Stopping | Refusal::Denied(_)) => Err(Error::NotReady),
+            }
+        })
+    }
+}
 
 type Answer = Result<Response<RegionMessage>, Status>;
 
@@ -93,8 +124,14 @@ impl Regions for RegionsService {
     async fn link(&self, request: Request<RegionMessage>) -> Answer {
         let (ticket, message) = admitted(request);
         let run = async {
-            let (call, backend): (LinkCall, _) = (self.decoded(message)?, self.0.background());
-            regions::serve_link(self.0.api(), &backend, call, &|change| ticket.note_change(change)).await
+            let call: LinkCall = self.decoded(message)?;
+            let tables = call.tables_of_items().join(",");
+            if !tables.is_empty() {
+                ticket.note_bulk(&tables);
+            }
+            let turns = LinkTurns { node: &self.0.node, visitor: ticket.visitor() };
+            regions::serve_link(self.0.api(), &self.0.background(), call, &turns, &|change| ticket.note_change(change))
+                .await
         };
         answer(run.await)
     }

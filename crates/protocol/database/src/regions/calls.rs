@@ -99,6 +99,17 @@ pub enum LinkCall {
     Relay(Json<Relay>),
 }
 
+impl LinkCall {
+    /// The tables whose items it reads or writes.
+    pub fn tables_of_items(&self) -> Vec<&str> {
+        match self {
+            LinkCall::Receive(batches) => batches.iter().map(|batch| batch.table.0.as_str()).collect(),
+            LinkCall::Inspect(inspection) => vec![&inspection.table().0],
+            LinkCall::Greet(_) | LinkCall::Relay(_) => Vec::new(),
+        }
+    }
+}
+
 /// A read for a comparison. A *digest* stands for an item's value and origin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Inspection {
@@ -123,6 +134,14 @@ pub enum Inspection {
         /// The items.
         keys: Vec<Key>,
     },
+}
+
+impl Inspection {
+    /// The table that it reads.
+    pub fn table(&self) -> &GlobalName {
+        let (Self::List { table, .. } | Self::Lookup { table, .. } | Self::Show { table, .. }) = self;
+        table
+    }
 }
 
 /// The answer to [`Inspection::List`].

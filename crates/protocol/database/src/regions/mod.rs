@@ -7,7 +7,8 @@
 //! | `setting_times` | a node | when each shared setting has changed |
 //! | [`records`] | a node | what the replicator and the other regions have reported |
 //! | [`calls`] | both | what the replicator asks of its own cluster, and of the others |
-//! | [`partitions`] | a node | reads and writes items for these calls |
+//! | [`partitions`] | a node | makes rounds, and reads items for these calls |
+//! | [`receiving`] | a node | stores the writes of other regions |
 //! | `heads` | a node | tells the replicator which logs have grown |
 //! | [`replicator`] | the replicator | everything that a link decides |
 //!
@@ -17,6 +18,7 @@ pub mod calls;
 mod global;
 mod heads;
 pub mod partitions;
+pub mod receiving;
 pub mod records;
 pub mod replicator;
 mod setting_times;

@@ -1,15 +1,12 @@
 //! The requests to partitions with which a node answers the [calls](super::calls) about items.
 
-use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use dynamo_item::{
-    Action, IndexKey, Item, Key, PageSize, Read, Request, Response, TableId,
+    Action, Item, Key, PageSize, Read, Request, Response, TableId,
     log::{Change, Entry},
     partition_of,
-    region::{Generation, RegionStep, Round, Rounded, Version},
+    region::{RegionStep, Round, Rounded, Version},
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -22,7 +19,7 @@ use crate::{
     error::Result,
     streams::about_now_ms,
     tasks::TaskBackend,
-    transactions::{lock_times_us, request_past_locks},
+    transactions::lock_times_us,
 };
 
 const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
@@ -30,12 +27,12 @@ const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
 const ANSWER_BYTES: usize = 2 << 20;
 const READS_IN_FLIGHT: usize = 8;
 
-fn step(partition: u16, table: TableId, step: RegionStep) -> Request {
+pub(super) fn step(partition: u16, table: TableId, step: RegionStep) -> Request {
     Request { partition, table, consistent: true, action: Action::Region(Box::new(step)) }
 }
 
 /// A consistent read that waits for no lock. The lock's write gets an entry of its own.
-fn reading(partition: u16, table: TableId, action: Action) -> Request {
+pub(super) fn reading(partition: u16, table: TableId, action: Action) -> Request {
     let action = Action::PastLocks(Box::new(Read::new(action).expect("it is a read")));
     Request { partition, table, consistent: true, action }
 }
@@ -113,7 +110,12 @@ async fn run(backend: &dyn Backend, way: Way<'_>, wanted: Wanted) -> Result<Run>
 }
 
 /// An item, or its tombstone.
-async fn present(backend: &dyn Backend, table: TableId, partition: u16, key: Key) -> Result<Option<Version>> {
+pub(super) async fn present(
+    backend: &dyn Backend,
+    table: TableId,
+    partition: u16,
+    key: Key,
+) -> Result<Option<Version>> {
     let get = |table| backend.request(reading(partition, table, Action::Get(key.clone())));
     if let Some(item) = get(table).await.item()? {
         return Ok(Some(Version::of_item(key, item)));
@@ -135,30 +137,6 @@ pub async fn scan(
         if of_tombstones { Version::of_tombstone(key, record) } else { Ok(Version::of_item(key, record)) }
     };
     Ok((records.into_iter().map(version).collect::<Result<_, _>>()?, end))
-}
-
-/// Stores another region's writes. A partition that fails keeps no other one from getting its share.
-pub async fn receive(
-    backend: &dyn Backend,
-    (table, generation): (TableId, Generation),
-    versions: Vec<(Version, Vec<IndexKey>)>,
-) -> Result<()> {
-    let mut shares = BTreeMap::<u16, Vec<_>>::new();
-    for version in versions {
-        shares.entry(partition_of(backend.partitions(), &version.0.key.partition_key)).or_default().push(version);
-    }
-    let store = |(partition, mut versions): (u16, Vec<_>)| async move {
-        while !versions.is_empty() {
-            let request = step(partition, table, RegionStep::Receive { generation, versions: versions.clone() });
-            match request_past_locks(backend, request).await? {
-                Response::Received(taken @ 1..) => versions.drain(..versions.len().min(taken as usize)),
-                _ => return Err(DatabaseError::StrangeResponse),
-            };
-        }
-        Ok(())
-    };
-    let results: Vec<_> = stream::iter(shares).map(store).buffer_unordered(2 * CONCURRENCY).boxed().collect().await;
-    results.into_iter().collect()
 }
 
 fn digest(item: &Item) -> u64 {

@@ -9,6 +9,8 @@ use crate::desk::DeskRecord;
 
 /// A replicator that has not reported for this long counts as gone.
 const SILENCE_MS: u64 = 15_000;
+/// The clocks of two regions count as equal up to this difference. An alert fires above it.
+pub const SKEW_MAX_MS: u64 = 5000;
 
 /// This region, as its replicator has last reported it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
 /// What reading an item counts for in the rate of background work, besides its value.
 const READ_BYTES: usize = 256;
 /// DynamoDB ignores older times, which are probably no times at all.
-const AGE_MAX_SECONDS: u64 = 5 * 365 * 24 * 60 * 60;
+pub(crate) const EXPIRY_AGE_MAX_SECONDS: u64 = 5 * 365 * 24 * 60 * 60;
 /// After a pass, the task rests this long for each of [`Turn::units_on_node`].
 const REST_PER_UNIT_MS: u64 = 5;
 const REST_MIN_MS: u64 = 2000;
@@ -60,7 +60,7 @@ impl Expiry {
             match S::seconds_in(&item.value, &self.attribute) {
                 Some(time) if time >= now => next_seconds = next_seconds.min(time),
                 // An item that a client has written since then stays.
-                Some(time) if now - time <= AGE_MAX_SECONDS => {
+                Some(time) if now - time <= EXPIRY_AGE_MAX_SECONDS => {
                     deletions.push((key.clone(), Mutation::Expire(item.version)));
                     continue;
                 }

@@ -26,6 +26,7 @@ use dynamo_item::TableId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
+pub(crate) use self::expiry::EXPIRY_AGE_MAX_SECONDS;
 pub use self::task::{Progress, TaskBackend, TaskKind};
 use self::{
     survey::{Census, TaskId, Wanted},

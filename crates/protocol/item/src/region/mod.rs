@@ -47,7 +47,7 @@ pub struct Fence {
 pub struct Origin {
     /// Decides which write wins. An expiry has that of its item, so it beats no newer write.
     pub us: u64,
-    /// The time that the floor has to pass. It is later only for an expiry.
+    /// The time that the floor has to pass. It is later only for an expiry, and for the revival that answers it.
     pub kept_us: u64,
 }
 
@@ -146,10 +146,23 @@ impl Version {
         Ok(Version { key, origin: decode(record)?, value: None })
     }
 
-    /// The highest origin wins. In a tie a deletion does, and then the higher bytes.
+    /// Whether it is the tombstone of an item that has expired.
+    pub fn is_expiry(&self) -> bool {
+        self.value.is_none() && self.origin.kept_us > self.origin.us
+    }
+
+    /// Whether it is an item that its region sends again, because another region has expired it too early.
+    pub fn is_revival(&self) -> bool {
+        self.value.is_some() && self.origin.kept_us > self.origin.us
+    }
+
+    /// The highest origin wins. In a tie a deletion does, then an expiry, and then the higher bytes.
     pub fn beats(&self, other: &Version) -> bool {
-        let [own, others] =
-            [self, other].map(|its| (its.origin.us, its.value.is_none(), &its.value, its.origin.kept_us));
+        let [own, others] = [self, other].map(|its| {
+            let expired_us = its.is_expiry().then_some(its.origin.kept_us);
+            let is_deletion = its.value.is_none() && expired_us.is_none();
+            (its.origin.us, is_deletion, expired_us, &its.value)
+        });
         own > others
     }
 

@@ -3,6 +3,7 @@
 use super::{FENCE, Fence, Generation, Origin, RegionStep, Round, Rounded, Version};
 use crate::{
     Draft, Error, IfDamaged, IndexKey, Item, Key, Reader, Response, TableId,
+    clock::AGREE_US,
     log::{
         CURSORS, Copying, Cursor, HEAD, LogState, decode,
         write::{Appender, advance, load, store},
@@ -39,7 +40,7 @@ pub(crate) fn date<D: Draft>(
     let lowest_us = fence.promised_us.max(fence.forgotten_us).max(old_us).saturating_add(1);
     let now_us = draft.clock().us.max(lowest_us);
     let origin = match cause {
-        Cause::Received(origin) => origin,
+        Cause::Received(origin) | Cause::Revival(origin) => origin,
         Cause::Expiry => Origin { us: old_us, kept_us: now_us },
         Cause::Write => Origin::at(now_us),
         // The unlock may come long after the acknowledgement. The locks' time may be ahead, after wrong clocks.
@@ -114,6 +115,36 @@ fn begin_generation(state: &mut LogState, wish: &Round) {
     (state.head.last, state.head.is_on) = (last, state.cursors.is_new || !state.cursors.list.is_empty());
 }
 
+/// What a partition does with another region's version.
+enum Verdict {
+    Take,
+    Ignore,
+    /// The version is the expiry of the present item. Only this region's own expiry may delete that.
+    Revive,
+}
+
+/// Rules 1, 3 and 4.
+fn judge(version: &Version, present: Option<&Version>, floor_us: u64, now_us: u64) -> Verdict {
+    let written_us = if version.value.is_some() { version.origin.us } else { version.origin.kept_us };
+    let of_same_write = present.filter(|present| present.origin.us == version.origin.us);
+    match of_same_write {
+        // The floor does not count here: the tombstone shows that no later write has come.
+        Some(present) if present.is_expiry() && undoes_expiry(version, present.origin, now_us) => Verdict::Take,
+        _ if written_us <= floor_us => Verdict::Ignore,
+        Some(present) if present.value.is_some() && version.is_expiry() => Verdict::Revive,
+        _ if present.is_none_or(|present| version.beats(present)) => Verdict::Take,
+        _ => Verdict::Ignore,
+    }
+}
+
+/// Whether an item beats its own expiry: it answers that expiry, or a clock that is ahead has made the expiry.
+fn undoes_expiry(version: &Version, expiry: Origin, now_us: u64) -> bool {
+    assert_eq!(version.origin.us, expiry.us);
+    // An expiry is always later than its item, also if only the item's origin is ahead.
+    let is_early = expiry.kept_us > now_us.max(expiry.us).saturating_add(AGREE_US);
+    version.value.is_some() && (version.origin.kept_us >= expiry.kept_us || is_early)
+}
+
 /// Rule 2.
 fn receive<D: Draft>(
     draft: &mut D,
@@ -123,7 +154,9 @@ fn receive<D: Draft>(
 ) -> Result<Response, D::Failure> {
     let mut log = Appender::open(draft, table)?;
     let fence = log.as_ref().and_then(|log| log.fence).filter(|fence| fence.generation == generation);
-    let (floor_us, mut taken, mut bytes) = (fence.ok_or(Error::OtherGeneration)?.floor_us, 0, 0);
+    let floor_us = fence.ok_or(Error::OtherGeneration)?.floor_us;
+    let mut taken = 0;
+    let mut bytes = 0;
     for (version @ Version { key, origin, value }, index_keys) in versions {
         match lock_on(draft, table, key)? {
             Some(lock) if taken == 0 => return Ok(Response::Blocked { locks: vec![lock], is_all: true }),
@@ -135,12 +168,18 @@ fn receive<D: Draft>(
             Some(item) => Some(Version::of_item(key.clone(), item)),
             None => tombstone(draft, table, key)?.map(|origin| Version { key: key.clone(), origin, value: None }),
         };
-        if origin.kept_us > floor_us && present.is_none_or(|present| version.beats(&present)) {
-            let new =
-                value.clone().map(|value| Item { index_keys: index_keys.clone(), ..Item::new(draft.stamp(), value) });
-            bytes +=
-                version.bytes() + apply_change(draft, table, log.as_mut(), key, [old, new], Cause::Received(*origin))?;
-        }
+        let (new, cause) = match judge(version, present.as_ref(), floor_us, draft.clock().us) {
+            Verdict::Ignore => continue,
+            Verdict::Take => {
+                let item = |value| Item { index_keys: index_keys.clone(), ..Item::new(draft.stamp(), value) };
+                (value.clone().map(item), Cause::Received(*origin))
+            }
+            Verdict::Revive => {
+                let item = old.clone().expect("only an item is revived");
+                (Some(Item { version: draft.stamp(), ..item }), Cause::Revival(*origin))
+            }
+        };
+        bytes += version.bytes() + apply_change(draft, table, log.as_mut(), key, [old, new], cause)?;
     }
     Ok(Response::Received(taken))
 }

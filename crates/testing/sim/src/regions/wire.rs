@@ -13,6 +13,7 @@ use dynamo_database::{
     regions::{
         Event,
         calls::{LinkCall, LocalCall},
+        receiving::AdmitAll,
         replicator::{Route, Surroundings},
     },
     tasks::TaskBackend,
@@ -45,7 +46,7 @@ impl Work {
     pub async fn run(self, api: &Api, backend: &dyn TaskBackend) -> Result<Bytes, ApiError> {
         match self {
             Work::Local(call) => regions::serve_local(&api.database, backend, call).await,
-            Work::Link(call) => regions::serve_link(api, backend, call, &drop).await,
+            Work::Link(call) => regions::serve_link(api, backend, call, &AdmitAll, &drop).await,
             Work::Api(operation, body) => {
                 let (rights, setting) = (&Rights::all(), &Setting::of_region("sim"));
                 api.call(backend, Call { operation, body, rights, meter: None, setting }).await.result

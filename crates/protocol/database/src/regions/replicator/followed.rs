@@ -14,6 +14,9 @@ use crate::regions::{
     records::{FlowReport, FlowState, Peer, Progress},
 };
 
+/// A clock that goes back by more than this was wrong.
+const CORRECTION_US: u64 = 60_000_000;
+
 pub(super) struct Followed {
     pub table: Surveyed,
     pub generation: Generation,
@@ -213,6 +216,14 @@ impl Followed {
             }
         }
         self.on_grown(partition, state.head.last, now_ms);
+    }
+
+    /// Takes what a round could promise now. Promises from a clock that was ahead would keep all new origins ahead.
+    /// A new generation drops these promises, and its copies bring back the items that have expired too early.
+    pub fn on_clock(&mut self, promise_us: u64) {
+        if promise_us > 0 && self.parts.iter().any(|part| part.promised_us > promise_us + CORRECTION_US) {
+            self.restart = Some("this region's clock has gone back");
+        }
     }
 
     pub fn on_grown(&mut self, partition: u16, last: u64, now_ms: u64) {

@@ -69,6 +69,7 @@ impl Replicator<'_> {
             let followed = match before.remove(&id) {
                 Some(mut followed) => {
                     followed.table = table;
+                    followed.on_clock(survey.promise_us);
                     followed
                 }
                 None => Followed::new(table, survey.partitions, now_ms),

@@ -474,6 +474,18 @@ groups:
             {{ $labels.to }} is {{ $value | humanizeDuration }} behind with {{ $labels.table }}
           description: >-
             These writes are lost if this region is.
+      - alert: DynamoRegionIncomplete
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, from, table) (dynamo_region_incomplete) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionincomplete
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            {{ $labels.table }} may lack writes of {{ $labels.from }}
+          description: >-
+            An application that moves here may read old items.
       - alert: DynamoRegionNeedsCopy
         expr: >-
           max by (namespace, dynamo_k8s_io_cluster, to, table) (dynamo_region_copying) == 1

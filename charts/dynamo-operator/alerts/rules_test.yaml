@@ -920,6 +920,26 @@ tests:
                 prod/shop: us is 1m 30s behind with Orders
               description: >-
                 These writes are lost if this region is.
+  - name: DynamoRegionIncomplete
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_incomplete{namespace="prod", dynamo_k8s_io_cluster="shop", from="us", table="Orders"}
+        values: '1x420'
+      - series: >-
+          dynamo_region_incomplete{namespace="test", dynamo_k8s_io_cluster="shop", from="us", table="Orders"}
+        values: '0x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionIncomplete
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, from: us, table: Orders, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionincomplete
+              summary: >-
+                prod/shop: Orders may lack writes of us
+              description: >-
+                An application that moves here may read old items.
   - name: DynamoRegionNeedsCopy
     interval: 1m
     input_series:

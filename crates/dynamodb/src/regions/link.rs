@@ -114,7 +114,7 @@ async fn listen(
                     if global.listens_to(from, &shared.membership)
                         && shared.progress.generation == membership.generation().hash
                     {
-                        held.raise(&shared.progress);
+                        held.raise(&shared.progress, backend.wall_clock().us);
                     }
                     found
                 }

@@ -9,7 +9,7 @@ use dynamo_database::{
     definition::Definition,
     desk,
     regions::{
-        Event, Global, Stage,
+        Completeness, Event, Global, Stage,
         calls::{Json, LocalCall, Survey, Surveyed},
         partitions,
         records::{Peer, Relay, Site},
@@ -52,6 +52,9 @@ pub struct TableRegions {
     pub failures: BTreeMap<String, String>,
     /// See [`Global::checks`].
     pub checks: u64,
+    /// Whether this region has the writes of each other one. A node of release 0.4 leaves it empty.
+    #[serde(default)]
+    pub received: BTreeMap<String, Completeness>,
 }
 
 /// Answers this region's replicator.
@@ -77,6 +80,9 @@ pub fn serve_local<'a>(
             LocalCall::Read(wanted) => partitions::read(backend, wanted).await.encode(),
             LocalCall::Scan { table, partition, of_tombstones, after } => {
                 partitions::scan(backend, (table, partition), of_tombstones, after).await?.encode()
+            }
+            LocalCall::OutlastLocks { table, partition } => {
+                partitions::last_after_locks(backend, table, partition).await?.encode()
             }
             LocalCall::Inspect(inspection) => link::inspect(catalog, backend, inspection).await?,
         })
@@ -189,12 +195,22 @@ pub async fn status(database: &Database, backend: &dyn Backend) -> Result<Region
     if status.site.is_none() {
         return Ok(status);
     }
-    status.peers.extend(desk::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer.region));
+    let peers = Vec::from_iter(desk::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer));
+    status.peers.extend(peers.iter().map(|peer| peer.region.clone()));
     for table in database.catalog.read_all(backend).await? {
         let Some(global) = global(&table).filter(|its| !its.is_alone() || !its.failures.is_empty()) else { continue };
         let regions = super::replicas::statuses(global).map(|(region, status)| (region.to_owned(), status.to_owned()));
-        let (name, failures) = (table.name.to_string(), global.failures.clone());
-        status.tables.push(TableRegions { name, regions: regions.collect(), failures, checks: global.checks });
+        let received = global.others().map(|(region, _)| {
+            let peer = peers.iter().find(|peer| peer.region == region);
+            (region.to_owned(), Completeness::of(global, peer, backend.losses(), status.now_ms))
+        });
+        status.tables.push(TableRegions {
+            name: table.name.to_string(),
+            regions: regions.collect(),
+            failures: global.failures.clone(),
+            checks: global.checks,
+            received: received.collect(),
+        });
     }
     Ok(status)
 }

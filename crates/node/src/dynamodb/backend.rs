@@ -8,14 +8,14 @@ use dynamo_database::{
     Backend, DatabaseError,
     backend::Feature,
     catalog,
-    definition::Table,
-    desk,
-    regions::records::Site,
-    streams::{StreamLimits, about_now_ms},
+    streams::StreamLimits,
     tasks::{TaskBackend, TaskReport},
     transactions::request_past_locks,
 };
-use dynamo_dynamodb::{Api, Call, Database, Operation, Outcome, Setting};
+use dynamo_dynamodb::{
+    Api, Call, Database, Operation, Outcome, Setting,
+    regions::{self, RegionStatus},
+};
 use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
 use dynamo_request::Refused;
 use dynamo_ring::PartitionCount;
@@ -127,17 +127,15 @@ impl NodeApi {
     }
 
     async fn sample_regions(&self) {
-        let (mut metrics, backend) = (RegionMetrics::new(), &Background(self));
+        let mut metrics = RegionMetrics::new();
+        let backend = &Background(self);
         loop {
             let shows = self.node.cluster.view().config.has_regions()
                 && backend.leadership(catalog::partition(backend)).is_some();
-            let site = if shows { desk::get::<Site>(backend, "").await } else { Ok(None) };
-            if let Ok(site) = site {
-                // A replicator is missed only while a table needs it.
-                let is_needed = |table: &Table<_>| table.definition.global.as_ref().is_some_and(|its| !its.is_alone());
-                let now_ms = about_now_ms(backend);
-                let counts = |site: &Site| site.is_alive(now_ms) || !self.database().catalog.pick(is_needed).is_empty();
-                metrics.show(site.map(|(site, _)| site).filter(counts).as_ref(), now_ms);
+            if !shows {
+                metrics.show(&RegionStatus::default());
+            } else if let Ok(status) = regions::status(self.database(), backend).await {
+                metrics.show(&status);
             }
             sleep(SAMPLE).await;
         }

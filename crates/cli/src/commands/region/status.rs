@@ -1,9 +1,12 @@
-//! `dynamo region status`: each link's state and skew, and each table's lag, copy and last comparison.
+//! `dynamo region status`: each link's state and skew, and what each table has sent and received.
 
 use clap::Args;
 use dynamo_client::Client;
-use dynamo_database::regions::records::{FlowReport, FlowState, LinkReport};
-use dynamo_dynamodb::regions::RegionStatus;
+use dynamo_database::regions::{
+    Completeness,
+    records::{FlowReport, FlowState, LinkReport},
+};
+use dynamo_dynamodb::regions::{RegionStatus, TableRegions};
 use dynamo_terminal::progress::counted;
 use indicatif::HumanCount;
 use jiff::Timestamp;
@@ -14,7 +17,7 @@ use crate::{args, failure::Failure, output};
 /// A link's certificate is mentioned for so long before it expires.
 const EXPIRY_NOTICE_MS: u64 = 14 * 24 * 3600 * 1000;
 
-/// Shows this region's links, and how far the other regions are behind
+/// Shows this region's links, and up to which time it has the writes of the other regions
 #[derive(Debug, Args)]
 pub struct Command {
     #[command(flatten)]
@@ -50,7 +53,7 @@ fn document(status: &RegionStatus) -> Value {
         json!({
             "table": flow.table, "state": flow.state, "problem": flow.problem, "lag_ms": flow.lag_ms,
             "backlog_entries": flow.backlog, "copied_percent": flow.copied_percent, "copied_items": flow.copied_items,
-            "last_check": check,
+            "ahead_ms": flow.ahead_ms, "last_check": check,
         })
     };
     let link = |link: &LinkReport| {
@@ -61,8 +64,16 @@ fn document(status: &RegionStatus) -> Value {
             "tables": Value::from_iter(link.tables.iter().map(flow)),
         })
     };
-    let tables =
-        status.tables.iter().map(|its| json!({ "name": its.name, "regions": its.regions, "failures": its.failures }));
+    let received = |(from, completeness): (&String, &Completeness)| {
+        let until_ms = completeness.until_ms();
+        let age_ms = until_ms.map(|ms| status.now_ms.saturating_sub(ms));
+        let until = until_ms.and_then(time);
+        json!({ "from": from, "state": completeness.name(), "complete_until": until, "age_ms": age_ms })
+    };
+    let tables = status.tables.iter().map(|table| {
+        let received = Value::from_iter(table.received.iter().map(received));
+        json!({ "name": table.name, "regions": table.regions, "failures": table.failures, "received": received })
+    });
     let site = status.site.as_ref();
     let replicator =
         site.map(|site| json!({ "running": site.is_alive(status.now_ms), "reported": time(site.seen_ms) }));
@@ -94,6 +105,24 @@ pub(super) fn state(flow: &FlowReport) -> String {
     }
 }
 
+/// One row for each table and other region.
+fn received_rows(tables: &[TableRegions], now_ms: u64) -> Vec<Vec<String>> {
+    let mut rows = Vec::new();
+    for table in tables {
+        for (from, completeness) in &table.received {
+            let until = match *completeness {
+                Completeness::Current(ms) | Completeness::Behind(ms) => {
+                    format!("{}, {} ago", time(ms).unwrap_or_default(), span(now_ms.saturating_sub(ms)))
+                }
+                Completeness::Unknown => format!("not known before the copy from {from} has arrived"),
+                Completeness::Unreported => "not known before both regions run 0.5".to_owned(),
+            };
+            rows.push(vec![table.name.clone(), from.clone(), completeness.name().to_owned(), until]);
+        }
+    }
+    rows
+}
+
 fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> String {
     let Some(site) = site else {
         return "This cluster is no region. Give it spec.region, or start it with \
@@ -101,14 +130,16 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
             .to_owned();
     };
     let ago = |ms: u64| format!("{} ago", span(now_ms.saturating_sub(ms)));
-    let (mut parts, mut notes) = (vec![format!("This is the region {}.", site.region)], Vec::new());
+    let mut parts = vec![format!("This is the region {}.", site.region)];
+    let mut notes = Vec::new();
     if super::check_replicator(status).is_err() {
         parts[0] += &format!(
             " ITS REPLICATOR DOES NOT RUN, so nothing is sent. It reported the following {}.",
             ago(site.seen_ms)
         );
     }
-    let (mut links, mut flows) = (Vec::new(), Vec::new());
+    let mut links = Vec::new();
+    let mut flows = Vec::new();
     for link @ LinkReport { region, .. } in &site.links {
         let skew = format!("{}{}", if link.skew_ms < 0 { "-" } else { "+" }, span(link.skew_ms.unsigned_abs()));
         let (state, round_trip, skew) = match link.problem {
@@ -144,6 +175,15 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
         }
     }
     for table in tables {
+        let sent = site.links.iter().flat_map(|link| &link.tables).filter(|flow| flow.table == table.name);
+        if let Some(ahead_ms) = sent.map(|flow| flow.ahead_ms).max().filter(|ms| *ms > 0) {
+            notes.push(format!(
+                "{} has writes whose times are {} ahead, from a wrong clock. Until then, write each of those items in \
+                 one region only.",
+                table.name,
+                span(ahead_ms)
+            ));
+        }
         let own = table.regions.get(&site.region).filter(|own| *own == "CREATING");
         notes.extend(
             own.map(|_| format!("{} is closed here until the copies of all other regions have arrived.", table.name)),
@@ -159,6 +199,10 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
         true => "No table has other regions. `dynamo region add REGION --table NAME` adds one.".to_owned(),
         false => table(&["TABLE", "TO", "REPLICA", "STATE", "LAG", "BACKLOG", "CHECK"], &["LAG", "BACKLOG"], flows),
     });
+    let received = received_rows(tables, *now_ms);
+    if !received.is_empty() {
+        parts.push(table(&["TABLE", "FROM", "RECEIVED", "COMPLETE UNTIL"], &[], received));
+    }
     parts.extend(
         (!notes.is_empty()).then(|| notes.join("\n").replace(|sign: char| sign.is_control() && sign != '\n', "?")),
     );

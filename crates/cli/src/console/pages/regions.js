@@ -1,4 +1,4 @@
-// The card Regions: this region's links, and how far the other regions are behind with each table.
+// The card Regions: this region's links, and what each table has sent and received.
 
 import { bar, card, h, muted, notice, pill, table } from "./dom.js";
 import { number } from "./format.js";
@@ -9,8 +9,9 @@ import { number } from "./format.js";
  *   & {problem: string | null, last_check: Check | null}} Flow
  * @typedef {Record<"region" | "endpoint", string> & Record<"round_trip_ms" | "skew_ms", number>
  *   & {problem: string | null, tables: Flow[]}} Link
+ * @typedef {{from: string, state: string, complete_until: string | null}} Received
  * @typedef {{region: string | null, replicator: {running: boolean, reported: string} | null, links: Link[],
- *   tables: {name: string, failures: Record<string, string>}[]}} Status
+ *   tables: {name: string, failures: Record<string, string>, received: Received[]}[]}} Status
  */
 
 /** The thresholds of the alerts. */
@@ -46,10 +47,16 @@ function flowRow(link, flow) {
   return [flow.table, link.region, state, ...behind, comparison(flow.last_check)];
 }
 
+/** @type {(name: string, received: Received) => import("./dom.js").Child[]} */
+function receivedRow(name, { from, state, complete_until: until }) {
+  return [name, from, pill(state, state === "current" ? "good" : "warn"), until ?? "not known"];
+}
+
 /** @type {(status: Status) => HTMLElement | false} */
 export function regionCard({ region, replicator, links, tables }) {
   if (!replicator) return false;
   const flows = links.flatMap((link) => link.tables.map((flow) => flowRow(link, flow)));
+  const received = tables.flatMap((its) => its.received.map((one) => receivedRow(its.name, one)));
   const problems = [
     ...(replicator.running ? [] : [`The replicator does not run. It last reported at ${replicator.reported}.`]),
     ...links.flatMap((link) => (link.problem ? [`The link to ${link.region} is down: ${link.problem}`] : [])),
@@ -61,5 +68,6 @@ export function regionCard({ region, replicator, links, tables }) {
     ...problems.map((problem) => notice("warn", problem)),
     table(["Link", "State", "Round trip", "Skew", "Endpoint"], links.map(linkRow)),
     flows.length ? table(FLOW_COLUMNS, flows) : muted("No table is global."),
+    received.length > 0 && table(["Table", "From", "Received", "Complete until"], received),
   );
 }

@@ -84,6 +84,13 @@ pub enum LocalCall {
     },
     /// The same as at another region.
     Inspect(Inspection),
+    /// Waits until the present locks have ended, and gets the log's last position. Release 0.4 refuses it.
+    OutlastLocks {
+        /// The table.
+        table: TableId,
+        /// The partition.
+        partition: u16,
+    },
 }
 
 /// A call to another region. Each may be repeated, and may arrive late.
@@ -297,6 +304,7 @@ enum_codec!(LocalCall {
     6 => Read(wanted),
     7 => Scan { table, partition, of_tombstones, after },
     8 => Inspect(inspection),
+    9 => OutlastLocks { table, partition },
 });
 enum_codec!(LinkCall { 1 => Greet(greeting), 2 => Receive(batches), 3 => Inspect(inspection), 4 => Relay(relay) });
 enum_codec!(Inspection { 1 => List { table, from }, 2 => Lookup { table, keys }, 3 => Show { table, keys } });

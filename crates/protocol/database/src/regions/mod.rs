@@ -6,6 +6,7 @@
 //! | `global` | a node | the members of a table, and how they change |
 //! | `setting_times` | a node | when each shared setting has changed |
 //! | [`records`] | a node | what the replicator and the other regions have reported |
+//! | `completeness` | a node | up to which time this region has the writes of another one |
 //! | [`calls`] | both | what the replicator asks of its own cluster, and of the others |
 //! | [`partitions`] | a node | makes rounds, and reads items for these calls |
 //! | [`receiving`] | a node | stores the writes of other regions |
@@ -15,6 +16,7 @@
 //! The calls that need a table's schema are answered in `dynamo_dynamodb`. A [task](crate::tasks) drops tombstones.
 
 pub mod calls;
+mod completeness;
 mod global;
 mod heads;
 pub mod partitions;
@@ -24,6 +26,7 @@ pub mod replicator;
 mod setting_times;
 
 pub use self::{
+    completeness::{Completeness, Watermark},
     global::{Event, Global, Member, Membership, REGIONS_MAX, Stage, check_region_name},
     heads::Heads,
     setting_times::SettingTimes,

@@ -19,7 +19,7 @@ use crate::{
     error::Result,
     streams::about_now_ms,
     tasks::TaskBackend,
-    transactions::lock_times_us,
+    transactions::{lock_times_us, outlast_locks},
 };
 
 const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
@@ -49,6 +49,12 @@ pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round:
     // A failure only leaves the entries for the next time.
     LogAccess { way: Way::Asking(backend), partition, table }.trim(rounded.state.clone()).await.ok();
     Ok((*rounded, promise_us))
+}
+
+/// See [`LocalCall::OutlastLocks`](super::calls::LocalCall::OutlastLocks).
+pub async fn last_after_locks(backend: &dyn Backend, table: TableId, partition: u16) -> Result<u64> {
+    outlast_locks(backend, partition, table).await?;
+    Ok(LogAccess { way: Way::Asking(backend), partition, table }.state().await?.head.last)
 }
 
 /// See [`LocalCall::Read`](super::calls::LocalCall::Read).

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use dynamo_item::TableId;
 use serde::{Deserialize, Serialize};
 
+use super::Watermark;
 use crate::desk::DeskRecord;
 
 /// A replicator that has not reported for this long counts as gone.
@@ -59,10 +60,16 @@ pub struct FlowReport {
     pub state: FlowState,
     /// Why its last attempt has failed.
     pub problem: Option<String>,
-    /// How long the oldest write has waited that the other region lacks.
+    /// How long the oldest write has waited that the other region lacks. It may be too high until the link works.
     pub lag_ms: u64,
+    /// How far the times of this region's earlier writes are ahead of its clock. 0 unless the clock was wrong.
+    #[serde(default)]
+    pub ahead_ms: u64,
     /// The entries of logs that are not sent yet.
     pub backlog: u64,
+    /// Whether a log has dropped entries that the other region lacks, until a copy has replaced them.
+    #[serde(default)]
+    pub has_gap: bool,
     /// How much of the partitions is copied.
     pub copied_percent: u8,
     /// The items and tombstones that this replicator has copied.
@@ -131,6 +138,8 @@ pub struct Progress {
     /// The receiver counts the greetings that name its present count. A lower count shows that its disks are older.
     #[serde(default)]
     pub greetings: u64,
+    /// For the region that gets the report. `None` from release 0.4.
+    pub watermark: Option<Watermark>,
 }
 
 /// A call of the API that is meant for another region. It waits here for the replicator, and then for its caller.
@@ -174,11 +183,18 @@ impl Peer {
 
 impl Progress {
     /// Takes a report of the present generation. A replicator that has just started reports less than it has done.
-    pub fn raise(&mut self, newer: &Progress) {
+    pub fn raise(&mut self, newer: &Progress, now_us: u64) {
         if self.generation != newer.generation {
             *self = Progress { generation: newer.generation, ..Progress::default() };
         }
         self.promised_us = self.promised_us.max(newer.promised_us);
+        let known_us = self.watermark.and_then(|known| known.believed_us(now_us));
+        // With older disks, this region lacks writes that the sender counts as delivered.
+        let has_gone_back = self.greetings < newer.greetings;
+        self.watermark = newer.watermark.map(|sent| {
+            let us = known_us.max(sent.believed_us(now_us)).filter(|_| !has_gone_back);
+            Watermark { us, ..sent }
+        });
         // So a count that has gone back stays low until the sender has seen it, even if replies are lost.
         self.greetings += u64::from(self.greetings == newer.greetings);
         for (region, us) in &newer.delivered_us {

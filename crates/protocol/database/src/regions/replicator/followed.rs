@@ -1,17 +1,18 @@
-//! What the replicator remembers about one table under one generation. A *flow* is one link's part in that.
+//! What the replicator remembers about one table under one generation.
 
 use std::collections::BTreeMap;
 
 use dynamo_item::{
-    Key, TableId,
+    TableId,
     log::Copying,
     region::{Generation, LinkProgress, Round, Rounded},
 };
 
+use super::flow::{CopyState, Flow, LogEnd, PendingReport, Sent, Since};
 use crate::regions::{
-    Event, Stage,
+    Event, Stage, Watermark,
     calls::{Found, GlobalName, Shared, Surveyed},
-    records::{FlowReport, FlowState, Peer, Progress},
+    records::{FlowReport, FlowState, Peer, Progress, SKEW_MAX_MS, Site},
 };
 
 /// A clock that goes back by more than this was wrong.
@@ -28,6 +29,8 @@ pub(super) struct Followed {
     /// When all partitions last had a round, and when those did whose cursors could move.
     round_ms: u64,
     confirmed_ms: u64,
+    /// The highest time that a log has given to a write.
+    logged_us: u64,
 }
 
 /// One partition.
@@ -47,74 +50,13 @@ pub(super) struct Part {
     is_sealed: bool,
 }
 
-#[derive(Default)]
-pub(super) struct Flow {
-    pub link: u64,
-    pub parts: Vec<Sent>,
-    /// Whether the other region has this generation.
-    pub is_agreed: bool,
-    /// Whether a log has lost entries that it needs.
-    pub is_broken: bool,
-    /// Why the other region has refused the last greeting, and why the last sending has failed.
-    refusal: Option<String>,
-    pub problem: Option<String>,
-    pub retry_ms: u64,
-    pub copied_items: u64,
-    pub checking: Option<u64>,
-    /// The promise that the other region held before this replicator made any.
-    held_us: Option<u64>,
-    /// The highest [`Progress::greetings`] that the other region has shown.
-    greetings: u64,
-    /// The next report: its time, the positions that it needs, and whether all of them are sealed.
-    pending: Option<(u64, Vec<u64>, bool)>,
-    pub delivered_us: u64,
-    is_drained: bool,
-    /// Whether the other region knows that this one has left.
-    is_released: bool,
-}
-
-/// What the other region has of one partition.
-#[derive(Clone, Default)]
-pub(super) struct Sent {
-    pub position: u64,
-    /// Since when the next entry has waited.
-    pub since_ms: Option<u64>,
-    pub copy: CopyState,
-    /// The cursor, as it was last seen.
-    stored: (u64, bool),
-}
-
-#[derive(Clone, PartialEq, Eq)]
-pub(super) enum CopyState {
-    /// The next page has tombstones or items, behind this key.
-    Due(bool, Option<Key>),
-    Running,
-    Done,
-}
-
-impl Default for CopyState {
-    fn default() -> Self {
-        CopyState::Due(false, None)
-    }
-}
-
-impl Flow {
-    /// Whether sending may succeed.
-    pub fn is_ready(&self, now_ms: u64) -> bool {
-        self.is_agreed && !self.is_broken && self.retry_ms <= now_ms
-    }
-
-    fn has_copied(&self) -> bool {
-        self.parts.iter().all(|sent| sent.copy == CopyState::Done)
-    }
-}
-
 impl Followed {
     pub fn new(table: Surveyed, partitions: u32, now_ms: u64) -> Self {
         let flow =
             |link: TableId| Flow { link: link.0, parts: vec![Sent::default(); partitions as usize], ..Flow::default() };
         let flows = table.global.others().map(|(region, its)| (region.to_owned(), flow(its.link(region)))).collect();
-        let (generation, parts) = (table.global.membership.generation(), vec![Part::default(); partitions as usize]);
+        let generation = table.global.membership.generation();
+        let parts = vec![Part::default(); partitions as usize];
         Self {
             table,
             generation,
@@ -124,6 +66,18 @@ impl Followed {
             restart: None,
             round_ms: now_ms,
             confirmed_ms: now_ms,
+            logged_us: 0,
+        }
+    }
+
+    /// Takes over the lags from the last stored report, so that neither a restart nor a new generation lowers them.
+    pub fn inherit(&mut self, site: &Site, cluster_ms: u64, now_ms: u64) {
+        let id = self.table.global.membership.id;
+        let silence_ms = cluster_ms.saturating_sub(site.seen_ms);
+        for (region, flow) in &mut self.flows {
+            let report = site.link(region).and_then(|link| link.tables.iter().find(|report| report.id == id));
+            flow.inherited = report.map(|report| Since::age(report.lag_ms + silence_ms, now_ms));
+            flow.was_broken = report.is_some_and(|report| report.has_gap);
         }
     }
 
@@ -191,7 +145,8 @@ impl Followed {
 
     /// `seals` says that this region was leaving when the round began.
     pub fn on_rounded(&mut self, partition: u16, (round, seals): (&Round, bool), rounded: &Rounded, now_ms: u64) {
-        let (at, Rounded { found, state, has_locks }) = (usize::from(partition), rounded);
+        let at = usize::from(partition);
+        let Rounded { found, state, has_locks } = rounded;
         let part = &mut self.parts[at];
         if found.generation != self.generation {
             return self.restart = Some("a partition knows events that the catalog has lost");
@@ -199,11 +154,17 @@ impl Followed {
         if found.promised_us < part.promised_us {
             return self.restart = Some("a partition has gone back to older disks");
         }
+        let is_first = part.found_us.is_none();
         part.found_us.get_or_insert(found.promised_us);
-        (part.noted, part.marked) = (found.noted, state.head.last);
+        part.noted = found.noted;
+        part.marked = state.head.last;
+        self.logged_us = self.logged_us.max(state.head.clock_us);
         part.promised_us = found.promised_us.max(round.promise_us);
         part.is_sealed = seals && round.promise_us > 0 && !(round.closes && *has_locks);
         for flow in self.flows.values_mut() {
+            if is_first {
+                flow.parts[at].since = flow.inherited;
+            }
             let Some(cursor) = state.cursor(TableId(flow.link)) else {
                 flow.is_broken = true;
                 continue;
@@ -218,6 +179,19 @@ impl Followed {
         self.on_grown(partition, state.head.last, now_ms);
     }
 
+    /// A log has all writes up to `last` that were acknowledged before these times of the other regions.
+    pub fn on_log_end(&mut self, partition: u16, last: u64, clocks_us: &BTreeMap<String, u64>, now_ms: u64) {
+        // The positions of a log that has gone back prove nothing.
+        if self.restart.is_some() || self.parts[usize::from(partition)].found_us.is_none() {
+            return;
+        }
+        for (region, flow) in &mut self.flows {
+            let sent = &mut flow.parts[usize::from(partition)];
+            sent.next_end = sent.next_end.or(clocks_us.get(region).map(|us| LogEnd { position: last, us: *us }));
+        }
+        self.on_grown(partition, last, now_ms);
+    }
+
     /// Takes what a round could promise now. Promises from a clock that was ahead would keep all new origins ahead.
     /// A new generation drops these promises, and its copies bring back the items that have expired too early.
     pub fn on_clock(&mut self, promise_us: u64) {
@@ -230,7 +204,7 @@ impl Followed {
         let Some(part) = self.parts.get_mut(usize::from(partition)) else { return };
         part.last = part.last.max(last);
         for sent in self.flows.values_mut().map(|flow| &mut flow.parts[usize::from(partition)]) {
-            sent.since_ms = (sent.position < part.last).then(|| sent.since_ms.unwrap_or(now_ms));
+            sent.since = (sent.position < part.last).then(|| sent.since.unwrap_or(Since::age(0, now_ms)));
         }
     }
 
@@ -240,16 +214,25 @@ impl Followed {
 
     /// A link reports a promise once it has copied, and has sent the entries from before that promise (rule 5).
     pub fn review(&mut self) {
-        let (promised_us, parts) = (self.promised_us(), &self.parts);
+        let promised_us = self.promised_us();
         for flow in self.flows.values_mut().filter(|flow| !flow.is_broken) {
+            assert_eq!(flow.parts.len(), self.parts.len());
+            for sent in &mut flow.parts {
+                if let Some(end) = sent.next_end.take_if(|end| sent.position >= end.position) {
+                    sent.complete_us = Some(end.us);
+                }
+            }
             if flow.pending.is_none() && promised_us > flow.delivered_us {
-                let is_sealed = parts.iter().all(|part| part.is_sealed);
-                flow.pending = Some((promised_us, parts.iter().map(|part| part.marked).collect(), is_sealed));
+                let positions = self.parts.iter().map(|part| part.marked).collect();
+                let is_sealed = self.parts.iter().all(|part| part.is_sealed);
+                flow.pending = Some(PendingReport { promised_us, positions, is_sealed });
             }
             let has_copied = flow.has_copied();
             let has = |marks: &[u64]| flow.parts.iter().zip(marks).all(|(sent, mark)| sent.position >= *mark);
-            if let Some((us, _, is_sealed)) = flow.pending.take_if(|(_, marks, _)| has_copied && has(marks)) {
-                (flow.delivered_us, flow.is_drained) = (us, is_sealed);
+            if let Some(report) = flow.pending.take_if(|report| has_copied && has(&report.positions)) {
+                assert!(report.promised_us > flow.delivered_us, "a link's reports rise");
+                flow.delivered_us = report.promised_us;
+                flow.is_drained = report.is_sealed;
             }
         }
     }
@@ -277,7 +260,7 @@ impl Followed {
     }
 
     /// What a greeting says about the table. `None` if the region is no member.
-    pub fn shared_with(&self, region: &str) -> Option<Shared> {
+    pub fn shared_with(&self, region: &str, round_ms: u64) -> Option<Shared> {
         let Surveyed { name, global, template, setting_times, view, .. } = &self.table;
         let flow = self.flows.get(region)?;
         let progress = Progress {
@@ -285,6 +268,7 @@ impl Followed {
             promised_us: flow.held_us.map_or(0, |_| self.promised_us()),
             delivered_us: self.flows.iter().map(|(to, flow)| (to.clone(), flow.delivered_us)).collect(),
             greetings: flow.greetings,
+            watermark: Some(Watermark { us: flow.complete_us().filter(|_| self.restart.is_none()), round_ms }),
         };
         Some(Shared {
             name: name.clone(),
@@ -334,9 +318,14 @@ impl Followed {
     }
 
     /// Without the last comparison.
-    pub fn report(&self, region: &str, now_ms: u64) -> Option<FlowReport> {
-        let (flow, (table, id)) = (self.flows.get(region)?, self.name());
+    pub fn report(&self, region: &str, cluster_ms: u64, now_ms: u64) -> Option<FlowReport> {
+        let flow = self.flows.get(region)?;
+        let (table, id) = self.name();
+        let ahead_ms = (self.logged_us / 1000).saturating_sub(cluster_ms);
         let known = || flow.parts.iter().zip(&self.parts).filter(|(_, part)| part.found_us.is_some());
+        // A partition that has not answered may have any of the inherited entries, and a copy may replace dropped ones.
+        let inherited = flow.inherited.filter(|_| known().count() < self.parts.len() || flow.replaces_dropped());
+        let oldest = known().filter_map(|(sent, _)| sent.since).chain(inherited).min();
         let copied = flow.parts.iter().filter(|sent| sent.copy == CopyState::Done).count();
         let state = match () {
             () if self.is_leaving() => FlowState::Leaving,
@@ -350,8 +339,10 @@ impl Followed {
             id,
             state,
             problem: flow.refusal.clone().or_else(|| flow.problem.clone()),
-            lag_ms: known().filter_map(|(sent, _)| sent.since_ms).min().map_or(0, |ms| now_ms.saturating_sub(ms)),
+            lag_ms: oldest.map_or(0, |since| since.age_ms(now_ms)),
+            ahead_ms: if ahead_ms > SKEW_MAX_MS { ahead_ms } else { 0 },
             backlog: known().map(|(sent, part)| part.last.saturating_sub(sent.position)).sum(),
+            has_gap: flow.is_broken || flow.replaces_dropped(),
             copied_percent: (100 * copied / flow.parts.len()) as u8,
             copied_items: flow.copied_items,
             checking: flow.checking,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Replicator, Route, State, followed::Followed};
+use super::{Replicator, Route, State, SurveyedClock, followed::Followed};
 use crate::regions::{
     Event,
     calls::{Found, GlobalName, Greeting, Json, LinkCall, LocalCall, Reply, Survey},
@@ -41,7 +41,9 @@ impl Replicator<'_> {
     }
 
     fn site(&self) -> Site {
-        let (now_ms, state) = (self.around.now_ms(), self.state.lock());
+        let now_ms = self.around.now_ms();
+        let state = self.state.lock();
+        let cluster_ms = state.cluster_ms(now_ms);
         let mut links = state.links.clone();
         for region in state.tables.values().flat_map(|table| table.flows.keys()) {
             let problem = Some(format!("this region has no link to {region}: add one, or remove the region by force"));
@@ -50,7 +52,12 @@ impl Replicator<'_> {
         for (region, link) in &mut links {
             let checked =
                 |its: FlowReport| FlowReport { check: state.checks.get(&(region.clone(), its.id)).cloned(), ..its };
-            link.tables = state.tables.values().filter_map(|table| table.report(region, now_ms)).map(checked).collect();
+            link.tables = state
+                .tables
+                .values()
+                .filter_map(|table| table.report(region, cluster_ms, now_ms))
+                .map(checked)
+                .collect();
             link.tables.sort_by(|one, next| one.table.cmp(&next.table));
             link.expires_ms = self.around.expires_ms(region);
         }
@@ -58,11 +65,13 @@ impl Replicator<'_> {
     }
 
     fn adopt(&self, survey: Survey) {
-        let (now_ms, state) = (self.around.now_ms(), &mut *self.state.lock());
+        let now_ms = self.around.now_ms();
+        let state = &mut *self.state.lock();
         if state.id.replace(survey.site.id).is_none() {
-            state.inherit(survey.site);
+            state.inherit(survey.site.clone());
         }
-        (state.surveyed, state.peers) = ((survey.now_us, survey.promise_us, now_ms), survey.peers);
+        state.clock = SurveyedClock { cluster_us: survey.now_us, promise_us: survey.promise_us, at_ms: now_ms };
+        state.peers = survey.peers;
         let mut before = std::mem::take(&mut state.tables);
         for table in survey.tables {
             let id = (table.id, table.global.membership.generation());
@@ -72,7 +81,11 @@ impl Replicator<'_> {
                     followed.on_clock(survey.promise_us);
                     followed
                 }
-                None => Followed::new(table, survey.partitions, now_ms),
+                None => {
+                    let mut followed = Followed::new(table, survey.partitions, now_ms);
+                    followed.inherit(&survey.site, survey.now_us / 1000, now_ms);
+                    followed
+                }
             };
             state.tables.insert(id, followed);
         }
@@ -108,16 +121,23 @@ impl Replicator<'_> {
 
     fn greeting(&self, region: &str, has_tables: bool) -> Option<(Vec<super::FollowedId>, Greeting)> {
         let state = self.state.lock();
-        let shared =
-            state.tables.iter().filter(|_| has_tables).filter_map(|(id, its)| Some((*id, its.shared_with(region)?)));
-        let ((ids, tables), links) = (shared.unzip(), self.settings.links.keys().cloned().collect());
+        let round_ms = self.round_ms(&state);
+        let shared = state
+            .tables
+            .iter()
+            .filter(|_| has_tables)
+            .filter_map(|(id, its)| Some((*id, its.shared_with(region, round_ms)?)));
+        let (ids, tables) = shared.unzip();
+        let links = self.settings.links.keys().cloned().collect();
         let tables = has_tables.then_some(tables);
         Some((ids, Greeting { from: (self.settings.region.clone(), state.id?), links, tables }))
     }
 
     fn on_reply(&self, region: &str, reply: Result<Reply, String>, began_ms: u64) -> Option<Vec<Found>> {
-        let (now_ms, state) = (self.around.now_ms(), &mut *self.state.lock());
-        let (own_id, cluster_ms) = (state.id, state.cluster_ms(now_ms));
+        let now_ms = self.around.now_ms();
+        let state = &mut *self.state.lock();
+        let own_id = state.id;
+        let cluster_ms = state.cluster_ms(now_ms);
         let link = state.links.get_mut(region)?;
         let found = reply.and_then(|Reply { from: (name, id), now_us, tables }| match &link.endpoint {
             endpoint if name == self.settings.region && Some(id) == own_id => {
@@ -130,7 +150,9 @@ impl Replicator<'_> {
                 "{endpoint} leads to the region {name}, not to {region}: nothing was sent; correct the link"
             )),
             _ => {
-                (link.id, link.round_trip_ms) = (Some(id), now_ms - began_ms);
+                state.clocks_us.insert(region.to_owned(), now_us);
+                link.id = Some(id);
+                link.round_trip_ms = now_ms - began_ms;
                 link.skew_ms = (now_us / 1000 + link.round_trip_ms / 2) as i64 - cluster_ms as i64;
                 tables.inspect(|_| link.heard_ms = cluster_ms)
             }

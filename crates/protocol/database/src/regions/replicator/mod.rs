@@ -3,15 +3,19 @@
 //! | module | subject |
 //! | --- | --- |
 //! | `followed` | what it remembers about one table under one generation, and what follows from that |
+//! | `flow` | one link's part in that |
 //! | `meeting` | reports to its cluster, greets the other regions, and relays calls |
-//! | `sending` | makes rounds, and sends entries and copies |
+//! | `rounds` | writes to each partition now and then |
+//! | `sending` | sends entries and copies |
 //! | `checking` | compares the regions |
 //!
 //! It stores nothing of its own, and may be killed at any time. Two at once send everything twice, and do no harm.
 
 mod checking;
+mod flow;
 mod followed;
 mod meeting;
+mod rounds;
 mod sending;
 
 use std::collections::BTreeMap;
@@ -89,12 +93,23 @@ impl Settings {
 /// A table under one generation. Results for an earlier one are dropped.
 type FollowedId = (u64, Generation);
 
+/// The times of the last survey.
+#[derive(Default)]
+struct SurveyedClock {
+    cluster_us: u64,
+    /// What rounds could promise.
+    promise_us: u64,
+    /// By the replicator's own clock.
+    at_ms: u64,
+}
+
 #[derive(Default)]
 struct State {
     /// See [`Site::id`](super::records::Site::id). `None` until the cluster has answered.
     id: Option<u64>,
-    /// The cluster's time at the last survey, what rounds could promise then, and the replicator's own clock.
-    surveyed: (u64, u64, u64),
+    clock: SurveyedClock,
+    /// The time of each other region, as its last reply has shown it.
+    clocks_us: BTreeMap<String, u64>,
     tables: BTreeMap<FollowedId, Followed>,
     peers: Vec<Peer>,
     /// Without their tables.
@@ -164,6 +179,6 @@ impl Replicator<'_> {
 
 impl State {
     fn cluster_ms(&self, now_ms: u64) -> u64 {
-        self.surveyed.0 / 1000 + now_ms.saturating_sub(self.surveyed.2)
+        self.clock.cluster_us / 1000 + now_ms.saturating_sub(self.clock.at_ms)
     }
 }

@@ -1,23 +1,19 @@
-//! The loops that move items: rounds, the news of logs, the lanes that send entries, and the copiers.
+//! The loops that move items: the news of logs, the lanes that send entries, and the copiers.
 
 use std::collections::BTreeMap;
 
-use dynamo_item::{
-    Key, TableId,
-    region::{Round, Rounded, Version},
-};
+use dynamo_item::{Key, TableId, region::Version};
 use futures_util::{
-    FutureExt, StreamExt,
+    FutureExt,
     future::{join_all, select},
-    stream,
 };
 
-use super::{FollowedId, LANES, Replicator, Route, followed::CopyState};
+use super::{
+    FollowedId, LANES, Replicator, Route,
+    flow::{CopyState, Since},
+};
 use crate::regions::calls::{Batch, Grown, LinkCall, LocalCall, Run, Wanted};
 
-const ROUNDS_IN_FLIGHT: usize = 16;
-/// A round writes to all partitions. So the rounds of all tables together come no more often than this.
-const ROUNDS_PER_PERIOD: u64 = 5;
 /// The most entries of a batch, and of one log in it.
 const BATCH_ENTRIES: u64 = 2048;
 const RUN_ENTRIES: u64 = 256;
@@ -33,33 +29,6 @@ const WATCH_PAUSE_MS: u64 = 40;
 type ByLeader = BTreeMap<Option<usize>, Vec<(FollowedId, Wanted)>>;
 
 impl Replicator<'_> {
-    pub(super) async fn make_rounds(&self) {
-        loop {
-            let mut due = Vec::new();
-            {
-                let (now_ms, state, round_ms) = (self.around.now_ms(), &mut *self.state.lock(), self.settings.round_ms);
-                let periods = [round_ms * (state.tables.len() as u64).div_ceil(ROUNDS_PER_PERIOD), round_ms];
-                for (id, table) in &mut state.tables {
-                    table.review();
-                    let (rounds, seals) =
-                        (table.rounds(now_ms, periods, state.surveyed.1, &state.peers), table.is_leaving());
-                    due.extend(rounds.into_iter().map(|(partition, round)| (*id, partition, round, seals)));
-                }
-            }
-            let make = |(id, partition, round, seals): (FollowedId, u16, Round, bool)| async move {
-                let call = LocalCall::Round { table: TableId(id.0), partition, round: round.clone() };
-                // After a failure the partition's entries and reports wait for a later round.
-                if let Ok((rounded, promise_us)) = self.local::<(Rounded, u64)>(Route::Partition(partition), call).await
-                {
-                    let round = Round { promise_us, ..round };
-                    self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
-                }
-            };
-            stream::iter(due).map(make).buffer_unordered(ROUNDS_IN_FLIGHT).boxed().count().await;
-            self.idle().await;
-        }
-    }
-
     /// Asks each node which logs have grown.
     pub(super) async fn watch(&self) {
         loop {
@@ -120,7 +89,7 @@ impl Replicator<'_> {
                 self.with(*id, |table| {
                     let Some(flow) = table.flows.get_mut(region) else { return };
                     flow.is_broken |= run.has_gap;
-                    flow.parts[usize::from(wanted.partition)].since_ms = Some(began_ms.saturating_sub(run.age_ms));
+                    flow.parts[usize::from(wanted.partition)].since = Some(Since::age(run.age_ms, began_ms));
                 });
             }
             let (arrived, mut entries) = (self.deliver(region, versions).await, 0);
@@ -136,8 +105,8 @@ impl Replicator<'_> {
                     };
                     sent.position = sent.position.max(run.last);
                     let is_backlog = run.last < *last || last - after == RUN_ENTRIES;
-                    sent.since_ms =
-                        if is_backlog { sent.since_ms } else { Some(began_ms) }.filter(|_| sent.position < known);
+                    sent.since = if is_backlog { sent.since } else { Some(Since::age(0, began_ms)) }
+                        .filter(|_| sent.position < known);
                 });
             }
             let pause_ms = match entries {
@@ -161,10 +130,10 @@ impl Replicator<'_> {
                 let (after, skips_noted) = (sent.position, table.table.awaits_acceptance);
                 let (link, last) = (TableId(flow.link), part.last.min(after + RUN_ENTRIES));
                 let wanted = Wanted { table: table.id(), partition, link, after, last, noted: part.noted, skips_noted };
-                due.push((sent.since_ms, part.node, *id, wanted));
+                due.push((sent.since, part.node, *id, wanted));
             }
         }
-        due.sort_by_key(|(since_ms, ..)| *since_ms);
+        due.sort_by_key(|(since, ..)| *since);
         let (mut by_node, mut entries, mut is_behind) = (BTreeMap::<_, Vec<_>>::new(), 0, false);
         for (_, node, id, wanted) in due {
             is_behind |= entries >= BATCH_ENTRIES || wanted.last - wanted.after == RUN_ENTRIES;

@@ -1,0 +1,75 @@
+//! The loop that makes rounds. A round writes to one partition: it moves the cursors and the floor, and finds the end
+//! of the log.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{
+    TableId,
+    region::{Round, Rounded},
+};
+use futures_util::{StreamExt, stream};
+
+use super::{FollowedId, Replicator, Route, State};
+use crate::regions::calls::LocalCall;
+
+const ROUNDS_IN_FLIGHT: usize = 16;
+/// The rounds of all tables together come no more often than this.
+const ROUNDS_PER_PERIOD: u64 = 5;
+
+struct DueRound {
+    id: FollowedId,
+    partition: u16,
+    round: Round,
+    /// Whether this region was leaving when the round became due.
+    seals: bool,
+}
+
+impl Replicator<'_> {
+    pub(super) async fn make_rounds(&self) {
+        loop {
+            let rounds = stream::iter(self.due_rounds()).map(|due| self.make_round(due));
+            rounds.buffer_unordered(ROUNDS_IN_FLIGHT).boxed().count().await;
+            self.idle().await;
+        }
+    }
+
+    /// The time between two rounds of a partition without news.
+    pub(super) fn round_ms(&self, state: &State) -> u64 {
+        self.settings.round_ms * (state.tables.len() as u64).div_ceil(ROUNDS_PER_PERIOD)
+    }
+
+    fn due_rounds(&self) -> Vec<DueRound> {
+        let now_ms = self.around.now_ms();
+        let state = &mut *self.state.lock();
+        let periods = [self.round_ms(state), self.settings.round_ms];
+        let mut due = Vec::new();
+        for (id, table) in &mut state.tables {
+            table.review();
+            for (partition, round) in table.rounds(now_ms, periods, state.clock.promise_us, &state.peers) {
+                due.push(DueRound { id: *id, partition, round, seals: table.is_leaving() });
+            }
+        }
+        due
+    }
+
+    /// After a failure, the partition's entries and reports wait for a later round.
+    async fn make_round(&self, DueRound { id, partition, round, seals }: DueRound) {
+        let table = TableId(id.0);
+        let route = Route::Partition(partition);
+        // The other clocks have shown these times before the round, so the round sees each write from before them.
+        let clocks_us: BTreeMap<String, u64> = self.state.lock().clocks_us.clone();
+        let call = LocalCall::Round { table, partition, round: round.clone() };
+        let Ok((rounded, promise_us)) = self.local::<(Rounded, u64)>(route, call).await else { return };
+        let round = Round { promise_us, ..round };
+        self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
+
+        // A transaction may be acknowledged before its locks end, and only their end logs its writes.
+        let last = match rounded.has_locks {
+            true => self.local(route, LocalCall::OutlastLocks { table, partition }).await,
+            false => Ok(rounded.state.head.last),
+        };
+        if let Ok(last) = last {
+            self.with(id, |table| table.on_log_end(partition, last, &clocks_us, self.around.now_ms()));
+        }
+    }
+}
